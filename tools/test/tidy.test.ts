@@ -24,6 +24,30 @@ describe("tidy", () => {
     }
   });
 
+  it("wants one in Rust too, unless dropping the error is harmless by its kind", () => {
+    const complaints = (text: string, path = "runtime-native/net/src/a.rs") =>
+      checkSwallowedErrors([source(path, text)]).length;
+    for (const statement of [
+      "let _ = work();",
+      "let _: Result<()> = work()\n  .await;",
+      "_ = work();",
+      "work()\n  .ok();",
+      "drop(fs::remove_file(path));",
+      "drop(work().await);",
+    ]) {
+      assert.equal(complaints(`let a = 1;\n${statement}\nlet _ = sender.send(a);`), 1, statement);
+      assert.equal(complaints(`// REASON\n${statement}`), 0, statement);
+      assert.equal(complaints(statement, "runtime-native/net/tests/a.rs"), 0, statement);
+      assert.equal(complaints(`impl Drop for A {\n  ${statement}\n}\n${statement}`), 1, statement);
+    }
+    for (const text of [
+      "let found = work().ok();",
+      "_ = tick() => {}",
+      "let _ = timeout(LIMIT, work).await;",
+    ])
+      assert.equal(complaints(text), 0, text);
+  });
+
   it("sees a circle through a dynamic import, and one among the engine's modules", () => {
     const engine = "runtime-native/engine/src";
     for (const files of [

@@ -5,13 +5,12 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::Duration;
 
+use creel_failure::Backoff;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
 use crate::proto::{ClientSocket, SocketPeer, WaitUntilReadRequest};
-
-const LONGEST_PAUSE: Duration = Duration::from_millis(8);
 
 fn duplicate(socket: &ClientSocket) -> io::Result<OwnedFd> {
     let pid = Pid::from_raw(socket.pid.max(0)).ok_or(io::ErrorKind::InvalidInput)?;
@@ -63,7 +62,7 @@ pub fn peer_of(socket: &ClientSocket) -> io::Result<SocketPeer> {
 pub async fn wait_until_read(request: WaitUntilReadRequest) -> io::Result<()> {
     let end = Instant::now() + Duration::from_millis(request.timeout_millis.into());
     let socket = duplicate(&request.socket.unwrap_or_default())?;
-    let mut pause = Duration::from_millis(1);
+    let mut delays = Backoff::new(Duration::from_millis(1), Duration::from_millis(8));
     loop {
         let mut unread: libc::c_int = 0;
         // SAFETY: the call writes one integer, to a variable that outlives it.
@@ -73,7 +72,6 @@ pub async fn wait_until_read(request: WaitUntilReadRequest) -> io::Result<()> {
         if unread == 0 || Instant::now() >= end {
             return Ok(());
         }
-        sleep(pause).await;
-        pause = LONGEST_PAUSE.min(pause * 2);
+        sleep(delays.next_delay()).await;
     }
 }

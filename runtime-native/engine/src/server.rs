@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
+use creel_failure::OrWarn;
 use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_stream::wrappers::UnixListenerStream;
@@ -42,6 +43,7 @@ pub async fn run(config: Config) -> Result<()> {
     let serve = Server::builder()
         .add_routes(grpc::services(engine.clone()))
         .serve_with_incoming_shutdown(UnixListenerStream::new(listener), async {
+            // A sender that is dropped ends the server too.
             let _ = asked.await;
         });
     let serve = tokio::spawn(serve);
@@ -63,13 +65,14 @@ pub async fn run(config: Config) -> Result<()> {
         tracing::warn!(%error, "the journal of the images stays: an earlier release would miss its changes");
     }
     let alone = engine.shutdown.includes_containers();
-    let _ = match alone {
+    match alone {
         true => tokio::time::timeout(GRACE_ALONE, engine.networks.leave_host()).await,
         false => tokio::time::timeout(GRACE, engine.networks.release_firewall()).await,
-    };
-    let _ = fs::remove_file(&config.socket);
+    }
+    .or_warn("release the host's network in time");
+    creel_failure::remove_leftover(&config.socket);
     if let Some(pidfile) = &config.pidfile {
-        let _ = fs::remove_file(pidfile);
+        creel_failure::remove_leftover(pidfile);
     }
     match alone {
         true => tracing::info!("creel-engine has stopped, after all containers"),
@@ -90,7 +93,7 @@ fn listen(path: &Path) -> Result<UnixListener> {
             path.display()
         )));
     }
-    let _ = fs::remove_file(path);
+    creel_failure::remove_leftover(path);
     let listener = UnixListener::bind(path).map_err(failed)?;
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).map_err(failed)?;
     Ok(listener)

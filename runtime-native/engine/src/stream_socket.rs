@@ -74,7 +74,7 @@ impl StreamSocket {
 
 impl Drop for StreamSocket {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path);
+        creel_failure::remove_leftover(&self.path);
     }
 }
 
@@ -121,11 +121,13 @@ pub async fn join(mut client: UnixStream, mut process: UnixStream, settled: impl
     let (mut from_client, mut to_client) = client.split();
     let (mut from_process, mut to_process) = process.split();
     let input = async {
+        // Here and below, an error means that one side has gone, which ends the stream.
         let _ = tokio::io::copy(&mut from_client, &mut to_process).await;
         let _ = to_process.shutdown().await;
         closed(from_client.as_ref()).await;
     };
     let output = async {
+        // As above.
         let _ = tokio::io::copy(&mut from_process, &mut to_client).await;
         let _ = tokio::time::timeout(SETTLE, settled).await;
         let _ = to_client.shutdown().await;

@@ -44,7 +44,7 @@ impl ContentStore {
             .flatten()
         {
             if !entry.file_name().to_string_lossy().ends_with(PARTIAL) {
-                let _ = fs::remove_file(entry.path());
+                creel_failure::remove_leftover(entry.path());
             }
         }
         Ok(Self {
@@ -128,7 +128,7 @@ impl ContentStore {
         }
         let number = self.sequence.fetch_add(1, Ordering::Relaxed);
         let path = self.ingest.join(format!("{}-{number}", std::process::id()));
-        let _ = fs::remove_file(&path);
+        creel_failure::remove_leftover(&path);
         let file = open_partial(&path)?;
         BlobWriter::new(self, file, path, expected.cloned())
     }
@@ -190,7 +190,7 @@ impl ContentStore {
         for entry in entries.flatten() {
             let age = entry.metadata().and_then(|m| m.modified()).map(|at| at.elapsed());
             if matches!(age, Ok(Ok(age)) if age > PARTIAL_EXPIRES) {
-                let _ = fs::remove_file(entry.path());
+                creel_failure::remove_leftover(entry.path());
             }
         }
         Ok(())
@@ -357,7 +357,7 @@ impl Write for BlobWriter<'_> {
 impl Drop for BlobWriter<'_> {
     fn drop(&mut self) {
         if !self.keep {
-            let _ = fs::remove_file(&self.path);
+            creel_failure::remove_leftover(&self.path);
         }
     }
 }

@@ -43,7 +43,7 @@ impl MetadataFile {
             .flatten()
         {
             if entry.file_name().to_string_lossy().starts_with('.') {
-                let _ = fs::remove_file(entry.path());
+                creel_failure::remove_leftover(entry.path());
             }
         }
         let path = directory.join("images.json");
@@ -139,6 +139,7 @@ impl MetadataFile {
         let line = [checksum(digest, &json).hex().as_bytes(), b" ", &json, b"\n\0"].concat();
         let written = journal.write_all_at(&line, self.end);
         if let Err(error) = written.and_then(|()| journal.sync_data()) {
+            // Hides the line if the disk allows it. The caller gets the first error.
             let _ = journal.write_all_at(&[0], self.end);
             return Err(error);
         }
@@ -153,6 +154,7 @@ impl MetadataFile {
         if let Ok(length) = journal.metadata().map(|found| found.len())
             && length < self.end + SPARE
         {
+            // On a full disk, the next line's write reports it.
             let _ = journal.write_all_at(&vec![0; SPARE as usize], length);
         }
     }
@@ -171,8 +173,8 @@ fn open_journal(path: &Path) -> io::Result<File> {
         .create(true)
         .truncate(false)
         .open(path)?;
-    // btrfs needs new space to overwrite a file, unless it has this flag from the start. Others do not have the flag.
     if file.metadata()?.len() == 0 {
+        // btrfs needs new space to overwrite a file, unless it has this flag from the start. Others do not have the flag.
         let _ = ioctl_getflags(&file).and_then(|flags| ioctl_setflags(&file, flags | IFlags::NOCOW));
     }
     Ok(file)

@@ -226,6 +226,7 @@ fn flush(
                     .get(4..)
                     .is_some_and(|p| is_answered(&Attributes::parse(p)));
             };
+            // Fails if the connection has ended meanwhile.
             let _ = socket.query_each(about(GET), false, read);
         }
         if answered {

@@ -1,5 +1,7 @@
 //! Connects sandboxes to networks.
 
+use creel_failure::OrWarn;
+
 use crate::address::{Family, Mac};
 use crate::controller::{Controller, veth_name};
 use crate::error::{Error, Kind, Result};
@@ -26,7 +28,7 @@ impl Controller {
         self.ports.reserve(&self.netns, &mut endpoint)?;
         let done = self.attach(&endpoint);
         if done.is_err() {
-            let _ = self.detach(&endpoint);
+            self.detach(&endpoint).or_warn("remove an unfinished endpoint");
         }
         done?;
         let made = self

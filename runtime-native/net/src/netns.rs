@@ -1,5 +1,7 @@
 //! Network namespaces that a bind mount keeps alive, and running code inside them on separate threads.
 
+use creel_failure::OrWarn;
+
 use crate::error::{Context, Error, Result};
 use std::ffi::CString;
 use std::fs::{self, File};
@@ -74,9 +76,9 @@ impl Netns {
                 std::ptr::null(),
             )
         };
-        check(done).context(what).inspect_err(|_| {
-            let _ = remove(path);
-        })
+        check(done)
+            .context(what)
+            .inspect_err(|_| remove(path).or_warn("remove an unfinished namespace"))
     }
 
     /// The descriptor, for netlink attributes and `setns`.
@@ -142,7 +144,7 @@ pub(crate) fn list_bound(folder: &Path) -> Vec<PathBuf> {
         if is_bound(&path) {
             bound.push(path);
         } else {
-            let _ = fs::remove_file(&path);
+            creel_failure::remove_leftover(&path);
         }
     }
     bound

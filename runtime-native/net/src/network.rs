@@ -14,6 +14,7 @@ use crate::netns::Netns;
 use crate::overlay::{IPV6_MIN_MTU, Overlay};
 use crate::sysctl;
 use crate::vip_rules::Vip;
+use creel_failure::OrWarn;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -409,8 +410,6 @@ pub(crate) fn ensure_bridge(host: &Netns, links: &mut Links, spec: &BridgeSpec) 
         }
         links.set_up(index)
     };
-    finish(links).inspect_err(|_| {
-        let _ = links.delete(&spec.name);
-    })?;
+    finish(links).inspect_err(|_| links.delete(&spec.name).or_warn("delete an unfinished bridge"))?;
     Ok(index)
 }

@@ -1,5 +1,7 @@
 //! An overlay network: a bridge and a VXLAN device in a separate namespace, with static forwarding entries.
 
+use creel_failure::OrWarn;
+
 use crate::address::Mac;
 use crate::error::{Error, Kind, Result};
 use crate::host_routes::ETHERNET_MTU;
@@ -75,11 +77,11 @@ impl Overlay {
         if opened.is_some() {
             Self::remove(path, spec, host_links)?;
         }
-        let _ = std::fs::remove_file(path);
+        creel_failure::remove_leftover(path);
         let made = Self::create(path, spec, host_links, underlay)
             .and_then(|mut made| made.connect_host(host, host_links).map(|()| made));
         if made.is_err() {
-            let _ = Self::remove(path, spec, host_links);
+            Self::remove(path, spec, host_links).or_warn("remove an unfinished overlay");
         }
         made
     }
@@ -395,7 +397,9 @@ fn add_vxlan(
     let source = link_with(sender, address)?.map_or(Ipv4Addr::UNSPECIFIED, |_| address);
     let index = sender.add_vxlan(&temporary_name, vni, source, port, mtu)?;
     sender.move_to(index, netns, Some(VXLAN)).inspect_err(|_| {
-        let _ = sender.delete(&temporary_name);
+        sender
+            .delete(&temporary_name)
+            .or_warn("delete an unfinished VXLAN device")
     })?;
     let vxlan = links.index(VXLAN)?;
     if spec.ipv6.is_some() {

@@ -34,6 +34,7 @@ impl Console {
                 path,
             }),
             Err(err) => {
+                // The first error is the one to report.
                 let _ = creel_runtime::remove_state_dir(&directory);
                 Err(failed(err))
             }

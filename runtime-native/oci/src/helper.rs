@@ -32,6 +32,7 @@ pub fn in_child(work: impl FnOnce() -> Outcome<i32>) -> Outcome<i32> {
             }
             let text = serde_json::to_vec(&result).unwrap_or_default();
             let mut writer = writer;
+            // The parent takes a missing answer for a failure.
             let _ = writer.write_all(&text);
             // SAFETY: ends this process without the destructors of its parent's objects.
             unsafe { libc::_exit(0) }

@@ -197,7 +197,7 @@ pub fn replace(path: &Path, bytes: &[u8]) -> Outcome<()> {
     fs::write(&begun, bytes)
         .and_then(|()| fs::rename(&begun, path))
         .map_err(|err| {
-            let _ = fs::remove_file(&begun);
+            creel_failure::remove_leftover(&begun);
             format!("write {}: {err}", path.display())
         })
 }

@@ -96,10 +96,11 @@ impl AccessLog {
         }
     }
 
-    /// The file is opened each time, as a predecessor or a successor may have renamed it. Lines that do not fit on the disk are lost.
+    /// The file is opened each time, as a predecessor or a successor may have renamed it.
     pub fn flush(&self) {
         let lines = std::mem::take(&mut *lock(&self.waiting));
         if fs::metadata(FILE).is_ok_and(|file| file.len() >= MAX_FILE_BYTES) {
+            // a predecessor or a successor may have been first
             let _ = fs::rename(FILE, OLD_FILE);
         }
         let file = OpenOptions::new()
@@ -107,6 +108,7 @@ impl AccessLog {
             .append(true)
             .mode(0o600)
             .open(FILE);
+        // lines that do not fit on the disk are lost
         let _ = file.and_then(|mut file| file.write_all(&lines));
     }
 }

@@ -322,6 +322,7 @@ fn pass_on(
     tokio::spawn(async move {
         let _counted = (lease, connection);
         if let (Ok(client), Ok(task)) = tokio::join!(client, task) {
+            // an error means that one side has gone, which ends the connection
             let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(task)).await;
         }
     });

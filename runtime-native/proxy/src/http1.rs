@@ -48,8 +48,8 @@ struct Position {
 pub struct Unfinished(Arc<Position>, u64);
 
 impl Unfinished {
-    /// Does nothing if hyper has read another request meanwhile.
     pub fn finish(&self) {
+        // fails, and does nothing, if hyper has read another request meanwhile
         let _ = self
             .0
             .next

@@ -8,6 +8,7 @@ use crate::proxy::Proxy;
 use crate::server::MAX_BUFFER_BYTES;
 use crate::workers::{self, MAX_WORKERS};
 use crate::{lock, peer_tls, sockets, task_tls};
+use creel_failure::Backoff;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
@@ -259,14 +260,13 @@ impl Upstream {
 }
 
 async fn await_return(proxy: &'static Proxy, upstream: Arc<Upstream>) {
-    let mut pause = Duration::from_millis(25);
+    let mut delays = Backoff::new(Duration::from_millis(25), Duration::from_secs(1));
     while !upstream.withdrawn.load(SeqCst) {
-        sleep(pause).await;
+        sleep(delays.next_delay()).await;
         if upstream.open(proxy, false).await.is_ok() {
             upstream.is_down.store(false, SeqCst);
             return proxy.changed.notify_waiters();
         }
-        pause = (pause * 3 / 2).min(Duration::from_secs(1));
     }
 }
 

@@ -63,6 +63,7 @@ pub(crate) fn enable_controllers(path: &Path) {
             .split_whitespace()
             .filter(|name| !enabled.split_whitespace().any(|other| other == *name));
         for name in missing {
+            // The kernel may refuse a controller that no limit needs. Writing a limit reports one that is missing.
             let _ = fs::write(&file, format!("+{name}"));
         }
     }
@@ -250,6 +251,7 @@ impl Cgroup {
             }
             let pids = self.pids();
             if !pids.is_empty() && self.frozen() {
+                // The removal is tried again, and reports what stays.
                 let _ = self.freeze(false);
             }
             for pid in pids {

@@ -32,7 +32,7 @@ impl ExternalRuntime {
     fn call(&self, bundle: &Bundle, arguments: &[&str], stdio: Option<Stdio>) -> Result<(), RuntimeError> {
         let state = state(bundle)?;
         let log = state.join(LOG);
-        let _ = fs::remove_file(&log);
+        creel_failure::remove_leftover(&log);
         let mut command = Command::new(&self.program);
         command
             .arg("--root")
@@ -110,7 +110,7 @@ impl OciRuntime for ExternalRuntime {
         let pid = self
             .call(bundle, &arguments, Some(stdio))
             .and_then(|()| read_pid(&pid_file));
-        let _ = fs::remove_file(&pid_file);
+        creel_failure::remove_leftover(&pid_file);
         pid
     }
 

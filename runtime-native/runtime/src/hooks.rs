@@ -183,6 +183,7 @@ fn run(hook: &Hook, state: &OciState) -> Result<(), String> {
         match child.try_wait().map_err(|err| err.to_string())? {
             Some(status) => break status,
             None if end.is_some_and(|end| Instant::now() >= end) => {
+                // It may have ended meanwhile.
                 let _ = child.kill();
                 let _ = child.wait();
                 return Err(format!(
@@ -216,6 +217,7 @@ fn memory_file() -> std::io::Result<File> {
 
 fn text_of(file: &mut File) -> String {
     let mut text = Vec::new();
+    // Only a part of an error's message is lost.
     let _ = file.rewind();
     let _ = file.take(OUTPUT_LIMIT).read_to_end(&mut text);
     String::from_utf8_lossy(&text).trim_end().to_owned()

@@ -1,4 +1,4 @@
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::{FromRawFd, OwnedFd};
@@ -31,6 +31,7 @@ impl LibcontainerErrors {
             return Err(io::Error::last_os_error());
         }
         let file = FILE.get_or_init(|| File::from(unsafe { OwnedFd::from_raw_fd(fd) }));
+        // Without the events, errors only say less.
         let _ = tracing::subscriber::set_global_default(ErrorEvents(file));
         Ok(Self(file))
     }
@@ -62,6 +63,7 @@ impl Subscriber for ErrorEvents {
         let mut line = Line::default();
         event.record(&mut line);
         let text = format!("{}{}", line.message, line.fields).replace('\n', " ");
+        // As in `capture`.
         let _ = writeln!({ self.0 }, "{text}");
     }
 
@@ -79,9 +81,9 @@ struct Line {
 impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         if field.name() == "message" {
-            let _ = write!(self.message, "{value:?}");
+            self.message += &format!("{value:?}");
         } else {
-            let _ = write!(self.fields, ", {}: {value:?}", field.name());
+            self.fields += &format!(", {}: {value:?}", field.name());
         }
     }
 }

@@ -75,7 +75,7 @@ impl OciRuntime for LibcontainerRuntime {
             .as_sibling(true)
             .with_process(Some(&own))
             .build();
-        let _ = fs::remove_file(&own);
+        creel_failure::remove_leftover(&own);
         result
             .map(|pid| pid.as_raw())
             .map_err(|err| with_cause(&err, trace))
@@ -238,6 +238,7 @@ pub(crate) fn register_with_libcontainer(bundle: &Bundle, pid: i32) -> Result<()
     let made = make();
     let placed = fs::rename(&begun, &known);
     if placed.is_err() {
+        // Another process was first, or the first error is reported below.
         let _ = crate::remove_state_dir(&begun);
     }
     match placed {

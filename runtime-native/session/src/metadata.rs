@@ -1,5 +1,3 @@
-use std::fmt::Write;
-
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue, MetadataMap};
 
 use crate::error::{Result, SessionError};
@@ -40,7 +38,7 @@ fn query_escape(text: &str) -> String {
             }
             b' ' => escaped.push('+'),
             _ => {
-                let _ = write!(escaped, "%{byte:02X}");
+                escaped += &format!("%{byte:02X}");
             }
         }
     }

@@ -171,6 +171,6 @@ impl SshSocket {
 impl Drop for SshSocket {
     fn drop(&mut self) {
         self.accepting.abort();
-        let _ = std::fs::remove_file(&self.path);
+        creel_failure::remove_leftover(&self.path);
     }
 }

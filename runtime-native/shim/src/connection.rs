@@ -35,10 +35,11 @@ impl Connection {
         }
     }
 
-    /// Sends a reply. It is lost if the client has disconnected, and never blocks.
+    /// Sends a reply. It never blocks.
     pub(crate) fn reply(&mut self, reply: &Reply) {
         self.busy = false;
         if let Ok(message) = serde_json::to_vec(reply) {
+            // The client may have disconnected.
             let _ = socket::set_nonblocking(&self.socket);
             let _ = socket::send(self.socket.as_raw_fd(), &message, &[]);
         }

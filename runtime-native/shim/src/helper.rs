@@ -31,6 +31,7 @@ impl Helper {
                 close_others(keep);
                 unblock_signals();
                 let message = serde_json::to_vec(&Answer(catch_panic(work))).unwrap_or_default();
+                // The shim takes a missing answer for a failure.
                 let _ = send(answer_to.as_raw_fd(), &message, &[]);
                 // SAFETY: ends this process without the destructors of the shim's objects.
                 unsafe { libc::_exit(0) }
@@ -94,6 +95,7 @@ pub(crate) fn die_with_shim() {
 /// Closes all descriptors except the standard streams, those in `keep`, and the empty mount namespace.
 pub(crate) fn close_others(mut keep: Vec<RawFd>) {
     keep.extend(creel_runtime::mounts_file());
+    // Supported kernels have `close_range`, which cannot fail for a valid range.
     let _ = creel_runtime::close_others(3, keep);
 }
 

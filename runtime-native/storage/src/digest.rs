@@ -121,6 +121,7 @@ impl Hasher {
         let mut text = String::with_capacity(PREFIX.len() + 64);
         text.push_str(PREFIX);
         for byte in self.finish_bytes() {
+            // Writing to memory does not fail.
             let _ = write!(text, "{byte:02x}");
         }
         Digest(text)

@@ -80,7 +80,7 @@ pub fn write_atomic(path: &Path, bytes: &[u8]) -> Result<()> {
         .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
         .and_then(|()| std::fs::rename(&temporary, path));
     if let Err(error) = written {
-        let _ = std::fs::remove_file(&temporary);
+        creel_failure::remove_leftover(&temporary);
         return Err(StorageError::path("write", path, error));
     }
     fsync_dir(parent)

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use creel_failure::OrWarn;
 use serde::{Deserialize, Serialize};
 
 use crate::copy;
@@ -137,7 +138,7 @@ impl VolumeStore {
         };
         let staged = self.root.join(tree::unique(".stage"));
         if let Err(error) = self.write(&staged, &volume) {
-            let _ = tree::remove_tree(&staged);
+            tree::remove_tree(&staged).or_warn("remove an unfinished volume");
             return Err(error);
         }
         Ok(volume)
@@ -298,7 +299,7 @@ pub fn fill(data: &Path, staging: &Path, source: &Path) -> Result<()> {
         }
         Ok(())
     });
-    let _ = tree::remove_tree(&staged);
+    tree::remove_tree(&staged).or_warn("remove an unfinished copy");
     // Last, since changes in a directory modify its time.
     filled.and_then(|()| copy::copy_own_metadata(source, data).map_err(failed))
 }

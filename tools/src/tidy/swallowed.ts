@@ -15,27 +15,45 @@ const SWALLOWS = new RegExp(
   ].join("|"),
   "gm",
 );
+const RUST_PRODUCT = /^(runtime-native|node-raft-server)\/(?!.*\b(tests?|testing|fuzz|examples)\b).*\.rs$/;
+/** Calls whose failure is harmless by their kind, so that the reason is given here, once. */
+const RUST_HARMLESS = [
+  // a message for somebody who has gone, or a datagram, which the network may lose as well
+  String.raw`\.(try_|blocking_)?send(_to)?\(`,
+  // a wait that is over either way
+  String.raw`\b(timeout|timeout_at|recv_timeout|wait_for|lock)\(`,
+  // a thread's panic has been printed
+  String.raw`\.join\(\)`,
+  // the first value of a `OnceLock` stays
+  String.raw`\.set\(`,
+].join("|");
+const RUST_SWALLOWS = new RegExp(
+  String.raw`(\blet _(: [^=]+)? =|^ *_ = (?!.*=>)|\bdrop\((?=.*(\bfs::|\.await\))))(?![^;]*(${RUST_HARMLESS}))|\.ok\(\);(?<!( = |return )[^;]*;)`,
+  "gm",
+);
+/** Tests, and `Drop`, which has nobody to return an error to. */
+const RUST_EXEMPT = /^#\[cfg\(test\)\]\n(pub\S* )?mod \w+ \{.*?\n\}|^impl[^\n]* Drop for .*?\n\}/gms;
 const STATEMENT_END = /[;{}]$|^$/;
 
 /** Checks that an error is only dropped with a reason: a comment in its statement, or on the line before. */
 export function checkSwallowedErrors(files: Source[]): string[] {
-  return files
-    .filter(({ path }) => PRODUCT.test(path))
-    .flatMap(({ path, text, lines }) =>
-      [...text.matchAll(SWALLOWS)].flatMap(({ index }) => {
-        const line = text.slice(0, index).split("\n").length;
-        return hasReason(lines, line - 1)
-          ? []
-          : `${path}:${line}: drops an error: say why in a comment above`;
-      }),
-    );
+  return files.flatMap(({ path, text, lines }) => {
+    const isRust = RUST_PRODUCT.test(path);
+    if (!isRust && !PRODUCT.test(path)) return [];
+    const code = isRust ? text.replace(RUST_EXEMPT, (exempt) => exempt.replace(/.+/g, "")) : text;
+    return [...code.matchAll(isRust ? RUST_SWALLOWS : SWALLOWS)]
+      .map(({ index }) => code.slice(0, index).split("\n").length)
+      .filter((line) => !hasReason(lines, line - 1))
+      .map((line) => `${path}:${line}: drops an error: say why in a comment above`);
+  });
 }
 
 function hasReason(lines: string[], at: number): boolean {
   for (let i = at; i >= 0; i--) {
     const line = lines[i]?.trim() ?? "";
     if (/(^|\s)\/\/ /.test(line)) return true;
-    if (i < at && STATEMENT_END.test(line)) return false;
+    // one reason may stand for several `let _` in a row
+    if (i < at && STATEMENT_END.test(line) && !line.startsWith("let _ =")) return false;
   }
   return false;
 }

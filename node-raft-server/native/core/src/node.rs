@@ -172,6 +172,7 @@ impl Node {
         node.check_disk();
         let alone = node.raw.raft.prs().conf().to_conf_state().get_voters() == [node.options.id];
         if alone && !node.disk_full {
+            // If it fails, the election timeout begins another campaign.
             let _ = node.raw.campaign();
         }
         Ok(node)
@@ -285,6 +286,7 @@ impl Node {
                 self.raw.read_index(context);
             }
             Command::TransferLeader { id, to } => self.answer(id, |node| node.transfer(id, to)),
+            // The caller sees in the status whether it has won.
             Command::Campaign => drop(self.raw.campaign()),
             Command::Receive { from, message } => self.receive(from, &message),
             Command::Unreachable { peer } => self.raw.report_unreachable(peer),
@@ -367,6 +369,7 @@ impl Node {
             if self.members.address(from).is_some() {
                 self.last_message.insert(from, self.ticks);
             }
+            // Raft refuses messages of unknown peers, which is like losing them.
             let _ = self.raw.step(message);
         }
     }

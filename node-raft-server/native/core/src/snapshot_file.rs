@@ -62,6 +62,7 @@ pub fn write(dir: &Path, head: &SnapshotHead, data: &[u8], cipher: &Cipher) -> R
         .and_then(|()| fs::rename(&tmp, &path))
         .and_then(|()| File::open(dir)?.sync_all());
     result.map_err(|e| {
+        // It may not exist, and the next sweep removes it too.
         let _ = fs::remove_file(&tmp);
         Error::io(&path, &e)
     })
@@ -170,6 +171,7 @@ pub fn sweep(dir: &Path, index: u64, older: usize) {
     let kept: Vec<PathBuf> = files.iter().filter(|f| before(f)).take(older).cloned().collect();
     for file in files {
         if file != current && !kept.contains(&file) {
+            // The next sweep tries again.
             let _ = fs::remove_file(file);
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use creel_failure::Backoff;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 
 use super::error::{RegistryError, Result, Retry};
@@ -25,8 +26,7 @@ const MAX_DELAY: Duration = Duration::from_secs(120);
 pub(super) struct Attempts {
     left: u32,
     max: u32,
-    delay: Duration,
-    first_delay: Duration,
+    delays: Backoff,
     report: Report,
 }
 
@@ -36,8 +36,7 @@ impl Attempts {
         Self {
             left: max,
             max,
-            delay: first_delay,
-            first_delay,
+            delays: Backoff::new(first_delay, MAX_DELAY),
             report,
         }
     }
@@ -45,7 +44,7 @@ impl Attempts {
     /// Resets the count of failures, because the operation made progress.
     pub(super) fn reset(&mut self) {
         self.left = self.max;
-        self.delay = self.first_delay;
+        self.delays.reset();
     }
 
     /// Waits until the next attempt. Returns the error if there is none.
@@ -62,11 +61,7 @@ impl Attempts {
                 return Err(error.and(format!("try again in {} seconds", asked.as_secs())));
             }
             Some(asked) => asked,
-            None => {
-                let wait = self.delay.mul_f64(0.5 + random() / 2.0);
-                self.delay = (self.delay * 2).min(MAX_DELAY);
-                wait
-            }
+            None => self.delays.next_delay().mul_f64(0.5 + random() / 2.0),
         };
         tracing::info!(%error, seconds = wait.as_secs_f32(), "retrying a request to a registry");
         self.sleep(wait, &error.to_string()).await;

@@ -164,6 +164,7 @@ pub(super) fn authority(url: &Url) -> String {
 /// A URL without its password and its query, which may contain a signature that grants access.
 pub(super) fn shown(url: &Url) -> String {
     let mut url = url.clone();
+    // Fails only for URLs that cannot have one.
     let _ = url.set_password(None);
     url.as_str().split('?').next().unwrap_or_default().to_owned()
 }

@@ -230,7 +230,7 @@ impl CacheDirectories {
         }
         let path = self.root.join(id);
         // Without its record, the next start deletes the rest.
-        let _ = fs::remove_file(path.join(RECORD));
+        creel_failure::remove_leftover(path.join(RECORD));
         entries.remove(id);
         drop(entries);
         creel_storage::remove_tree(&path).map_err(storage_error)?;

@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, RwLock};
+use std::time::Duration;
 
+use creel_failure::Backoff;
 use creel_shim::client::Shim;
 use creel_shim::protocol::AttachRequest;
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,9 @@ use crate::error::{EngineError, Result};
 use crate::logs::forward::Forwarder;
 use crate::proto::HealthResult;
 
+/// The delays before the restarts by a restart policy.
+pub(crate) const RESTART_DELAYS: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(60));
+
 /// One container of the node.
 pub struct Container {
     pub id: String,
@@ -32,7 +37,7 @@ pub struct Container {
     pub pending_attaches: Mutex<Vec<PendingAttach>>,
     pub health: Mutex<Health>,
     forwarder: Mutex<Option<Forwarder>>,
-    pub(crate) restart_delay: Mutex<std::time::Duration>,
+    pub(crate) restart_delays: Mutex<Backoff>,
     /// Whether it is being stopped only to be started again.
     pub(crate) restart_requested: AtomicBool,
     /// Set once the first definition is synced to disk. Later ones are synced as they are written.
@@ -84,7 +89,7 @@ impl Container {
             pending_attaches: Mutex::new(Vec::new()),
             health: Mutex::new(Health::default()),
             forwarder: Mutex::new(None),
-            restart_delay: Mutex::new(std::time::Duration::ZERO),
+            restart_delays: Mutex::new(RESTART_DELAYS),
             restart_requested: AtomicBool::new(false),
             definition_synced: tokio::sync::OnceCell::new(),
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use creel_failure::OrWarn;
 use tokio::sync::OwnedMutexGuard;
 
 use super::Plugins;
@@ -42,7 +43,9 @@ impl Plugins {
                         drop(changing);
                     });
                 }
-                None => drop(blocking(move || dirs.clean_up()).await),
+                None => blocking(move || dirs.clean_up())
+                    .await
+                    .or_warn("clean up after a plugin"),
             }
         }
         for container in containers {
@@ -117,7 +120,7 @@ impl Plugins {
             self.save(record.clone()).await
         };
         let Err(error) = enabled.await else { return Ok(()) };
-        let _ = self.stop(&record).await;
+        self.stop(&record).await.or_warn("stop a plugin that has failed");
         Err(error.context(format_args!("cannot enable plugin {}", record.plugin.name)))
     }
 
@@ -265,7 +268,9 @@ impl Plugins {
         self.containers.end_all(containers).await;
         for record in self.store.all() {
             let dirs = self.store.dirs(&record);
-            let _ = blocking(move || dirs.clean_up()).await;
+            blocking(move || dirs.clean_up())
+                .await
+                .or_warn("clean up after a plugin");
         }
     }
 }

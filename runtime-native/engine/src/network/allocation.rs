@@ -50,6 +50,7 @@ impl Entry {
 
     fn mark_used(&self, address: IpAddr) {
         if let Some(pool) = self.pool_of(address) {
+            // Fails if it is marked already, or is not one that is handed out.
             let _ = lock(pool).reserve(address);
         }
     }

@@ -123,7 +123,7 @@ impl IpamDriver for IpamPlugin {
             .flag("RequiresMACAddress")
         {
             let mut random = [2, 0x42, 0, 0, 0, 0];
-            let _ = getrandom::fill(&mut random[2..]);
+            getrandom::fill(&mut random[2..]).expect("the kernel gives random bytes");
             options["com.docker.network.endpoint.macaddress"] =
                 addresses.mac.get_or_insert(Mac(random)).to_string().into();
         }

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use creel_failure::OrWarn;
+
 use super::drivers::{self, Connection};
 use super::{Entry, GATEWAY_BRIDGE, Networks, allocation, net_error, store};
 use crate::blocking::blocking;
@@ -17,7 +19,7 @@ impl Networks {
     pub async fn create(&self, wanted: Network) -> Result<Network> {
         let made = self.add(wanted).await?;
         if made.ingress {
-            // Spares the first task of the cluster the time.
+            // Spares the first task of the cluster the time. That one tries again, and reports a failure.
             let _ = self.gateway_bridge().await;
         }
         self.emit(&made, "create", []);
@@ -88,7 +90,7 @@ impl Networks {
             .and_then(|()| held.keep(PathBuf::new()))
             .and_then(|()| self.insert(entry.clone()))
         {
-            let _ = self.forget(&entry).await;
+            self.forget(&entry).await.or_warn("remove an unfinished network");
             return Err(error);
         }
         Ok(entry.record.clone())

@@ -93,6 +93,7 @@ impl Reaper {
     pub async fn flush(&self) {
         let (done, wait) = oneshot::channel();
         if self.commands.send(Command::Flush(done)).is_ok() {
+            // If the thread has ended, there is nothing to wait for.
             let _ = wait.await;
         }
     }

@@ -22,7 +22,7 @@ pub(super) fn load(dir: &Path) -> Result<Vec<Network>> {
                 records.push(record);
             }
             // A temporary file of an interrupted write.
-            _ => drop(fs::remove_file(&path)),
+            _ => creel_failure::remove_leftover(&path),
         }
     }
     Ok(records)

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Component, Path, PathBuf};
 
+use creel_failure::OrWarn;
 use rustix::mount::{MountPropagationFlags, UnmountFlags};
 use serde::{Deserialize, Serialize};
 
@@ -77,7 +78,8 @@ impl PluginDirs {
         // File systems that the plugin served itself. It could not mount them again.
         let is_dead = |point: &&PathBuf| rustix::fs::statfs(*point).err() == Some(rustix::io::Errno::NOTCONN);
         for point in points.iter().rev().filter(is_dead) {
-            let _ = rustix::mount::unmount(point, UnmountFlags::DETACH);
+            rustix::mount::unmount(point, UnmountFlags::DETACH)
+                .or_warn("unmount a plugin's dead file system");
         }
         if points.is_empty() {
             rustix::mount::mount_bind(&self.propagated, &self.propagated).map_err(|e| failed(e.into()))?;
@@ -114,6 +116,7 @@ impl PluginDirs {
 /// Unmounts everything in a directory, so that its removal cannot reach the content of volumes elsewhere.
 pub fn unmount_below(dir: &Path) -> Result<()> {
     for point in mount_points_below(dir)?.iter().rev() {
+        // What stays is reported below.
         let _ = rustix::mount::unmount(point, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW);
     }
     match mount_points_below(dir)?.first() {

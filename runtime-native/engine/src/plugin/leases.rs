@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use creel_failure::Backoff;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::{oneshot, watch};
@@ -71,7 +72,7 @@ impl Leases {
             let path = file.path();
             // An unfinished write: the lease is as it was before.
             if path.extension().is_some_and(|extension| extension == "tmp") {
-                drop(fs::remove_file(path));
+                creel_failure::remove_leftover(path);
                 continue;
             }
             match read(&path) {
@@ -181,7 +182,7 @@ impl Leases {
     }
 
     async fn undo(&self, id: i64, waiters: &mut Option<watch::Sender<()>>) {
-        let (begun, mut pause) = (Instant::now(), FIRST_RETRY);
+        let (begun, mut delays) = (Instant::now(), Backoff::new(FIRST_RETRY, LAST_RETRY));
         loop {
             let Some(Lease {
                 plugin,
@@ -206,8 +207,7 @@ impl Leases {
                     break tracing::warn!(%error, "a plugin may keep something that is not needed any more");
                 }
             }
-            sleep(pause).await;
-            pause = LAST_RETRY.min(pause * 2);
+            sleep(delays.next_delay()).await;
         }
         self.delete(id);
     }
@@ -221,7 +221,7 @@ impl Leases {
     }
 
     fn delete(&self, id: i64) {
-        let _ = fs::remove_file(self.dir.join(id.to_string()));
+        creel_failure::remove_leftover(self.dir.join(id.to_string()));
         self.all().remove(&id);
     }
 }

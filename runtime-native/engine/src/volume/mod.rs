@@ -145,6 +145,7 @@ impl Volumes {
         let (driver, is_local) = (self.driver_of(&name), self.records.get(&name).is_none());
         let removal = tokio::spawn(async move { driver.remove(&name).await });
         if is_local {
+            // The engine may have been killed before it made the volume.
             let _ = removal.await;
         }
     }

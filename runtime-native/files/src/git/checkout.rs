@@ -70,10 +70,10 @@ async fn run(request: &GitRequest, directory: &Path, output: GitOutput) -> Resul
         if !keep {
             remove_git_files(&work, has_submodules)?;
         } else {
-            let _ = fs::remove_file(work.join(".git/FETCH_HEAD"));
+            creel_failure::remove_leftover(work.join(".git/FETCH_HEAD"));
         }
         move_up(&work, &subdirectory, &directory)?;
-        let _ = fs::remove_file(hosts);
+        creel_failure::remove_leftover(hosts);
         match time.and_then(|time| time.trim().parse().ok()) {
             Some(time) => clamp_times(&directory, time),
             None => Ok(()),

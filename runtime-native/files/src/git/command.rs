@@ -258,13 +258,15 @@ fn run(command: Command, running: &Running, output: &GitOutput) -> std::result::
     let (text, messages) = std::thread::scope(|scope| {
         let messages = scope.spawn(|| stderr.map(|stream| read_messages(stream, output)));
         let mut text = Vec::new();
-        if let Some(stream) = stdout {
-            let _ = stream.take(MAX_OUTPUT).read_to_end(&mut text);
-        }
-        (text, messages.join().ok().flatten().unwrap_or_default())
+        let read = stdout.map_or(Ok(0), |stream| stream.take(MAX_OUTPUT).read_to_end(&mut text));
+        (
+            read.map(|_| text),
+            messages.join().ok().flatten().unwrap_or_default(),
+        )
     });
     let status = running.wait(child).map_err(|e| FilesError::io("run git", e))?;
     if status.success() {
+        let text = text.map_err(|e| FilesError::io("read git's output", e))?;
         return Ok(String::from_utf8_lossy(&text).into_owned());
     }
     let error = explain(&messages, status);

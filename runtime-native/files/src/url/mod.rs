@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use creel_distribution::registry::{RegistryOptions, http_client};
+use creel_failure::Backoff;
 use creel_storage::Digest;
 use reqwest::header::LAST_MODIFIED;
 use reqwest::{Client, Response, StatusCode, Url};
@@ -64,15 +65,14 @@ pub async fn fetch_url(
         silence: options.silence_timeout,
         progress,
     };
-    let mut delay = options.retry_delay;
+    let mut delays = Backoff::new(options.retry_delay, Duration::MAX);
     for _ in 1..MAX_ATTEMPTS {
         match fetch.attempt().await {
             Err(Failure {
                 is_temporary: true, ..
-            }) => tokio::time::sleep(delay).await,
+            }) => tokio::time::sleep(delays.next_delay()).await,
             other => return other.map_err(|failure| failure.error),
         }
-        delay *= 2;
     }
     fetch.attempt().await.map_err(|failure| failure.error)
 }
@@ -210,6 +210,7 @@ fn modified(response: &Response) -> SystemTime {
 fn shown(url: &Url) -> String {
     let mut url = url.clone();
     url.set_query(None);
+    // Fails only for URLs that cannot have one.
     let _ = url.set_password(None);
     url.to_string()
 }

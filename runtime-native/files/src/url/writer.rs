@@ -38,7 +38,7 @@ struct Partial(PathBuf);
 
 impl Drop for Partial {
     fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
+        creel_failure::remove_leftover(&self.0);
     }
 }
 

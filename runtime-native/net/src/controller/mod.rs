@@ -3,6 +3,8 @@
 mod data_path;
 mod sandboxes;
 
+use creel_failure::OrWarn;
+
 use crate::address::Family;
 use crate::conntrack::ConntrackFlusher;
 use crate::dns::Dns;
@@ -214,9 +216,7 @@ impl Controller {
             controller.rebuild_host_table()?;
             controller.save_network(&id)
         };
-        finish(self).inspect_err(|_| {
-            let _ = self.remove_network(&id);
-        })
+        finish(self).inspect_err(|_| self.remove_network(&id).or_warn("remove an unfinished network"))
     }
 
     /// Sets the name that users see, which is the domain of the names on the network.

@@ -1,5 +1,7 @@
 //! Creates and deletes sandboxes.
 
+use creel_failure::OrWarn;
+
 use super::{Controller, checked_id, veth_name};
 use crate::error::{Error, Kind, Result};
 use crate::model::{DnsConfig, Endpoint};
@@ -23,7 +25,8 @@ impl Controller {
         let sandbox = Sandbox::create(&path, id, dns, prepared)?;
         self.sandboxes.insert(id.to_string(), sandbox);
         self.save_sandbox(id).inspect_err(|_| {
-            let _ = self.delete_sandboxes(&[id.to_string()]);
+            self.delete_sandboxes(&[id.to_string()])
+                .or_warn("delete an unfinished sandbox")
         })?;
         Ok(path)
     }

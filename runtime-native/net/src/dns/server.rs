@@ -146,6 +146,7 @@ impl Dns {
         }
         let (done, wait) = oneshot::channel();
         if self.send(Command::Stop(served, done)).is_ok() {
+            // If the thread has ended, so have its sockets.
             let _ = wait.blocking_recv();
         }
     }

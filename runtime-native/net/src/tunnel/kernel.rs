@@ -1,5 +1,7 @@
 //! The kernel's WireGuard, by generic netlink.
 
+use creel_failure::OrWarn;
+
 use super::key::PrivateKey;
 use super::{INTERFACE, KEEPALIVE_SECONDS, PeerConfig, Peers, PublicKey};
 use crate::error::{Context, Error, Kind, Result};
@@ -52,7 +54,8 @@ impl KernelWireguard {
         host.delete(temporary_name)?;
         let index = host.add_wireguard(temporary_name)?;
         host.move_to(index, netns, Some(INTERFACE)).inspect_err(|_| {
-            let _ = host.delete(temporary_name);
+            host.delete(temporary_name)
+                .or_warn("delete an unfinished WireGuard device")
         })?;
         let mut made = Self::open(netns)?;
         let mut m = made.message(SET_DEVICE);
@@ -120,6 +123,7 @@ impl KernelWireguard {
         let mut read = read;
         self.socket
             .query_each(self.message(GET_DEVICE), true, |_, payload| {
+                // `None` for a message without peers.
                 let _ = read(payload);
             })
             .context(|| "read the peers of the WireGuard interface".into())?;

@@ -36,7 +36,7 @@ fn create(path: &Path) -> io::Result<()> {
     let mut bytes = [0u8; 32];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
     let new = path.with_extension("new");
-    let _ = fs::remove_file(&new);
+    creel_failure::remove_leftover(&new);
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).mode(0o600);
     options.open(&new)?.write_all(&bytes)?;

@@ -15,6 +15,7 @@ use crate::netns::{self, Netns};
 use crate::overlay::underlay_mtu;
 use crate::peer_keys::{PresharedKey, PublicKey};
 use crate::sysctl;
+use creel_failure::OrWarn;
 use kernel::KernelWireguard;
 use key::PrivateKey;
 use serde::{Deserialize, Serialize};
@@ -101,7 +102,7 @@ impl Tunnel {
                     let created = self.create(host, host_links, address, udp_port(vxlan_port));
                     created.inspect_err(|_| {
                         if is_new {
-                            let _ = remove(&self.netns_path());
+                            remove(&self.netns_path()).or_warn("remove an unfinished tunnel");
                         }
                     })?
                 }

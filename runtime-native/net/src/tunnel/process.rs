@@ -163,6 +163,7 @@ impl Device {
             TunnResult::Done | TunnResult::WriteToTunnelV6(..) => {}
             TunnResult::WriteToTunnelV4(packet, source) => {
                 if source == peer.address {
+                    // Like a packet that the network has lost.
                     let _ = (&self.tun).write(packet);
                 }
             }
@@ -200,6 +201,7 @@ impl Device {
                 Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => continue,
                 Err(e) => format!("{e}\n"),
             };
+            // The client may have gone.
             let _ = (&stream).write_all(answer.as_bytes());
         }
     }

@@ -3,7 +3,7 @@
 use super::{INTERFACE, Peers, key_file};
 use crate::error::{Context, Error, Kind, Result};
 use crate::netns::Netns;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -42,7 +42,7 @@ impl UserSpaceWireguard {
             .run(|| UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)))?
             .context(|| format!("open UDP port {port} for encrypted networks"))?;
         let control = control_socket(dir);
-        let _ = fs::remove_file(&control);
+        creel_failure::remove_leftover(&control);
         let listener = UnixListener::bind(&control).context(|| format!("listen on {}", control.display()))?;
         spawn(program, dir, [listener.into(), tun, udp.into()])
             .context(|| format!("start {}", program.display()))?;

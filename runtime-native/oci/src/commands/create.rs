@@ -119,15 +119,15 @@ pub fn make(
     store.reserve(&options.id)?;
     // A cgroup with processes in it belongs to something else, and deleting the container would kill them.
     if !Cgroup::new(&cgroup).pids().is_empty() {
+        // The first error is the one to report.
         let _ = store.release(&options.id);
         return Err(format!("the cgroup {cgroup} is in use: it has processes in it"));
     }
     let made = make_in(store, options, spec, unit, stdio, &cgroup);
     if made.is_err() {
+        // The first error is the one to report.
         let _ = Cgroup::new(&cgroup).kill_and_remove();
-        if let Some(unit) = unit {
-            let _ = systemd::stop(&unit.name);
-        }
+        let _ = unit.map(|unit| systemd::stop(&unit.name));
         let _ = store.release(&options.id);
     }
     made

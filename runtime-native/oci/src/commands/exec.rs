@@ -244,7 +244,7 @@ fn execute(global: &Global, options: &Options) -> Outcome<u8> {
                 .map_err(|err| err.to_string())
         })
     });
-    let _ = std::fs::remove_file(&file);
+    creel_failure::remove_leftover(&file);
     let pid = result?;
     if let Some(path) = &options.pid_file {
         write_pid(path, pid)?;

@@ -40,6 +40,7 @@ pub fn run(global: &Global, arguments: Parser) -> Outcome<u8> {
     };
     let record = create::make(&store, &options, &spec, unit.as_ref(), stdio)?;
     if let Err(text) = start::begin(global, &store, &record) {
+        // The first error is the one to report.
         let _ = delete::remove(global, &store, &record);
         return Err(text);
     }
@@ -51,6 +52,7 @@ pub fn run(global: &Global, arguments: Parser) -> Outcome<u8> {
         None => Ok(helper::wait_and_forward(record.pid) as u8),
     };
     if code.is_err() {
+        // It may have ended already.
         let _ = kill::send(&record, libc::SIGKILL);
     }
     if !options.keep

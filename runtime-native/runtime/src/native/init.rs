@@ -107,6 +107,7 @@ pub(super) fn run(
     if let Some(state) = state
         && let Err(err) = run_hooks(plan.spec, HookPoint::StartContainer, &state)
     {
+        // The exit code tells of the failure too.
         let _ = writeln!(std::io::stderr(), "{err}");
         // SAFETY: as above.
         unsafe { libc::_exit(1) };
@@ -225,8 +226,9 @@ pub(super) fn choose_apparmor_profile(process: &Process) -> Outcome<()> {
 }
 
 /// Creates the working directory if it is on a mount that lacks it, but not through links of /proc, which may lead out of the
-/// container. Entering the directory reports a failure.
+/// container.
 fn create_working_directory(process: &Process) {
+    // Entering the directory reports a failure.
     let _ = create_dir_all(Path::new("/"), process.cwd(), 0o755);
 }
 

@@ -74,7 +74,7 @@ impl OciRuntime for NativeRuntime {
                 .write_all(b"1")
                 .map_err(|err| RuntimeError::io("write", &path, err)),
         };
-        let _ = fs::remove_file(&path);
+        creel_failure::remove_leftover(&path);
         Some(result)
     }
 

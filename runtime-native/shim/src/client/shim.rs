@@ -80,6 +80,7 @@ impl Shim {
     pub async fn start_or_delete(&self) -> Result<(), ShimError> {
         let started = self.start().await;
         if started.is_err() {
+            // The first error is the one to report, and `cleanup` removes what stays.
             let _ = self.delete().await;
         }
         started
@@ -217,7 +218,7 @@ impl Shim {
         let with = sockets.as_ref().map(|(_, theirs)| theirs.as_raw_fd());
         let result = self.ask(&Request::Exec(request), with, Some(LIMIT)).await;
         if result.is_err() {
-            let _ = fs::remove_file(&process_file);
+            creel_failure::remove_leftover(&process_file);
         }
         match result? {
             Reply::Process { pid, .. } => Ok((pid, sockets.map(|(ours, _)| ours))),

@@ -148,7 +148,7 @@ impl LogFile {
     pub(super) fn close(mut self) {
         if let Some(helper) = self.compressing.take().filter(|helper| !helper.finished(LAST)) {
             helper.kill();
-            let _ = fs::remove_file(unfinished(&rotated(&self.config.path, 1)));
+            creel_failure::remove_leftover(unfinished(&rotated(&self.config.path, 1)));
         }
     }
 
@@ -244,7 +244,7 @@ fn compress(mut full: File, path: &Path) -> io::Result<()> {
         .and_then(|_| encoder.finish())
         .map(drop);
     if let Err(err) = written {
-        let _ = fs::remove_file(&target);
+        creel_failure::remove_leftover(&target);
         return Err(err);
     }
     fs::rename(&target, compressed(path))?;

@@ -14,6 +14,7 @@ pub(super) fn encode(stream: Stream, text: &[u8], time: &str, attributes: &str, 
     } else {
         "stderr"
     };
+    // Writing to memory does not fail.
     let _ = writeln!(out, "\",\"stream\":\"{name}\",{attributes}\"time\":\"{time}\"}}");
 }
 
@@ -35,6 +36,7 @@ fn escape(text: &[u8], out: &mut Vec<u8>) {
                 '\n' => out.extend_from_slice(b"\\n"),
                 '\r' => out.extend_from_slice(b"\\r"),
                 '\0'..='\u{1f}' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
+                    // Writing to memory does not fail.
                     let _ = write!(out, "\\u{:04x}", character as u32);
                 }
                 _ => out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),

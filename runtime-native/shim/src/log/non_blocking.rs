@@ -130,6 +130,7 @@ fn write_all(socket: &OwnedFd, mut writer: Writer) {
         && size > 0
     {
         if buffer[0] == NOTICE {
+            // With a full disk it is lost, like lines.
             let _ = writer.notice(&buffer[1..size]);
             continue;
         }
@@ -141,5 +142,6 @@ fn write_all(socket: &OwnedFd, mut writer: Writer) {
         // With a full disk lines are lost.
         let _ = writer.write(stream, &buffer[1..size]);
     }
+    // Nobody is left to tell.
     let _ = writer.finish();
 }

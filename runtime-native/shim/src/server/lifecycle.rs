@@ -67,7 +67,7 @@ impl Server {
             take_console(console, &mut self.init.streams).map(|()| pid)
         });
         if self.request.terminal {
-            let _ = fs::remove_file(self.request.bundle.state_dir.join("console.sock"));
+            creel_failure::remove_leftover(self.request.bundle.state_dir.join("console.sock"));
         }
         let started = created.and_then(|pid| {
             let started = self.request.start && self.start_at_once()?;
@@ -173,7 +173,7 @@ impl Server {
                 console,
                 mut streams,
             } => {
-                let _ = fs::remove_file(self.request.bundle.state_dir.join(console_name(&id)));
+                creel_failure::remove_leftover(self.request.bundle.state_dir.join(console_name(&id)));
                 match result.and_then(|pid| take_console(console, &mut streams).map(|()| pid)) {
                     Ok(pid) => {
                         self.execs.insert(
@@ -245,6 +245,7 @@ impl Server {
         let cgroup = Cgroup::new(&self.request.bundle.cgroup);
         // Without a PID namespace of its own, the container's other processes outlive the first one.
         if cgroup.is_occupied() {
+            // Removing the cgroup kills them again.
             let _ = cgroup.signal_all(libc::SIGKILL);
         }
         let exit = exit_status(status, cgroup.oom_kills() > 0);
@@ -278,8 +279,9 @@ impl Server {
             .retain(|_, process| process.exit.is_none() || process.streams.waiting());
     }
 
-    /// Removes the cgroup and the runtime's files. What cannot be removed now is left to `cleanup`.
+    /// Removes the cgroup and the runtime's files.
     fn remove_files(&mut self) {
+        // What cannot be removed now is left to `cleanup`.
         let _ = self.runtime.delete(&self.request.bundle);
         let _ = creel_runtime::remove_state_dir(&self.request.bundle.state_dir.join("exec"));
     }

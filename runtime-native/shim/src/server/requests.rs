@@ -68,6 +68,7 @@ impl Server {
             Request::Delete => {
                 self.delete_requests.push(connection);
                 if self.ended.is_none() {
+                    // It may have ended meanwhile.
                     let _ = self.kill(libc::SIGKILL, false, None);
                 }
             }
@@ -120,6 +121,7 @@ impl Server {
             _ => return Err(conflict("the container is not running")),
         }
         if let Err(err) = self.runtime.pause(&self.request.bundle) {
+            // The first error is the one to report.
             let _ = self.runtime.resume(&self.request.bundle);
             return Err(err.into());
         }
@@ -191,7 +193,7 @@ impl Server {
                 .oci_runtime()
                 .exec(&container.bundle, &request.process_file, stdio)
                 .map_err(Failure::from);
-            let _ = std::fs::remove_file(&request.process_file);
+            creel_failure::remove_leftover(&request.process_file);
             result
         });
         let helper = helper.map_err(|err| internal(&err))?;

@@ -168,7 +168,7 @@ impl Pool {
         let Ok(node) = self.activate(id, &name) else {
             return Ok(());
         };
-        // Returns its own blocks to the file system below the pool.
+        // Returns its own blocks to the file system below the pool. If that fails, the pool still reuses them.
         let _ = run("blkdiscard", &[&node, "--force"]);
         dmsetup(&["remove", "--retry", &name])?;
         self.message(&format!("delete {id}"))

@@ -267,6 +267,7 @@ impl Root {
                 Ok(size)
             });
         if made.is_err() {
+            // It may not exist, and the first error is the one to report.
             let _ = rustix::fs::unlinkat(parent, &new, AtFlags::empty());
         }
         made

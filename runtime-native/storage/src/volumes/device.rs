@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::net::{IpAddr, ToSocketAddrs};
 
+use creel_failure::OrWarn;
 use rustix::mount::MountFlags;
 
 use super::Volume;
@@ -111,7 +112,7 @@ impl Device {
             // The kernel applies the flags of a bind mount only in a second call.
             let set = rustix::mount::mount_remount(target, MountFlags::BIND | self.flags, "");
             return set.map_err(|e| {
-                let _ = crate::tree::unmount(target);
+                crate::tree::unmount(target).or_warn("unmount an unfinished mount");
                 failed(e.into())
             });
         }

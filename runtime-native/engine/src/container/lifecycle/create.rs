@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use creel_failure::OrWarn;
 use creel_runtime::kernel_features::KernelFeatures;
 
 use crate::blocking::blocking;
@@ -118,15 +119,23 @@ impl Containers {
             blocking(move || {
                 let paths = containers.runtime_paths(&container);
                 secrets::unmount(&paths.secrets_dir);
+                // Missing if the creation has not come that far.
                 let _ = paths.state_dir.parent().map(creel_runtime::remove_state_dir);
-                let _ = containers.storage.remove(&container.id);
-                let _ = mounts::images::remove(&*containers.storage, &container.definition());
-                let _ = creel_runtime::remove_state_dir(container.dir.path());
+                containers
+                    .storage
+                    .remove(&container.id)
+                    .or_warn("remove the root of a failed creation");
+                mounts::images::remove(&*containers.storage, &container.definition())
+                    .or_warn("remove the mounted images of a failed creation");
+                container.dir.remove().or_warn("remove an unfinished container");
                 Ok(())
             })
             .await?;
             for volume in &volumes {
-                let _ = self.volumes.discard(volume).await;
+                self.volumes
+                    .discard(volume)
+                    .await
+                    .or_warn("remove a volume of a failed creation");
             }
             return Err(error);
         }

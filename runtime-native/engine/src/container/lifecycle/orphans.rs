@@ -48,6 +48,7 @@ impl RunFiles {
 
     /// Removes the run's directory, and the container's if it is empty then.
     fn remove_dirs(&self) {
+        // The shim may have removed the first, and a new run may use the second.
         let _ = creel_runtime::remove_state_dir(&self.state_dir);
         let _ = self.state_dir.parent().map(fs::remove_dir);
     }

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use creel_failure::OrWarn;
+
 use crate::blocking::blocking;
 use crate::container::record::{ContainerDir, State};
 use crate::container::spec::validate;
@@ -52,7 +54,7 @@ impl Containers {
                 .create(&[])
                 .and_then(|()| dir.save_state(&state))
                 .and_then(|()| dir.create_definition(&definition));
-            created.inspect_err(|_| drop(dir.remove()))?;
+            created.inspect_err(|_| dir.remove().or_warn("remove an unfinished container"))?;
             Ok(Arc::new(Container::new(dir, definition, state)))
         })
         .await

@@ -4,6 +4,8 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use creel_failure::OrWarn;
+
 use crate::blocking::blocking;
 use crate::container::Container;
 use crate::container::Containers;
@@ -57,10 +59,12 @@ impl Containers {
         })?;
         let removed = self.remove_parts(container, volumes).await;
         if let Err(error) = removed {
-            let _ = container.update(|state| {
-                state.status = Status::Dead;
-                state.error.clone_from(&error.text);
-            });
+            container
+                .update(|state| {
+                    state.status = Status::Dead;
+                    state.error.clone_from(&error.text);
+                })
+                .or_warn("save a container's state");
             return Err(error.context(format_args!("cannot remove container \"/{}\"", container.name())));
         }
         if let Ok(image) = container.definition().image_id.parse() {

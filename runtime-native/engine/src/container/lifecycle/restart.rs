@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use creel_failure::Backoff;
+
 use crate::container::Container;
 use crate::container::Containers;
 use crate::container::record::{State, Status};
 use crate::error::{ErrorCode, Result};
 use crate::proto::{RestartPolicy, StopRequest};
 
-const FIRST_DELAY: Duration = Duration::from_millis(100);
-const MAX_DELAY: Duration = Duration::from_secs(60);
 /// A container that ran for this long is restarted after the first delay again.
 const STABLE_NANOS: i64 = 10_000_000_000;
 
@@ -84,23 +84,22 @@ pub(crate) fn wants_restart(policy: &RestartPolicy, state: &State, exit_code: i3
 
 impl Container {
     pub(crate) fn next_restart_delay(&self, lasted_nanos: i64) -> Duration {
-        let mut delay = self.restart_delay.lock().expect("no panic while locked");
-        *delay = restart_backoff(*delay, lasted_nanos);
-        *delay
+        let mut delays = self.restart_delays.lock().expect("no panic while locked");
+        restart_delay(&mut delays, lasted_nanos)
     }
 
     /// The next restart uses the first delay again.
     pub(crate) fn reset_restart_delay(&self) {
-        *self.restart_delay.lock().expect("no panic while locked") = Duration::ZERO;
+        self.restart_delays.lock().expect("no panic while locked").reset();
     }
 }
 
 /// The delay before the next restart: twice the last one, unless the container ran long enough.
-fn restart_backoff(before: Duration, lasted_nanos: i64) -> Duration {
-    if lasted_nanos >= STABLE_NANOS || before.is_zero() {
-        return FIRST_DELAY;
+fn restart_delay(delays: &mut Backoff, lasted_nanos: i64) -> Duration {
+    if lasted_nanos >= STABLE_NANOS {
+        delays.reset();
     }
-    (before * 2).min(MAX_DELAY)
+    delays.next_delay()
 }
 
 #[cfg(test)]
@@ -109,11 +108,8 @@ mod tests {
 
     #[test]
     fn delays_double_up_to_a_minute_and_begin_again_after_ten_seconds() {
-        let mut delay = Duration::ZERO;
-        let mut next = |lasted_nanos| {
-            delay = restart_backoff(delay, lasted_nanos);
-            delay.as_millis()
-        };
+        let mut delays = crate::container::handle::RESTART_DELAYS;
+        let mut next = |lasted_nanos| restart_delay(&mut delays, lasted_nanos).as_millis();
         let first: Vec<_> = (0..12).map(|_| next(9_999_999_999)).collect();
         assert_eq!(
             first,

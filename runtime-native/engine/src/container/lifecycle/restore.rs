@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use creel_failure::OrWarn;
 use creel_runtime::ContainerState;
 use creel_shim::client::{Shim, ShimError};
 
@@ -134,7 +135,7 @@ impl Containers {
                     for volume in dir.pending_volumes() {
                         self.volumes.discard_at_start(volume).await;
                     }
-                    let _ = dir.remove();
+                    dir.remove().or_warn("remove an unfinished container");
                 }
                 Err(error) => {
                     tracing::error!(container = id, %error, "the container's record cannot be read; the container is ignored")
@@ -253,6 +254,7 @@ impl Containers {
                     for mounted in ["files", "shm", "rootfs"] {
                         secrets::unmount_and_remove(&entry.path().join(mounted));
                     }
+                    // It stays while it has runs, and goes with the last of them.
                     let _ = fs::remove_dir(entry.path());
                 }
             }
@@ -288,12 +290,14 @@ impl Containers {
                 }
                 let policy = container.definition().spec.restart.clone().unwrap_or_default();
                 if state.status == Status::Restarting || restarts_with_the_engine(&policy, &state) {
-                    let _ = container.update(|s| {
-                        if s.status != Status::Restarting {
-                            s.restart_count = 0;
-                        }
-                        s.status = Status::Restarting;
-                    });
+                    container
+                        .update(|s| {
+                            if s.status != Status::Restarting {
+                                s.restart_count = 0;
+                            }
+                            s.status = Status::Restarting;
+                        })
+                        .or_warn("save a container's state");
                     return Some(container);
                 } else if state.status == Status::Exited {
                     if let Some(secrets) = self.secrets_dir(&container) {
@@ -349,11 +353,13 @@ impl Containers {
         );
         self.handle_exit(container.clone(), exit).await;
         // A restart along with the engine does not count as one of the container's.
-        let _ = container.update(|state| {
-            if matches!(state.status, Status::Restarting | Status::Running) {
-                state.restart_count = 0;
-            }
-        });
+        container
+            .update(|state| {
+                if matches!(state.status, Status::Restarting | Status::Running) {
+                    state.restart_count = 0;
+                }
+            })
+            .or_warn("save a container's state");
     }
 
     /// Resumes a container that was frozen for a commit, or whose pause was not recorded; corrects the state if its processes

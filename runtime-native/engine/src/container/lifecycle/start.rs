@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use creel_failure::OrWarn;
 use creel_net::DnsConfig;
 use creel_runtime::spec::NamespaceMode;
 use creel_shim::client::{Shim, ShimError};
@@ -113,7 +114,7 @@ impl Containers {
         let passing =
             was_restarting && (may_pass || definition.plugin.is_some()) && !self.shutdown.has_begun();
         let mut retry = false;
-        let _ = self.record_stopped(container, |state| {
+        self.record_stopped(container, |state| {
             retry = passing && wants_restart(&policy, state, exit_code);
             state.exit_code = exit_code;
             state.error.clone_from(&error.text);
@@ -123,7 +124,8 @@ impl Containers {
             } else if state.started_nanos != 0 || was_restarting {
                 state.status = Status::Exited;
             }
-        });
+        })
+        .or_warn("save a container's state");
         if retry {
             self.restart_after(container.clone(), container.next_restart_delay(0));
             return Err(error);

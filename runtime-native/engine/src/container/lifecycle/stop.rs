@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use std::time::Duration;
 
+use creel_failure::OrWarn;
 use creel_shim::client::{Shim, ShimError};
 use creel_shim::protocol::FailureKind;
 use tokio::sync::watch;
@@ -142,7 +143,7 @@ impl Containers {
         }
         self.emit_container(container, "kill", [("signal".to_owned(), signal.to_string())]);
         if paused {
-            // A frozen process handles no signal.
+            // A frozen process handles no signal. This fails if the signal has ended it already.
             let _ = shim.resume().await;
             container.update(|state| {
                 if state.status == Status::Paused {
@@ -199,6 +200,7 @@ impl Containers {
         }
         self.emit_container(&container, "kill", [("signal".to_owned(), signal.to_string())]);
         if let Some(shim) = shim.filter(|_| deadly && container.status() == Status::Paused) {
+            // The signal may have ended it already.
             let _ = shim.resume().await;
         }
         if deadly {
@@ -240,8 +242,10 @@ impl Containers {
             state.paused_to_commit = to_commit;
         });
         if let Err(error) = noted {
-            let _ = shim.resume().await;
-            let _ = container.update(|state| state.status = Status::Running);
+            shim.resume().await.or_warn("resume a container");
+            container
+                .update(|state| state.status = Status::Running)
+                .or_warn("save a container's state");
             return Err(error);
         }
         self.emit_container(&container, "pause", []);

@@ -1,6 +1,5 @@
 //! /etc/hostname, /etc/hosts and /etc/resolv.conf of a container, bind-mounted over the image's.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -70,10 +69,10 @@ impl EtcFiles<'_> {
                 address
             };
             let address = address.trim_start_matches('[').trim_end_matches(']');
-            let _ = writeln!(text, "{address}\t{name}");
+            text += &format!("{address}\t{name}\n");
         }
         for (address, names) in self.links {
-            let _ = writeln!(text, "{address}\t{names}");
+            text += &format!("{address}\t{names}\n");
         }
         let mut names = self.hostname.to_owned();
         if !self.domainname.is_empty() {
@@ -81,14 +80,14 @@ impl EtcFiles<'_> {
         }
         // The host name may be a full domain name.
         if let Some((host, _)) = names.clone().split_once('.') {
-            let _ = write!(names, " {host}");
+            names += &format!(" {host}");
         }
         let endpoints = self.endpoints.iter().map(visible);
         for address in endpoints
             .flat_map(|e| [e.address, e.address6])
             .filter(|a| !a.is_empty())
         {
-            let _ = writeln!(text, "{address}\t{names}");
+            text += &format!("{address}\t{names}\n");
         }
         text
     }
@@ -106,18 +105,18 @@ impl EtcFiles<'_> {
         };
         let mut text = String::from("# Written by Creel for this container.\n");
         for server in servers {
-            let _ = writeln!(text, "nameserver {server}");
+            text += &format!("nameserver {server}\n");
         }
         let search = or(dns.search, words(host, "search"));
         if !search.is_empty() && search != ["."] {
-            let _ = writeln!(text, "search {}", search.join(" "));
+            text += &format!("search {}\n", search.join(" "));
         }
         let mut options = or(dns.options, words(host, "options"));
         if self.resolver == Resolver::Embedded && !options.iter().any(|o| o.starts_with("ndots:")) {
             options.push("ndots:0".into());
         }
         if !options.is_empty() {
-            let _ = writeln!(text, "options {}", options.join(" "));
+            text += &format!("options {}\n", options.join(" "));
         }
         text
     }

@@ -102,6 +102,7 @@ pub fn unmount(dir: &Path) {
 /// Unmounts the directory and removes it.
 pub fn unmount_and_remove(dir: &Path) {
     unmount(dir);
+    // Most containers do not have it.
     let _ = fs::remove_dir(dir);
 }
 

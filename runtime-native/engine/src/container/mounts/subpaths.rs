@@ -108,6 +108,7 @@ fn unpin_all(dir: &Path) {
         // Removing fails if it is still a mount point.
         let _ = fs::remove_dir(&place).or_else(|_| fs::remove_file(&place));
     }
+    // Most containers do not have it.
     let _ = fs::remove_dir(dir);
 }
 

@@ -256,6 +256,7 @@ impl Containers {
         });
         let ended = tokio::time::timeout(limit, shim.wait_exec(&id)).await;
         if ended.is_err() {
+            // It may have ended meanwhile.
             let _ = shim.kill_exec(&id, libc::SIGKILL).await;
         }
         let printed = tokio::time::timeout(LAST_OUTPUT, printed).await;

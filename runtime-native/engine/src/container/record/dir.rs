@@ -66,7 +66,7 @@ impl ContainerDir {
     /// Removes the directory. The record goes first: as long as it exists, a restarted engine resumes what was begun.
     pub fn remove(&self) -> Result<()> {
         for name in [PENDING_VOLUMES, DEFINITION] {
-            let _ = fs::remove_file(self.file(name));
+            creel_failure::remove_leftover(self.file(name));
         }
         match creel_runtime::remove_state_dir(&self.0) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {

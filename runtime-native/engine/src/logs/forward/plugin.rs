@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use creel_failure::Backoff;
 use prost::Message as _;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::fs::{CWD, FileType, Mode};
@@ -21,8 +22,7 @@ use crate::ids;
 use crate::plugin::{CallError, Held, PluginAccess, PluginDirs, Timeouts, kind};
 use crate::proto::LogConfig;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(1);
-const LAST_PAUSE: Duration = Duration::from_secs(1);
+const POLL_DELAYS: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(1));
 
 /// The destination of a container whose log driver is a plugin.
 pub fn destination(definition: &Definition, mut log: LogConfig) -> Destination {
@@ -65,7 +65,7 @@ struct Fifo(PathBuf);
 
 impl Drop for Fifo {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
+        creel_failure::remove_leftover(&self.0);
     }
 }
 
@@ -120,28 +120,26 @@ impl Pipe {
     /// Returns when the plugin has read all of it, however long that takes: what is in the pipe would be lost with the plugin.
     pub(super) async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.sender.write_all(bytes).await?;
-        let mut pause = FIRST_PAUSE;
+        let mut delays = POLL_DELAYS;
         while rustix::io::ioctl_fionread(&self.sender)? > 0 {
             let mut poll = [PollFd::new(&self.sender, PollFlags::empty())];
             rustix::event::poll(&mut poll, Some(&Timespec::default()))?;
             if poll[0].revents().contains(PollFlags::ERR) {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
-            sleep(pause).await;
-            pause = LAST_PAUSE.min(pause * 2);
+            sleep(delays.next_delay()).await;
         }
         Ok(())
     }
 }
 
 async fn open_when_read(path: &Path) -> io::Result<pipe::Sender> {
-    let mut pause = FIRST_PAUSE;
+    let mut delays = POLL_DELAYS;
     loop {
         match pipe::OpenOptions::new().open_sender(path) {
-            Err(error) if error.raw_os_error() == Some(libc::ENXIO) => sleep(pause).await,
+            Err(error) if error.raw_os_error() == Some(libc::ENXIO) => sleep(delays.next_delay()).await,
             opened => return opened,
         }
-        pause = LAST_PAUSE.min(pause * 2);
     }
 }
 

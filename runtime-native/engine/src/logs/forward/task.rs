@@ -7,6 +7,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use creel_failure::Backoff;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -176,7 +177,7 @@ impl Forwarding {
             return Ok(true);
         }
         let batch = self.job.destination.encoder.encode(messages);
-        let mut wait = Duration::ZERO;
+        let mut delays = Backoff::new(self.job.destination.retry_wait, MAX_WAIT);
         let mut failed = 0;
         loop {
             let had_connection = self.job.connection.is_some();
@@ -211,9 +212,8 @@ impl Forwarding {
                 self.rest.clear();
                 return Ok(true);
             }
-            wait = (wait * 2).max(self.job.destination.retry_wait).min(MAX_WAIT);
             tokio::select! {
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep(delays.next_delay()) => {}
                 changed = self.commands.changed() => if changed.is_err() { return Ok(false) },
             }
         }
