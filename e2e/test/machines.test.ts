@@ -13,6 +13,7 @@ import { makeBare } from "../src/bare-hosts.ts";
 import { program } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { busyboxImage } from "../src/images.ts";
+import { ask } from "../src/sites/sites.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
 import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/storefront.ts";
 import { Terminal } from "../src/terminal.ts";
@@ -197,6 +198,37 @@ describe("machines that become a cluster over SSH", function () {
     assert.match(await creel("cluster", "upgrade", "--package", second, ...named), /Upgraded 0 nodes/);
     await creel("service", "rm", "web");
   });
+
+  long(
+    "turns a load balancer away from a node before its upgrade, and takes it back afterwards",
+    async () => {
+      const route = ["hosts=web.internal", "https=off", "port=8080"].flatMap((it) => [
+        "-l",
+        `creel.http.${it}`,
+      ]);
+      await creel("service", "create", "-q", "--name", "web", ...route, "whoami");
+      /** Asks every node, as a balancer does, until only these say no. */
+      const refusing = (...wanted: string[]) =>
+        until(`only [${wanted}] refuse traffic`, async () => {
+          for (const name of ["node1", "node2", "node3"]) {
+            const { address } = fixture.lab.node(name);
+            const { status } = await ask(address, `http://${address}/.creel/ready`);
+            assert.equal(status, wanted.includes(name) ? 503 : 200, name);
+          }
+          return true;
+        });
+      const installed = () => hosts.sh("node3", "cat /usr/lib/creel/build/name");
+      await refusing();
+      const options = ["--package", build("balanced"), "--balancer-wait", "10s"];
+      const upgraded = creel("cluster", "upgrade", ...options, "root@node3");
+      await refusing("node3");
+      assert.notEqual(installed(), "balanced");
+      assert.match(await upgraded, /waiting for the load balancer\n.*sending the package/s);
+      assert.equal(installed(), "balanced");
+      await refusing();
+      await creel("service", "rm", "web");
+    },
+  );
 
   it("adds a node, and retires one with its tasks and its data", async () => {
     assert.match(await creel("node", "add", "root@node4", "--package", deb), /root@node4: worker at 10\.213/);
