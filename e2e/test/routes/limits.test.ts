@@ -5,10 +5,14 @@ import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { docker } from "../../src/cli.ts";
+import { docker, program } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { createSite, everywhere, prepareSites } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
+import { curl } from "./edge.ts";
+
+/** From the plain port of each proxy. */
+const TO_TLS_PORT = 443 - 80;
 
 /** Text to send, or seconds to wait. */
 type Step = string | number;
@@ -41,6 +45,29 @@ const CLIENTS: Record<string, [number, Step[]]> = {
   "an answer after 80 s": [200, [last("GET /?wait=80000")]],
 };
 
+/** The path and options of curl, which asks by TLS, once with HTTP/1.1 and once with HTTP/2. Creel must serve them all. */
+const CURLS: Record<string, string[]> = {
+  "a cookie of 60 KB": ["/", "-H", `Cookie: ${"a".repeat(60_000)}`],
+  "a URL of 60 KB": [`/${"a".repeat(60_000)}`],
+  "an upload of 20 MB": ["/", "-T", "{dir}/large"],
+  // curl sends 64 KiB, and then pauses; after a minute of that, nginx and Creel give up
+  "an upload that takes 90 s": ["/", "-T", "{dir}/small", "--limit-rate", "2000"],
+  "a download of 20 MB that takes 90 s": ["/large?bytes=20000000", "--limit-rate", "220000"],
+  "an answer after 80 s": ["/?wait=80000"],
+  "300 requests at once": ["/?wait=5000&n=[1-300]", "--no-globoff", "--parallel", "--parallel-max", "300"],
+};
+
+/** The different statuses that curl gets, or why it fails. */
+async function statuses(address: string, port: number, [path, ...options]: string[]): Promise<string> {
+  const quiet = ["--max-time", "300", "-o", "/dev/null", "-w", "%{http_code} "];
+  try {
+    const output = await curl(address, ...quiet, ...options, `https://a.internal:${port}${path}`);
+    return [...new Set(output.trim().split(" "))].join();
+  } catch (error) {
+    return `exit ${(error as { code: number }).code}`;
+  }
+}
+
 /** The last answer; empty if there is none. */
 async function visit(address: string, port: number, steps: Step[]): Promise<string> {
   let got = "";
@@ -57,25 +84,48 @@ if (process.env.CREEL_TEST_LONG)
     this.timeout(400_000);
     const fixture = useLab({ nodes: 1 });
 
-    it("serve the clients that nginx serves, and tell the others why not", async () => {
+    let address = "";
+    let dir = "";
+    /** Of Creel, nginx and Caddy. */
+    let ports: number[] = [];
+
+    before(async () => {
       const { lab } = fixture;
-      const { address } = lab.node("node1");
+      address = lab.node("node1").address;
+      dir = join(lab.dir, "node1");
       await prepareSites(lab);
       const entrypoint = ["--entrypoint", "/node /creel/e2e/src/sites/odd-app.ts"];
-      await createSite(lab, "site", { hosts: "a.internal", https: "off" }, ...entrypoint);
+      await createSite(lab, "site", { hosts: "a.internal", https: "optional" }, ...entrypoint);
       await everywhere(lab, "http://a.internal/", 200);
       const format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}:8000";
       const task = await docker(lab).ok("inspect", "-f", format, await docker(lab).ok("ps", "-q"));
-      const dir = join(lab.dir, "node1");
+      const pem = join(dir, "site.pem");
+      const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-"];
+      writeFileSync(
+        pem,
+        program("openssl", [
+          "req",
+          "-x509",
+          "-subj",
+          "/CN=self",
+          "-addext",
+          "subjectAltName=DNS:a.internal",
+          ...key,
+        ]).stdout,
+      );
       const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
         (it) => `${it}_temp_path ${dir}/${it};`,
       );
       writeFileSync(
         join(dir, "nginx.conf"),
         `daemon off; master_process off; user root; pid ${dir}/nginx.pid; events {}
-        http { access_log off; ${folders.join(" ")} server { listen 8081; location / { proxy_pass http://${task}; } } }`,
+        http { access_log off; ${folders.join(" ")} server { listen 8081; listen 8444 ssl http2;
+        ssl_certificate ${pem}; ssl_certificate_key ${pem}; location / { proxy_pass http://${task}; } } }`,
       );
-      writeFileSync(join(dir, "Caddyfile"), `{\nadmin off\n}\n:8082\nreverse_proxy ${task}\n`);
+      writeFileSync(
+        join(dir, "Caddyfile"),
+        `{\nadmin off\nauto_https off\n}\n:8082 {\nreverse_proxy ${task}\n}\n:8445 {\ntls ${pem} ${pem}\nreverse_proxy ${task}\n}\n`,
+      );
       const start = (...command: string[]): void => {
         const [runner = "", ...args] = lab.command("node1", ["env", `HOME=${dir}`, ...command]);
         // it ends with the lab
@@ -84,12 +134,36 @@ if (process.env.CREEL_TEST_LONG)
       start("nginx", "-c", join(dir, "nginx.conf"));
       const hasCaddy = lab.exec("node1", ["sh", "-c", "command -v caddy"]).code === 0;
       if (hasCaddy) start("caddy", "run", "--config", join(dir, "Caddyfile"));
-      const ports = hasCaddy ? [80, 8081, 8082] : [80, 8081];
+      ports = hasCaddy ? [80, 8081, 8082] : [80, 8081];
       for (const port of ports)
         await until(`port ${port} answers`, async () =>
           (await visit(address, port, [last("GET /")])).includes("site"),
         );
+    });
 
+    it("serve curl by TLS, fast and slow", async () => {
+      writeFileSync(join(dir, "small"), Buffer.alloc(180_000));
+      writeFileSync(join(dir, "large"), Buffer.alloc(20e6));
+      const row = async (client: string, protocol: string, given: string[]) => {
+        const args = [...given.map((arg) => arg.replace("{dir}", dir)), protocol];
+        const [creel, nginx, caddy] = await Promise.all(
+          ports.map((port) => statuses(address, port + TO_TLS_PORT, args)),
+        );
+        return { client, protocol, creel, nginx, caddy };
+      };
+      const rows = await Promise.all(
+        Object.entries(CURLS).flatMap(([client, args]) =>
+          ["--http1.1", "--http2"].map((flag) => row(client, flag, args)),
+        ),
+      );
+      console.table(rows);
+      assert.deepEqual(
+        rows.filter(({ creel }) => creel !== "200"),
+        [],
+      );
+    });
+
+    it("serve the clients that nginx serves, and tell the others why not", async () => {
       const rows = await Promise.all(
         Object.entries(CLIENTS).map(async ([client, [expected, steps]]) => {
           const answers = await Promise.all(ports.map((port) => visit(address, port, steps)));
