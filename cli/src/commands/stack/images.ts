@@ -6,6 +6,7 @@ import { IMAGE } from "../../compose/convert/specs.ts";
 import type { Context } from "../../context.ts";
 import type { Promotion } from "../../environments/promotion.ts";
 import { DaemonError } from "../../error.ts";
+import type { Client } from "../../rest/client.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
 type PullPolicy = "always" | "missing" | "never";
@@ -128,11 +129,7 @@ export class ImageLookups {
     if (id === undefined) return undefined;
     const { client } = this.#context;
     const query = { repo: service.toLowerCase().replace(/[_-]{2,}/g, "_"), tag: id.slice(0, 12) };
-    const local = await client
-      .call("GET /images/*name/json", { params: { name: image } })
-      .catch((error: unknown) => {
-        if (!(error instanceof DaemonError) || error.status !== 404) throw error;
-      });
+    const local = await imageOnManager(client, image);
     if (local?.Id.startsWith(`sha256:${id}`) && !this.#o.isPlan)
       await client.call("POST /images/*name/tag", { params: { name: local.Id }, query });
     const found = await this.#ask(`${query.repo}:${query.tag}`, "never");
@@ -173,5 +170,15 @@ export class ImageLookups {
       if (!(error instanceof DaemonError)) throw error;
       return { error: error.message };
     }
+  }
+}
+
+/** The image with this name or id; undefined if the manager does not have it. */
+export async function imageOnManager(client: Client, name: string): Promise<{ Id: string } | undefined> {
+  try {
+    return await client.call("GET /images/*name/json", { params: { name } });
+  } catch (error) {
+    if (error instanceof DaemonError && error.status === 404) return undefined;
+    throw error;
   }
 }

@@ -9,11 +9,10 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { environmentNamed } from "../../environments/file.ts";
 import { chooseImages, type Promotion } from "../../environments/promotion.ts";
-import { DaemonError } from "../../error.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { commitOf } from "./commit.ts";
 import { contextOf } from "./environment.ts";
-import { ImageLookups, type ImageOptions } from "./images.ts";
+import { ImageLookups, type ImageOptions, imageOnManager } from "./images.ts";
 import { findServices } from "./objects.ts";
 
 /** One end of a promotion. */
@@ -49,7 +48,7 @@ export async function promote(
   for (const [key, image] of choice.built) {
     const name = withDefaultTag(imageName(environment.stack, key, stack.model.services[key]?.image));
     const id = `${withoutDigest(name)}@${digestOf(image)}`;
-    await copyUnless(() => managerHas(target, id), image, source, target);
+    await copyUnless(async () => (await imageOnManager(client, id)) !== undefined, image, source, target);
     const { repository: repo, tag } = splitReference(name);
     if (!o.isPlan)
       await client.call("POST /images/*name/tag", { params: { name: id }, query: { repo, tag } });
@@ -97,16 +96,6 @@ async function settledState({
       `the update of ${unsettled.Spec.Name} has not ended: see creel -e ${name} why ${unsettled.Spec.Name}`,
     );
   return { services, commit: last?.Commit };
-}
-
-async function managerHas({ client }: Side, name: string): Promise<boolean> {
-  try {
-    await client.call("GET /images/*name/json", { params: { name } });
-    return true;
-  } catch (error) {
-    if (error instanceof DaemonError && error.status === 404) return false;
-    throw error;
-  }
 }
 
 /** Whether a node or the registry has the image. */
