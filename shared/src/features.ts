@@ -10,6 +10,7 @@ import type {
 import { LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "./interface-options.ts";
 import { hostnameOf } from "./node-name.ts";
 import { needsRules, routeLabels, validRoutesOf } from "./route-labels.ts";
+import { validRuleOf } from "./scale-labels.ts";
 import { hasSchedule } from "./schedule.ts";
 import { VERSION } from "./version.ts";
 
@@ -66,6 +67,9 @@ export const ROUTE_MAINTENANCE: Feature = { what: "the maintenance of a route", 
 /** Nodes that tell load balancers to stay away. */
 export const TRAFFIC_PAUSES: Feature = { what: "pausing a node's traffic", level: 3 };
 
+/** Replicas that follow a rule, and the nodes' numbers for it. */
+export const SCALING: Feature = { what: "a scaling rule", level: 3, everywhere: true, service: validRuleOf };
+
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {
   what: "a secret with a driver",
@@ -82,6 +86,7 @@ const FEATURES: readonly Feature[] = [
     service: ({ endpoint }) => endpoint?.ports.some(({ hostIp }) => hostIp !== ""),
   },
   SCHEDULES,
+  SCALING,
   SECRET_DRIVERS,
   { what: "allowing access to hosts", level: 0, cluster: (spec) => spec.allowHostAccess },
   { what: "a time for spreading replicas", level: 3, cluster: (spec) => spec.spreadAfter !== undefined },

@@ -4,6 +4,7 @@ import {
   featuresOfNetwork,
   featuresOfService,
   OUTLASTING,
+  SCALING,
   SCHEDULES,
   STORED_KINDS,
 } from "@creel/shared/features";
@@ -15,6 +16,7 @@ export function featuresOfActions(actions: Action[]): Feature[] {
   return [
     ...(has("writeObjects") ? [STORED_KINDS] : []),
     ...(has("setJobStatus") ? [SCHEDULES] : []),
+    ...(has("scaleService") ? [SCALING] : []),
     ...(has("resumeTasks") ? [OUTLASTING] : []),
   ];
 }

@@ -7,6 +7,7 @@ import type {
   PutNetwork,
   PutNode,
   PutService,
+  ScaleService,
   SetJobStatus,
   SetNodeStatus,
   SetRebalance,
@@ -158,6 +159,18 @@ export function setJobStatus(tx: Transaction, { serviceId, ifVersion, status }: 
   if (!existing?.jobStatus || !status) return deny("no_such_service", { id: serviceId });
   if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
   tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), jobStatus: status }));
+}
+
+export function scaleService(tx: Transaction, action: ScaleService): Outcome {
+  const { serviceId, ifVersion, replicas, scaling } = action;
+  const existing = tx.tables.services.get(serviceId);
+  if (existing?.spec.mode?.$case !== "replicated") return deny("no_such_service", { id: serviceId });
+  if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
+  const spec: ServiceSpec =
+    replicas === undefined
+      ? existing.spec
+      : { ...existing.spec, mode: { $case: "replicated", value: { replicas } } };
+  tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), spec, scaling }));
 }
 
 export function removeService(tx: Transaction, id: string): Outcome {

@@ -91,6 +91,8 @@ function applyAction(tx: Transaction, kind: NonNullable<Action["kind"]>): Outcom
       return objects.removeService(tx, kind.value);
     case "setUpdateStatus":
       return objects.setUpdateStatus(tx, kind.value);
+    case "scaleService":
+      return objects.scaleService(tx, kind.value);
     case "setJobStatus":
       return objects.setJobStatus(tx, kind.value);
     case "allocateService":

@@ -24,6 +24,7 @@ import {
   Rebalance,
   Revision,
   Rotation,
+  Scaling,
   Secret,
   Service,
   Task,
@@ -87,6 +88,7 @@ export interface Action {
     | { $case: "putVolume"; value: PutVolume }
     | { $case: "writeObjects"; value: WriteObjects }
     | { $case: "resumeTasks"; value: ResumeTasks }
+    | { $case: "scaleService"; value: ScaleService }
     | undefined;
 }
 
@@ -106,6 +108,14 @@ export interface PutService {
   ifVersion: number;
   /** set for a rollback; absent: the updater determines it */
   updateStatus: UpdateStatus | undefined;
+}
+
+/** Leaves the rest of the spec, the previous spec and the state of an update as they are. */
+export interface ScaleService {
+  serviceId: string;
+  ifVersion: number;
+  replicas?: number | undefined;
+  scaling: Scaling | undefined;
 }
 
 export interface PutNetwork {
@@ -545,6 +555,9 @@ export const Action: MessageFns<Action> = {
       case "resumeTasks":
         ResumeTasks.encode(message.kind.value, writer.uint32(1282).fork()).join();
         break;
+      case "scaleService":
+        ScaleService.encode(message.kind.value, writer.uint32(1522).fork()).join();
+        break;
     }
     return writer;
   },
@@ -810,6 +823,14 @@ export const Action: MessageFns<Action> = {
             message.kind = { $case: "resumeTasks", value: ResumeTasks.decode(reader, reader.uint32()) };
             continue;
           }
+          case 190: {
+            if (tag !== 1522) {
+              break;
+            }
+
+            message.kind = { $case: "scaleService", value: ScaleService.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -948,6 +969,10 @@ export const Action: MessageFns<Action> = {
         ? { $case: "resumeTasks", value: ResumeTasks.fromJSON(object.resumeTasks) }
         : isSet(object.resume_tasks)
         ? { $case: "resumeTasks", value: ResumeTasks.fromJSON(object.resume_tasks) }
+        : isSet(object.scaleService)
+        ? { $case: "scaleService", value: ScaleService.fromJSON(object.scaleService) }
+        : isSet(object.scale_service)
+        ? { $case: "scaleService", value: ScaleService.fromJSON(object.scale_service) }
         : undefined,
     };
   },
@@ -1016,6 +1041,8 @@ export const Action: MessageFns<Action> = {
       obj.writeObjects = WriteObjects.toJSON(message.kind.value);
     } else if (message.kind?.$case === "resumeTasks") {
       obj.resumeTasks = ResumeTasks.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "scaleService") {
+      obj.scaleService = ScaleService.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -1209,6 +1236,12 @@ export const Action: MessageFns<Action> = {
       case "resumeTasks": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "resumeTasks", value: ResumeTasks.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "scaleService": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "scaleService", value: ScaleService.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -1505,6 +1538,133 @@ export const PutService: MessageFns<PutService> = {
     message.ifVersion = object.ifVersion ?? 0;
     message.updateStatus = (object.updateStatus !== undefined && object.updateStatus !== null)
       ? UpdateStatus.fromPartial(object.updateStatus)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseScaleService(): ScaleService {
+  return { serviceId: "", ifVersion: 0, replicas: undefined, scaling: undefined };
+}
+
+export const ScaleService: MessageFns<ScaleService> = {
+  encode(message: ScaleService, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.ifVersion !== 0) {
+      writer.uint32(16).uint64(message.ifVersion);
+    }
+    if (message.replicas !== undefined) {
+      writer.uint32(24).uint64(message.replicas);
+    }
+    if (message.scaling !== undefined) {
+      Scaling.encode(message.scaling, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ScaleService {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseScaleService();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ifVersion = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.replicas = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.scaling = Scaling.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ScaleService {
+    return {
+      serviceId: isSet(object.serviceId)
+        ? globalThis.String(object.serviceId)
+        : isSet(object.service_id)
+        ? globalThis.String(object.service_id)
+        : "",
+      ifVersion: isSet(object.ifVersion)
+        ? globalThis.Number(object.ifVersion)
+        : isSet(object.if_version)
+        ? globalThis.Number(object.if_version)
+        : 0,
+      replicas: isSet(object.replicas) ? globalThis.Number(object.replicas) : undefined,
+      scaling: isSet(object.scaling) ? Scaling.fromJSON(object.scaling) : undefined,
+    };
+  },
+
+  toJSON(message: ScaleService): unknown {
+    const obj: any = {};
+    if (message.serviceId !== "") {
+      obj.serviceId = message.serviceId;
+    }
+    if (message.ifVersion !== 0) {
+      obj.ifVersion = Math.round(message.ifVersion);
+    }
+    if (message.replicas !== undefined) {
+      obj.replicas = Math.round(message.replicas);
+    }
+    if (message.scaling !== undefined) {
+      obj.scaling = Scaling.toJSON(message.scaling);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ScaleService>): ScaleService {
+    return ScaleService.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ScaleService>): ScaleService {
+    const message = createBaseScaleService();
+    message.serviceId = object.serviceId ?? "";
+    message.ifVersion = object.ifVersion ?? 0;
+    message.replicas = object.replicas ?? undefined;
+    message.scaling = (object.scaling !== undefined && object.scaling !== null)
+      ? Scaling.fromPartial(object.scaling)
       : undefined;
     return message;
   },

@@ -968,7 +968,54 @@ export interface Service {
   /** loops/allocator: spec.endpoint.ports with published ports filled in */
   ports: PortConfig[];
   /** store; only of jobs */
-  jobStatus: JobStatus | undefined;
+  jobStatus:
+    | JobStatus
+    | undefined;
+  /** manager/scaling */
+  scaling?: Scaling | undefined;
+}
+
+/** What a service's scaling rule has done, and what is in its way. */
+export interface Scaling {
+  /** the latest, oldest first */
+  changes: ScaleChange[];
+  shortage?: Shortage | undefined;
+  missingLoad?: MissingLoad | undefined;
+}
+
+export interface ScaleChange {
+  at: number;
+  from: number;
+  to: number;
+  /** one of: load, idle, request, dependent, deployment */
+  cause: "load" | "idle" | "request" | "dependent" | "deployment";
+  /** the numbers behind it */
+  loads: Load[];
+  /** of the cause `dependent`: the service that it sleeps and wakes with */
+  serviceName: string;
+}
+
+export interface Load {
+  /** one of: cpu, requests, metric */
+  kind: "cpu" | "requests" | "metric";
+  /** of all replicas; processor time in cores */
+  total: number;
+  /** for one replica */
+  target: number;
+}
+
+/** The load needs more replicas than the rule's maximum. */
+export interface Shortage {
+  since: number;
+  /** when it was noted */
+  loads: Load[];
+}
+
+/** A load of the rule cannot be measured. */
+export interface MissingLoad {
+  since: number;
+  /** for people */
+  reason: string;
 }
 
 export interface ServiceSpec {
@@ -6736,6 +6783,7 @@ function createBaseService(): Service {
     virtualIps: [],
     ports: [],
     jobStatus: undefined,
+    scaling: undefined,
   };
 }
 
@@ -6767,6 +6815,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.jobStatus !== undefined) {
       JobStatus.encode(message.jobStatus, writer.uint32(74).fork()).join();
+    }
+    if (message.scaling !== undefined) {
+      Scaling.encode(message.scaling, writer.uint32(1522).fork()).join();
     }
     return writer;
   },
@@ -6856,6 +6907,14 @@ export const Service: MessageFns<Service> = {
             message.jobStatus = JobStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 190: {
+            if (tag !== 1522) {
+              break;
+            }
+
+            message.scaling = Scaling.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6899,6 +6958,7 @@ export const Service: MessageFns<Service> = {
         : isSet(object.job_status)
         ? JobStatus.fromJSON(object.job_status)
         : undefined,
+      scaling: isSet(object.scaling) ? Scaling.fromJSON(object.scaling) : undefined,
     };
   },
 
@@ -6931,6 +6991,9 @@ export const Service: MessageFns<Service> = {
     if (message.jobStatus !== undefined) {
       obj.jobStatus = JobStatus.toJSON(message.jobStatus);
     }
+    if (message.scaling !== undefined) {
+      obj.scaling = Scaling.toJSON(message.scaling);
+    }
     return obj;
   },
 
@@ -6956,6 +7019,542 @@ export const Service: MessageFns<Service> = {
     message.jobStatus = (object.jobStatus !== undefined && object.jobStatus !== null)
       ? JobStatus.fromPartial(object.jobStatus)
       : undefined;
+    message.scaling = (object.scaling !== undefined && object.scaling !== null)
+      ? Scaling.fromPartial(object.scaling)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseScaling(): Scaling {
+  return { changes: [], shortage: undefined, missingLoad: undefined };
+}
+
+export const Scaling: MessageFns<Scaling> = {
+  encode(message: Scaling, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.changes) {
+      ScaleChange.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.shortage !== undefined) {
+      Shortage.encode(message.shortage, writer.uint32(18).fork()).join();
+    }
+    if (message.missingLoad !== undefined) {
+      MissingLoad.encode(message.missingLoad, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Scaling {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseScaling();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.changes.push(ScaleChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.shortage = Shortage.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.missingLoad = MissingLoad.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Scaling {
+    return {
+      changes: globalThis.Array.isArray(object?.changes) ? object.changes.map((e: any) => ScaleChange.fromJSON(e)) : [],
+      shortage: isSet(object.shortage) ? Shortage.fromJSON(object.shortage) : undefined,
+      missingLoad: isSet(object.missingLoad)
+        ? MissingLoad.fromJSON(object.missingLoad)
+        : isSet(object.missing_load)
+        ? MissingLoad.fromJSON(object.missing_load)
+        : undefined,
+    };
+  },
+
+  toJSON(message: Scaling): unknown {
+    const obj: any = {};
+    if (message.changes?.length) {
+      obj.changes = message.changes.map((e) => ScaleChange.toJSON(e));
+    }
+    if (message.shortage !== undefined) {
+      obj.shortage = Shortage.toJSON(message.shortage);
+    }
+    if (message.missingLoad !== undefined) {
+      obj.missingLoad = MissingLoad.toJSON(message.missingLoad);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Scaling>): Scaling {
+    return Scaling.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Scaling>): Scaling {
+    const message = createBaseScaling();
+    message.changes = object.changes?.map((e) => ScaleChange.fromPartial(e)) || [];
+    message.shortage = (object.shortage !== undefined && object.shortage !== null)
+      ? Shortage.fromPartial(object.shortage)
+      : undefined;
+    message.missingLoad = (object.missingLoad !== undefined && object.missingLoad !== null)
+      ? MissingLoad.fromPartial(object.missingLoad)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseScaleChange(): ScaleChange {
+  return { at: 0, from: 0, to: 0, cause: "", loads: [], serviceName: "" };
+}
+
+export const ScaleChange: MessageFns<ScaleChange> = {
+  encode(message: ScaleChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.at !== 0) {
+      writer.uint32(8).int64(message.at);
+    }
+    if (message.from !== 0) {
+      writer.uint32(16).uint32(message.from);
+    }
+    if (message.to !== 0) {
+      writer.uint32(24).uint32(message.to);
+    }
+    if (message.cause !== "") {
+      writer.uint32(34).string(message.cause);
+    }
+    for (const v of message.loads) {
+      Load.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.serviceName !== "") {
+      writer.uint32(50).string(message.serviceName);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ScaleChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseScaleChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.at = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.from = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.to = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.loads.push(Load.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.serviceName = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ScaleChange {
+    return {
+      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
+      from: isSet(object.from) ? globalThis.Number(object.from) : 0,
+      to: isSet(object.to) ? globalThis.Number(object.to) : 0,
+      cause: isSet(object.cause) ? globalThis.String(object.cause) : "",
+      loads: globalThis.Array.isArray(object?.loads) ? object.loads.map((e: any) => Load.fromJSON(e)) : [],
+      serviceName: isSet(object.serviceName)
+        ? globalThis.String(object.serviceName)
+        : isSet(object.service_name)
+        ? globalThis.String(object.service_name)
+        : "",
+    };
+  },
+
+  toJSON(message: ScaleChange): unknown {
+    const obj: any = {};
+    if (message.at !== 0) {
+      obj.at = Math.round(message.at);
+    }
+    if (message.from !== 0) {
+      obj.from = Math.round(message.from);
+    }
+    if (message.to !== 0) {
+      obj.to = Math.round(message.to);
+    }
+    if (message.cause !== "") {
+      obj.cause = message.cause;
+    }
+    if (message.loads?.length) {
+      obj.loads = message.loads.map((e) => Load.toJSON(e));
+    }
+    if (message.serviceName !== "") {
+      obj.serviceName = message.serviceName;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ScaleChange>): ScaleChange {
+    return ScaleChange.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ScaleChange>): ScaleChange {
+    const message = createBaseScaleChange();
+    message.at = object.at ?? 0;
+    message.from = object.from ?? 0;
+    message.to = object.to ?? 0;
+    message.cause = object.cause ?? "";
+    message.loads = object.loads?.map((e) => Load.fromPartial(e)) || [];
+    message.serviceName = object.serviceName ?? "";
+    return message;
+  },
+};
+
+function createBaseLoad(): Load {
+  return { kind: "", total: 0, target: 0 };
+}
+
+export const Load: MessageFns<Load> = {
+  encode(message: Load, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.total !== 0) {
+      writer.uint32(17).double(message.total);
+    }
+    if (message.target !== 0) {
+      writer.uint32(25).double(message.target);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Load {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoad();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.total = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.target = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Load {
+    return {
+      kind: isSet(object.kind) ? globalThis.String(object.kind) : "",
+      total: isSet(object.total) ? globalThis.Number(object.total) : 0,
+      target: isSet(object.target) ? globalThis.Number(object.target) : 0,
+    };
+  },
+
+  toJSON(message: Load): unknown {
+    const obj: any = {};
+    if (message.kind !== "") {
+      obj.kind = message.kind;
+    }
+    if (message.total !== 0) {
+      obj.total = floatToJson(message.total);
+    }
+    if (message.target !== 0) {
+      obj.target = floatToJson(message.target);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Load>): Load {
+    return Load.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Load>): Load {
+    const message = createBaseLoad();
+    message.kind = object.kind ?? "";
+    message.total = object.total ?? 0;
+    message.target = object.target ?? 0;
+    return message;
+  },
+};
+
+function createBaseShortage(): Shortage {
+  return { since: 0, loads: [] };
+}
+
+export const Shortage: MessageFns<Shortage> = {
+  encode(message: Shortage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.since !== 0) {
+      writer.uint32(8).int64(message.since);
+    }
+    for (const v of message.loads) {
+      Load.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Shortage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShortage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.since = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.loads.push(Load.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Shortage {
+    return {
+      since: isSet(object.since) ? globalThis.Number(object.since) : 0,
+      loads: globalThis.Array.isArray(object?.loads) ? object.loads.map((e: any) => Load.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: Shortage): unknown {
+    const obj: any = {};
+    if (message.since !== 0) {
+      obj.since = Math.round(message.since);
+    }
+    if (message.loads?.length) {
+      obj.loads = message.loads.map((e) => Load.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Shortage>): Shortage {
+    return Shortage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Shortage>): Shortage {
+    const message = createBaseShortage();
+    message.since = object.since ?? 0;
+    message.loads = object.loads?.map((e) => Load.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseMissingLoad(): MissingLoad {
+  return { since: 0, reason: "" };
+}
+
+export const MissingLoad: MessageFns<MissingLoad> = {
+  encode(message: MissingLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.since !== 0) {
+      writer.uint32(8).int64(message.since);
+    }
+    if (message.reason !== "") {
+      writer.uint32(18).string(message.reason);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MissingLoad {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMissingLoad();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.since = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): MissingLoad {
+    return {
+      since: isSet(object.since) ? globalThis.Number(object.since) : 0,
+      reason: isSet(object.reason) ? globalThis.String(object.reason) : "",
+    };
+  },
+
+  toJSON(message: MissingLoad): unknown {
+    const obj: any = {};
+    if (message.since !== 0) {
+      obj.since = Math.round(message.since);
+    }
+    if (message.reason !== "") {
+      obj.reason = message.reason;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<MissingLoad>): MissingLoad {
+    return MissingLoad.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MissingLoad>): MissingLoad {
+    const message = createBaseMissingLoad();
+    message.since = object.since ?? 0;
+    message.reason = object.reason ?? "";
     return message;
   },
 };
