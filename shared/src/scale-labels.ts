@@ -12,7 +12,9 @@ const MIN_IDLE_MS = 1_000;
 const MAX_REPLICAS = 10_000;
 const MAX_PATH_LENGTH = 256;
 const METRIC_OPTIONS = ["metric.target", "metric.name", "metric.combine"];
-const KEYS = ["min", "max", "cpu", "requests", "idle", "metric", ...METRIC_OPTIONS];
+/** They concern sleeping alone, and need no rule. */
+const SLEEP_KEYS = ["with", "wait"];
+const KEYS = ["min", "max", "cpu", "requests", "idle", ...SLEEP_KEYS, "metric", ...METRIC_OPTIONS];
 
 /** A number that a service's tasks report by HTTP. */
 export interface Metric {
@@ -50,7 +52,7 @@ export function scaleLabels(spec: LabelledSpec | undefined): Record<string, stri
 /** The rule that a service's labels describe. Throws `invalid_parameter`, naming the label that is wrong. */
 export function ruleOf(spec: LabelledSpec | undefined): ScalingRule | undefined {
   const given = Object.entries(scaleLabels(spec));
-  if (given.length === 0) return undefined;
+  if (given.every(([key]) => SLEEP_KEYS.includes(key.slice(SCALE_LABEL.length)))) return undefined;
   const options: Options = Object.fromEntries(
     given.map(([key, text]) => [key.slice(SCALE_LABEL.length), text]),
   );
