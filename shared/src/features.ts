@@ -64,6 +64,8 @@ export const ACME_REQUESTS: Feature = { what: "this request about certificates",
 
 /** Routes whose visitors get status 503 on purpose. */
 export const ROUTE_MAINTENANCE: Feature = { what: "the maintenance of a route", level: 3, everywhere: true };
+/** Proxies that count the requests of each service, and hold those for one that sleeps. */
+export const SLEEPING: Feature = { what: "a service that sleeps", level: 3, everywhere: true };
 /** Nodes that tell load balancers to stay away. */
 export const TRAFFIC_PAUSES: Feature = { what: "pausing a node's traffic", level: 3 };
 

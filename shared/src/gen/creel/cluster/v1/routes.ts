@@ -341,6 +341,12 @@ export interface ProxyBackends {
   holdSeconds: number;
   /** not 0: the answers of the tasks are counted, from 0 when this changes */
   probation: number;
+  /** Sleep.number: a request that finds no task asks for one, and waits `hold_seconds` of its own */
+  sleep?:
+    | number
+    | undefined;
+  /** WakeFailure.code: requests get status 503 at once */
+  wakeFailure?: string | undefined;
 }
 
 export interface ProxyBackend {
@@ -4514,7 +4520,7 @@ export const ProxyUser: MessageFns<ProxyUser> = {
 };
 
 function createBaseProxyBackends(): ProxyBackends {
-  return { serviceId: "", tasks: [], holdSeconds: 0, probation: 0 };
+  return { serviceId: "", tasks: [], holdSeconds: 0, probation: 0, sleep: undefined, wakeFailure: undefined };
 }
 
 export const ProxyBackends: MessageFns<ProxyBackends> = {
@@ -4530,6 +4536,12 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     }
     if (message.probation !== 0) {
       writer.uint32(32).uint64(message.probation);
+    }
+    if (message.sleep !== undefined) {
+      writer.uint32(40).int64(message.sleep);
+    }
+    if (message.wakeFailure !== undefined) {
+      writer.uint32(50).string(message.wakeFailure);
     }
     return writer;
   },
@@ -4579,6 +4591,22 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
             message.probation = longToNumber(reader.uint64());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.sleep = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.wakeFailure = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4605,6 +4633,12 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
         ? globalThis.Number(object.hold_seconds)
         : 0,
       probation: isSet(object.probation) ? globalThis.Number(object.probation) : 0,
+      sleep: isSet(object.sleep) ? globalThis.Number(object.sleep) : undefined,
+      wakeFailure: isSet(object.wakeFailure)
+        ? globalThis.String(object.wakeFailure)
+        : isSet(object.wake_failure)
+        ? globalThis.String(object.wake_failure)
+        : undefined,
     };
   },
 
@@ -4622,6 +4656,12 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     if (message.probation !== 0) {
       obj.probation = Math.round(message.probation);
     }
+    if (message.sleep !== undefined) {
+      obj.sleep = Math.round(message.sleep);
+    }
+    if (message.wakeFailure !== undefined) {
+      obj.wakeFailure = message.wakeFailure;
+    }
     return obj;
   },
 
@@ -4634,6 +4674,8 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     message.tasks = object.tasks?.map((e) => ProxyBackend.fromPartial(e)) || [];
     message.holdSeconds = object.holdSeconds ?? 0;
     message.probation = object.probation ?? 0;
+    message.sleep = object.sleep ?? undefined;
+    message.wakeFailure = object.wakeFailure ?? undefined;
     return message;
   },
 };
