@@ -1,6 +1,6 @@
 // Gives a load balancer the time to notice that a node wants no more traffic.
-import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
+import { sleep } from "@creel/shared/clock";
 import type { Command } from "commander";
 import type { DaemonError } from "../error.ts";
 import { parseDuration } from "../options/values.ts";
@@ -75,7 +75,7 @@ export async function turnAwayBefore(
   // While a manager of an older release knows no pauses, only the drain turns the balancer away.
   if (!isPaused) await drain();
   say(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
-  await delay(waitMs);
+  await sleep(client.clock, waitMs);
   if (!isPaused) return;
   await drain();
   await pauseTraffic(client, id, 0);

@@ -100,7 +100,7 @@ async function settledInfo(machine: Machine, timeoutMs: number): Promise<Info> {
     if (state === "active" || state === "inactive") return undefined;
     return `${machine.name} belongs to a cluster, but is not active in it (${error || state}): correct that, or run creel swarm leave --force there`;
   };
-  await waitUntilWell(timeoutMs, ask, (problem) => problem);
+  await waitUntilWell(machine.client, timeoutMs, ask, (problem) => problem);
   return info!;
 }
 
@@ -183,12 +183,13 @@ async function requestJoin(cluster: Client, { machine, candidates }: JoiningMach
     const { Swarm } = await machine.client.call("GET /info");
     if (Swarm.LocalNodeState === "inactive") await machine.client.call("POST /swarm/join", { body: request });
   };
-  await waitUntilWell(JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
+  await waitUntilWell(cluster, JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
 }
 
 async function tryPaths(cluster: Client, id: string, name: string): Promise<void> {
   const attempt = (): Promise<void> =>
     waitUntilWell(
+      cluster,
       PATHS_MS,
       () => closedPath(cluster, id),
       (problem) => `${name} has not joined, because ${problem}`,

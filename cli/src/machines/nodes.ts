@@ -44,13 +44,14 @@ export async function changeNode(client: Client, id: string, change: Partial<Nod
         refusal = error;
       });
   };
-  await waitUntilWell(STEP_MS, update, (problem) => `cannot change the node ${id}: ${problem}`);
+  await waitUntilWell(client, STEP_MS, update, (problem) => `cannot change the node ${id}: ${problem}`);
   if (refusal) throw refusal;
 }
 
 /** Waits until a node is ready, in the role that it should have. */
 export function waitForNode(client: Client, id: string, name: string): Promise<void> {
   return waitUntilWell(
+    client,
     STEP_MS,
     async () => troubleOf(await client.call("GET /nodes/:id", { params: { id } })),
     (problem) =>

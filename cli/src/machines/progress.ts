@@ -1,6 +1,7 @@
 import { invalid } from "@creel/shared/errors";
 import { polled, until } from "../live/follow.ts";
 import { truncate } from "../output/text-width.ts";
+import type { Client } from "../rest/client.ts";
 import { SshError } from "../ssh/process.ts";
 
 /** Shows the step that a machine is at. `detail` changes often, and is shown only on a terminal. */
@@ -55,19 +56,20 @@ const POLL_MS = 500;
  * hold elections meanwhile, but a lost SSH connection ends the wait.
  */
 export async function waitUntilWell(
+  { clock }: Client,
   timeoutMs: number,
   problem: () => Promise<string | undefined>,
   explain: (problem: string) => string,
 ): Promise<void> {
-  const end = Date.now() + timeoutMs;
+  const end = clock.now() + timeoutMs;
   const ask = () =>
     problem().catch((error: Error) => {
       if (error instanceof SshError) throw error;
       return error.message;
     });
   const found = await until(
-    polled(ask, { everyMs: POLL_MS }),
-    (each) => each === undefined || Date.now() > end,
+    polled(ask, { everyMs: POLL_MS, clock }),
+    (each) => each === undefined || clock.now() > end,
   );
   if (found !== undefined) throw invalid(explain(found));
 }

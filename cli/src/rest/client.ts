@@ -3,6 +3,8 @@ import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
 import type { LineOf, RestKey } from "@creel/shared/api/rest";
 import { API_VERSION } from "@creel/shared/api/system";
+import type { Clock } from "@creel/shared/clock";
+import { clientClock } from "../clock.ts";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
 import { addressOf, type Host, unreachable } from "./address.ts";
@@ -20,6 +22,8 @@ type Hijacked = { socket: Socket; raw: boolean; head: Buffer };
 /** A client of one daemon's REST API. Methods reject with {@link DaemonError}. */
 export class Client {
   readonly host: Host;
+  /** By which its callers wait for the cluster. */
+  readonly clock: Clock = clientClock;
   readonly #headers: Record<string, string>;
   /** Opens a connection for one request; by default to the host. */
   readonly #connect: (() => Promise<Socket>) | undefined;

@@ -10,6 +10,7 @@ import {
   type RepositorySnapshot,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { planOf } from "@creel/shared/long-work";
 import { shownRepository } from "@creel/shared/repository";
 import { concerns, isActive, operationsIn } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -92,7 +93,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     From: nodeName(view, operation.fromNodeId),
     To: nodeName(view, operation.toNodeId),
     State: phase === Phase.PHASE_WAITING ? "waiting" : isActive(operation) ? "running" : last,
-    Message: message || (stepsLeft(operation)[0]?.text ?? ""),
+    Message: message || (planOf(stepsLeft(operation), operation)[0] ?? ""),
     CreatedAt: timeText(meta?.createdAt ?? 0),
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
     StoppedMs: operation.stoppedFor,

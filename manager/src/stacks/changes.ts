@@ -10,6 +10,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
+import { sentParts } from "@creel/shared/stack";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
 import { isJob, type StoreView } from "../store/mod.ts";
 import { composeKeys } from "./compose-keys.ts";
@@ -21,9 +22,14 @@ import { dataOf, type NewValues, targetOf } from "./target.ts";
 /** The detail of a change that gives a secret or config another value. */
 export const NEW_VALUE = "value";
 
-/** What a deployment has to do with the cluster as it is now. */
-export interface Work {
-  changes: StackChange[];
+/** A deployment's objects beside the cluster. Each step that describes itself adds what it has found. */
+export interface Comparison {
+  view: StoreView;
+  deployment: Deployment;
+  content: StackContent;
+  readValue(id: string): Buffer;
+  /** The new values of secrets and configs, by kind and name. */
+  values: Map<string, Buffer>;
   steps: DeploymentStep[];
   warnings: string[];
 }
@@ -36,23 +42,29 @@ export function filesOf(
   return [...content.secrets.map(of(SECRETS)), ...content.configs.map(of(CONFIGS))];
 }
 
-/** Compares a deployment's objects with the cluster. Its services have to be in the order of their dependencies. */
-export function workOf(
-  view: StoreView,
-  deployment: Deployment,
-  content: StackContent,
-  readValue: (id: string) => Buffer,
-): Work {
-  const work: Work = { changes: [], steps: [], warnings: [] };
-  const add = (change: Partial<StackChange>) => work.changes.push(StackChange.fromPartial(change));
+/** The ids of the values that a stack's objects consist of. */
+export function valuesOf(content: StackContent): string[] {
+  const sent = content.services.flatMap(({ spec }) => sentParts(spec?.task?.container));
+  return [...new Set([...filesOf(content).map(({ file }) => file.value), ...sent])];
+}
+
+/** What happens to the networks, secrets and configs. */
+export function objectChanges({
+  view,
+  deployment,
+  content,
+  readValue,
+  values,
+  warnings,
+}: Comparison): StackChange[] {
+  const changes: StackChange[] = [];
+  const add = (change: Partial<StackChange>) => changes.push(StackChange.fromPartial(change));
   for (const spec of content.networks) {
     const { name } = spec;
     const updated = updatedNetwork(view, spec);
     if (!view.networkByName(name)) add({ kind: "network", name, action: "create" });
     else if (updated) add({ kind: "network", name, action: "update", details: updated.keys });
   }
-
-  const values = new Map<string, Buffer>();
   for (const { kind, file, name } of filesOf(content)) {
     if (deployment.untouched.includes(`${kind.name} ${name}`)) continue;
     const existing = kind.byName(view, name);
@@ -63,7 +75,7 @@ export function workOf(
     const data = readValue(file.value);
     const differs = !dataOf(existing)?.equals(data);
     const origin = differs && kind === SECRETS ? originOf(view, deployment, existing, file) : "deployed";
-    if (origin !== "deployed") work.warnings.push(ROTATION_WARNINGS[origin](name));
+    if (origin !== "deployed") warnings.push(ROTATION_WARNINGS[origin](name));
     const isNew = differs && origin !== "rotated";
     if (isNew) values.set(`${kind.name} ${name}`, data);
     const details = [
@@ -73,20 +85,28 @@ export function workOf(
     if (details.length > 0)
       add({ kind: kind.name, name, action: "update", details, fromRevision: isNew ? existing.revision : 0 });
   }
+  return changes;
+}
 
+/** What happens to the services of the content. */
+export function serviceChanges({ view, deployment, content, values, steps }: Comparison): StackChange[] {
   const newValues: NewValues = (kind, name) => values.get(`${kind.name} ${name}`);
   const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
   const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
   const reruns = rerunsOf(view, services, (spec) => isRecreated(spec) || getsNewTasks(view, spec, newValues));
-  for (const service of services) {
+  return services.flatMap((service) => {
     const reason = isRecreated(service.spec) ? "is recreated" : reruns.get(service.spec.name);
-    const { step, change } = stepOf(view, service, newValues, work.steps, reason);
-    work.steps.push(step);
-    if (change) add({ kind: "service", name: step.service, ...change });
-  }
-  for (const name of deployment.remove)
-    if (view.serviceByName(name)) add({ kind: "service", name, action: "remove" });
-  return work;
+    const { step, change } = stepOf(view, service, newValues, steps, reason);
+    steps.push(step);
+    return change ? StackChange.fromPartial({ kind: "service", name: step.service, ...change }) : [];
+  });
+}
+
+/** The services that go. */
+export function removals({ view, deployment }: Comparison): StackChange[] {
+  return deployment.remove
+    .filter((name) => view.serviceByName(name))
+    .map((name) => StackChange.fromPartial({ kind: "service", name, action: "remove" }));
 }
 
 const ROTATION_WARNINGS = {

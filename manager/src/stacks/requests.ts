@@ -20,13 +20,14 @@ import {
   STACK_VALUES,
   stackValue,
 } from "@creel/shared/kinds/deployment";
-import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME, sentParts } from "@creel/shared/stack";
+import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { checkObjectOwners } from "../users/checks.ts";
-import { filesOf, workOf } from "./changes.ts";
+import { filesOf, valuesOf } from "./changes.ts";
+import { workOf } from "./deployments/phases.ts";
 import { unchangedLocked } from "./locked.ts";
 import { checkNetworks } from "./networks.ts";
 
@@ -80,7 +81,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
     content: stored.id,
     state: "queued",
   });
-  const { changes, steps, warnings } = workOf(view, deployment, content, readValue);
+  const { changes, steps, warnings } = workOf({ view, deployment, content }, readValue);
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   const isSame = last !== undefined && haveSameMeaning(contentOf(view, last.content), content);
   if (
@@ -122,12 +123,6 @@ export function storeStackValue(value: StackValue): Proposal {
 export function forgetStack(stack: string, { view }: RequestContext): Proposal {
   const writes = deploymentsOf(view, stack).map(({ id }) => DEPLOYMENTS.remove(id));
   return { actions: writes.length > 0 ? [write(writes)] : [], id: stack, warnings: [] };
-}
-
-/** The ids of the values that a stack's objects consist of. */
-export function valuesOf(content: StackContent): string[] {
-  const sent = content.services.flatMap(({ spec }) => sentParts(spec?.task?.container));
-  return [...new Set([...filesOf(content).map(({ file }) => file.value), ...sent])];
 }
 
 /** Whether only lines of the compose file have moved, or files have changed that no image has taken. */

@@ -179,6 +179,7 @@ async function upgradeNode(cluster: Client, step: Step, timeoutMs: number, repor
     (await cluster.call("GET /nodes")).map(troubleOf).find(Boolean);
   if (step.info)
     await waitUntilWell(
+      cluster,
       Math.min(timeoutMs, 30_000),
       nodeTrouble,
       (problem) =>
@@ -198,6 +199,7 @@ async function upgradeNode(cluster: Client, step: Step, timeoutMs: number, repor
     return (await nodeTrouble()) ?? lostTasks(before, await servicesOf(cluster));
   };
   await waitUntilWell(
+    cluster,
     timeoutMs,
     async () => (await trouble()) ?? (await delay(SETTLE_MS).then(trouble)),
     (problem) =>

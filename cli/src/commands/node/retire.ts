@@ -1,8 +1,10 @@
 import type { Node } from "@creel/shared/api/nodes";
+import { planOf, type Step } from "@creel/shared/long-work";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { follow } from "../../live/follow.ts";
 import {
   type BalancerOptions,
   balancerOption,
@@ -44,78 +46,79 @@ export function retire(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, name: string, o: RetireOptions) => {
         const plan = await planRetirement(context, name);
-        const timeoutMs = o.timeout === undefined ? STEP_MS : o.timeout / 1e6;
-        const steps = stepsOf(context, plan, timeoutMs, balancerWaitMs(o));
-        const lines = steps.flatMap((step) => step.lines).map((line) => `  - ${line}`);
+        const lines = planOf(STEPS, plan).map((line) => `  - ${line}`);
         for (const line of [`To retire ${plan.name}:`, ...lines, ...plan.notes]) context.print(line);
         if (o.dryRun) return;
         if (!o.yes && !(await confirm(`This takes ${plan.name} out of the cluster.`, "--yes")))
           throw new Exit(1);
-        for (const step of steps) await step.run();
+        await follow(context, { states: () => stepsLeft(context, plan, o), show: (left) => left === 0 });
       }),
     );
   examples(command, "creel node retire node2", "creel node retire --dry-run node2");
 }
 
-/** One step of a retirement. The plan is the lines of all steps. */
-interface Step {
-  lines: string[];
-  run(): Promise<void>;
+/** The node leaves only when nothing of the cluster's depends on it. */
+const STEPS: Step<Retirement, [Context, Retirement, RetireOptions], Promise<void>>[] = [
+  {
+    describe: ({ moving }) => moving.map(({ Name, Services }) => `move the volume ${Name}${stops(Services)}`),
+    // The node takes tasks until then: after a move that fails, the service starts there again.
+    run: (context, { node }) => moveVolumesOff(context, node.ID),
+  },
+  { describe: ({ taskLines }) => taskLines, run: moveTasks },
+  {
+    describe: ({ successor }) => (successor ? [`make ${successor.Description.Hostname} a manager`] : []),
+    run: handOver,
+  },
+  {
+    describe: ({ node, name }) => (node.Spec.Role === "manager" ? [`make ${name} a worker`] : []),
+    run: demote,
+  },
+  { describe: ({ name }) => [`remove ${name} from the cluster`], run: remove },
+];
+
+const stops = (services: string[]): string =>
+  services.length > 0 ? `, which stops ${services.join(", ")} briefly` : "";
+
+/** Runs the steps, and yields after each how many are left. */
+async function* stepsLeft(context: Context, plan: Retirement, o: RetireOptions): AsyncGenerator<number> {
+  for (const [done, step] of STEPS.entries()) {
+    await step.run(context, plan, o);
+    yield STEPS.length - done - 1;
+  }
 }
 
-/** Each step can be repeated, and the node leaves only when nothing of the cluster's depends on it. */
-function stepsOf(context: Context, plan: Retirement, timeoutMs: number, balancerMs: number): Step[] {
-  const { node, name, successor } = plan;
+async function moveTasks(context: Context, { node, name }: Retirement, o: RetireOptions): Promise<void> {
   const { client, print } = context;
-  const cluster = plan.otherManager ?? client;
-  const stops = (services: string[]) =>
-    services.length > 0 ? `, which stops ${services.join(", ")} briefly` : "";
-  return [
-    {
-      lines: plan.moving.map(({ Name, Services }) => `move the volume ${Name}${stops(Services)}`),
-      // The node takes tasks until then: after a move that fails, the service starts there again.
-      run: () => moveVolumesOff(context, node.ID),
-    },
-    {
-      lines: plan.taskLines,
-      async run() {
-        await turnAwayBefore(client, node, balancerMs, print, () => {
-          print(`Moving the tasks off ${name}`);
-          return drain(client, node, timeoutMs);
-        });
-        // A deployment may have put data there meanwhile.
-        await moveVolumesOff(context, node.ID);
-      },
-    },
-    {
-      lines: successor ? [`make ${successor.Description.Hostname} a manager`] : [],
-      async run() {
-        if (successor) {
-          print(`Making ${successor.Description.Hostname} a manager`);
-          await promote(client, successor.ID, successor.Description.Hostname);
-        }
-        const [own, added] = [sshTargetOf(node), successor && sshTargetOf(successor)];
-        changeContextHosts(context.globalOptions, (hosts) => [
-          ...hosts.filter((host) => !own || host !== targetUrl(own)),
-          ...(added ? [targetUrl(added)] : []),
-        ]);
-      },
-    },
-    {
-      lines: node.Spec.Role === "manager" ? [`make ${name} a worker`] : [],
-      async run() {
-        if (node.Spec.Role !== "manager" && !node.ManagerStatus) return;
-        print(`Making ${name} a worker`);
-        await demote(cluster, node.ID, name);
-      },
-    },
-    { lines: [`remove ${name} from the cluster`], run: () => remove(context, cluster, plan) },
-  ];
+  await turnAwayBefore(client, node, balancerWaitMs(o), print, () => {
+    print(`Moving the tasks off ${name}`);
+    return drain(client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+  });
+  // A deployment may have put data there meanwhile.
+  await moveVolumesOff(context, node.ID);
 }
 
-async function demote(cluster: Client, id: string, name: string): Promise<void> {
+async function handOver(
+  { client, print, globalOptions }: Context,
+  { node, successor }: Retirement,
+): Promise<void> {
+  if (successor) {
+    print(`Making ${successor.Description.Hostname} a manager`);
+    await promote(client, successor.ID, successor.Description.Hostname);
+  }
+  const [own, added] = [sshTargetOf(node), successor && sshTargetOf(successor)];
+  changeContextHosts(globalOptions, (hosts) => [
+    ...hosts.filter((host) => !own || host !== targetUrl(own)),
+    ...(added ? [targetUrl(added)] : []),
+  ]);
+}
+
+async function demote({ client, print }: Context, { node, name, otherManager }: Retirement): Promise<void> {
+  if (node.Spec.Role !== "manager" && !node.ManagerStatus) return;
+  const [cluster, id] = [otherManager ?? client, node.ID];
+  print(`Making ${name} a worker`);
   await changeNode(cluster, id, { Role: "worker" });
   await waitUntilWell(
+    cluster,
     STEP_MS,
     async () => ((await cluster.call("GET /nodes/:id", { params: { id } })).ManagerStatus ? "" : undefined),
     (problem) =>
@@ -123,14 +126,15 @@ async function demote(cluster: Client, id: string, name: string): Promise<void> 
   );
 }
 
-async function remove({ client, print, warn }: Context, cluster: Client, plan: Retirement): Promise<void> {
+async function remove({ client, print, warn }: Context, plan: Retirement): Promise<void> {
   const { node, name } = plan;
-  const [id, own] = [node.ID, sshTargetOf(node)];
+  const [cluster, id, own] = [plan.otherManager ?? client, node.ID, sshTargetOf(node)];
   const machine = plan.otherManager
     ? client
     : own && node.Status.State === "ready" && new Client({ ssh: own });
   const stays = machine ? await leave(machine, id) : "it cannot be reached from here";
   await waitUntilWell(
+    cluster,
     STEP_MS,
     async () => {
       const nodes = await cluster.call("GET /nodes");
@@ -160,6 +164,7 @@ async function drain(
     return lostTasks(before, await servicesOf(client));
   };
   await waitUntilWell(
+    client,
     timeoutMs,
     unfinished,
     (problem) => `${Description.Hostname} is drained, and stays in the cluster, because ${problem}`,

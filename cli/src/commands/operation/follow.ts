@@ -33,7 +33,7 @@ export async function followOperations(
     const ask = () => context.client.call("GET /creel/operations/:id", { params: { id } });
     const operation = await follow(context, {
       afterwards: "the cluster goes on: see creel operation ls.",
-      states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS }),
+      states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
       show(now) {
         if (!now.EndedAt && process.stdout.isTTY) lines.show(`${subjectOf(now)}: ${now.Message}`, []);
         return Boolean(now.EndedAt);

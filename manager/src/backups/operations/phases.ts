@@ -4,6 +4,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import type { Step } from "@creel/shared/long-work";
 import { ended, replacesData } from "../../locations/mod.ts";
 import type { Loop } from "../../loops/loop.ts";
 import type { StoreView } from "../../store/mod.ts";
@@ -12,31 +13,42 @@ import { runAndRecord } from "./backups.ts";
 import { fill, install, pass, release } from "./replacements.ts";
 import type { Work } from "./work.ts";
 
-interface Step {
-  phase: Phase;
-  text: string;
-  /** For the controller. Resolves with what it changes of the operation; the last step ends the operation itself. */
-  run?(work: Work): Promise<Partial<Operation>> | Promise<void>;
-  /** For the loop: only a round of the loops knows that the scheduler has no assignment under way. */
-  round?(view: StoreView, operation: Operation, now: Millis): Next;
-}
+/** The controller's resolves with what it changes of the operation; the last step ends the operation itself. */
+type ControllerStep = Step<Operation, [Work], Promise<Partial<Operation>> | Promise<void>>;
+/** Only a round of the loops knows that the scheduler has no assignment under way. */
+type LoopStep = Step<Operation, [StoreView, Operation, Millis], Next>;
+type PhaseStep = { phase: Phase } & ((ControllerStep & { by: "controller" }) | (LoopStep & { by: "loop" }));
 
-const WAIT: Step = { phase: Phase.PHASE_WAITING, text: "waiting for earlier operations" };
-const BACKUP: Step[] = [WAIT, { phase: Phase.PHASE_RUNNING, text: "begun", run: runAndRecord }];
-const MOVE: Step[] = [
+const byController = (phase: Phase, text: string, run: ControllerStep["run"]): PhaseStep => ({
+  phase,
+  by: "controller",
+  describe: () => [text],
+  run,
+});
+const byLoop = (phase: Phase, text: string, run: LoopStep["run"]): PhaseStep => ({
+  phase,
+  by: "loop",
+  describe: () => [text],
+  run,
+});
+
+/** It lasts until the controller admits the operation. */
+const WAIT = byLoop(Phase.PHASE_WAITING, "waiting for earlier operations", () => ({}));
+const BACKUP = [WAIT, byController(Phase.PHASE_RUNNING, "begun", runAndRecord)];
+const MOVE = [
   WAIT,
-  { phase: Phase.PHASE_RUNNING, text: "begun", run: fill },
-  { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", round: stop },
-  { phase: Phase.PHASE_FINISHING, text: "copying the rest", run: (work) => pass(work, true) },
-  { phase: Phase.PHASE_INSTALLING, text: "switching over", run: install },
-  { phase: Phase.PHASE_SWITCHING, text: "switching over", round: switchOver },
-  { phase: Phase.PHASE_STARTING, text: "starting the tasks", round: awaitStart },
-  { phase: Phase.PHASE_RELEASING, text: "cleaning up", run: release },
+  byController(Phase.PHASE_RUNNING, "begun", fill),
+  byLoop(Phase.PHASE_STOPPING, "stopping the tasks", stop),
+  byController(Phase.PHASE_FINISHING, "copying the rest", (work) => pass(work, true)),
+  byController(Phase.PHASE_INSTALLING, "switching over", install),
+  byLoop(Phase.PHASE_SWITCHING, "switching over", switchOver),
+  byLoop(Phase.PHASE_STARTING, "starting the tasks", awaitStart),
+  byController(Phase.PHASE_RELEASING, "cleaning up", release),
 ];
-const RESTORE: Step[] = MOVE.filter(({ phase }) => phase !== Phase.PHASE_FINISHING);
+const RESTORE = MOVE.filter(({ phase }) => phase !== Phase.PHASE_FINISHING);
 
 /** The operation's current step and those after it; none once it has ended. */
-export function stepsLeft({ kind, phase }: Operation): Step[] {
+export function stepsLeft({ kind, phase }: Operation): PhaseStep[] {
   return (kind === "move" ? MOVE : kind === "restore" ? RESTORE : BACKUP).filter(
     (step) => step.phase >= phase,
   );
@@ -52,7 +64,7 @@ export async function runStep(work: Work): Promise<void> {
   const [step, next] = stepsLeft(work.operation);
   const { clock } = work.context;
   try {
-    const change = (await step?.run?.(work)) ?? {};
+    const change = (step?.by === "controller" && (await step.run(work))) || {};
     if (next) await work.update((operation) => advanced(operation, change, clock.now()));
   } catch (error) {
     if (!replacesData(work.operation)) throw error;
@@ -70,7 +82,9 @@ export const volumeHolds: Loop = (view, _changed, { now }) => {
   const actions: Action[] = [];
   let wakeAt: Millis | undefined;
   for (const operation of view.of(OPERATIONS).list()) {
-    const { done, failure, ...next } = stepsLeft(operation)[0]?.round?.(view, operation, now) ?? {};
+    const [step] = stepsLeft(operation);
+    if (step?.by !== "loop") continue;
+    const { done, failure, ...next } = step.run(view, operation, now);
     append(actions, next.actions ?? []);
     const changed = failure ? ended(operation, false, failure, now) : done && advanced(operation, done, now);
     if (changed) actions.push(write([OPERATIONS.put(changed, operation.meta?.version)]));

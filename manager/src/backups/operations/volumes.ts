@@ -91,7 +91,7 @@ function jobFor(
   { view }: ControllerContext,
   operation: Operation,
 ): ((work: Work) => Promise<void>) | undefined {
-  if (isActive(operation)) return stepsLeft(operation)[0]?.run && runStep;
+  if (isActive(operation)) return stepsLeft(operation)[0]?.by === "controller" ? runStep : undefined;
   const nodeId = operation.cleanupNodeIds.find((id) => isReady(view().node(id)));
   return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
 }

@@ -7,7 +7,7 @@ import { contentOf, DEPLOYMENTS, hasEnded, STACK_VALUES } from "@creel/shared/ki
 import { sentParts } from "@creel/shared/stack";
 import type { Loop } from "../../loops/mod.ts";
 import { type ChangeSet, changesOf, isFinished, isLive, type StoreView, stackOf } from "../../store/mod.ts";
-import { valuesOf } from "../requests.ts";
+import { valuesOf } from "../changes.ts";
 
 const HISTORY = 10;
 /** How long a value waits for the deployment that uses it. */

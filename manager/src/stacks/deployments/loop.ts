@@ -1,17 +1,14 @@
 import { isDeepStrictEqual } from "node:util";
-import { append, CreelError, type Millis, messageOf } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { LoopOptions } from "../../feature.ts";
 import type { Loop } from "../../loops/mod.ts";
-import { isOptional } from "./optional.ts";
-import { begin, prepare, spreadValues } from "./prepare.ts";
-import { abortProbations, passProbations, removeEndedProbations, skipProbations } from "./probation.ts";
-import { keptWarnings, removeObsolete, restoreDisplaced } from "./removals.ts";
-import { type Round, requestContext, serviceIn } from "./round.ts";
-import { advanceSteps, stopsAll } from "./steps.ts";
-import { undo } from "./undo.ts";
+import { advance } from "./phases.ts";
+import { removeEndedProbations, skipProbations } from "./probation.ts";
+import { restoreDisplaced } from "./removals.ts";
+import { type Round, requestContext } from "./round.ts";
 
 const MAX_WARNINGS = 100;
 
@@ -34,6 +31,7 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
       const round: Round = {
         view,
         now: context.now,
+        leadsSince,
         deployment: structuredClone(stored),
         content: contentOf(view, stored.content),
         requests,
@@ -43,7 +41,7 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
         warnings: [],
         wakeAt,
       };
-      advance(round, leadsSince);
+      advance(round);
       const { deployment } = round;
       deployment.warnings = [...new Set([...deployment.warnings, ...round.warnings])].slice(0, MAX_WARNINGS);
       append(actions, round.actions);
@@ -53,42 +51,4 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
     }
     return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
   };
-}
-
-function advance(round: Round, leadsSince: Millis): void {
-  const { deployment } = round;
-  try {
-    if (deployment.state === "queued") begin(round);
-    if (deployment.state === "preparing" && (round.actions.length > 0 || !prepare(round))) return;
-    deployment.state = "running";
-    advanceSteps(round);
-  } catch (error) {
-    if (!(error instanceof CreelError)) throw error;
-    deployment.refused = true;
-    abortProbations(round);
-    undo(round);
-    end(round, "failed", [messageOf(error)]);
-    return;
-  }
-  const mustStop = deployment.steps.some((step) => stopsAll(round, step));
-  if (mustStop) abortProbations(round);
-  else passProbations(round, leadsSince);
-  if (!mustStop && !deployment.steps.every(({ state }) => ["done", "failed", "skipped"].includes(state)))
-    return;
-  const errors = deployment.steps
-    .filter((step) => step.error !== "" && !isOptional(round, step))
-    .map(({ service, error }) =>
-      [serviceIn(round, service).origin, `service ${service} ${error}`].filter(Boolean).join(": "),
-    );
-  if (errors.length === 0 && !mustStop && !removeObsolete(round)) return;
-  append(round.warnings, keptWarnings(round));
-  if (mustStop) undo(round);
-  else spreadValues(round);
-  end(round, errors.length > 0 ? "failed" : "completed", errors);
-}
-
-function end({ deployment, now }: Round, state: "completed" | "failed", errors: string[]): void {
-  for (const step of deployment.steps)
-    if (step.state === "waiting" || step.state === "due") step.state = "skipped";
-  Object.assign(deployment, { state, error: errors.join("\n"), endedAt: now, probationUntil: 0, before: "" });
 }

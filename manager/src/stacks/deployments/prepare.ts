@@ -1,9 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { append, CreelError, invalid, messageOf } from "@creel/shared";
 import type { Secret } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { write } from "@creel/shared/kind";
-import { contentValue, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import type { StackChange } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { nextRevision } from "../../control/secrets.ts";
 import {
   keepCompletedTasks,
@@ -11,32 +10,23 @@ import {
   type SecretOrConfigKind,
   servicesUsing,
 } from "../../secrets-and-configs.ts";
-import { filesOf, NEW_VALUE, workOf } from "../changes.ts";
+import { filesOf, NEW_VALUE } from "../changes.ts";
 import { updatedNetwork } from "../networks.ts";
 import { dataOf, outdatedValues } from "../target.ts";
 import { type Round, request } from "./round.ts";
 
-function readValue({ view }: Round, id: string): Buffer {
+/** The content of one of the stack's files. */
+export function readValue({ view }: Round, id: string): Buffer {
   const value = view.of(STACK_VALUES).get(id);
   if (!value) throw invalid("the managers no longer have one of the stack's files: deploy it again");
   return value.data;
 }
 
-/** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. */
-export function begin(round: Round): void {
-  const { view, deployment, content, now } = round;
-  const { changes, steps } = workOf(view, deployment, content, (id) => readValue(round, id));
-  const updated = changes.filter(({ kind, action }) => kind === "service" && action === "update");
-  const services = updated.map(({ name }) =>
-    StackService.fromPartial({ spec: view.serviceByName(name)!.spec }),
-  );
-  const before = contentValue(deployment.stack, StackContent.fromPartial({ services }));
-  round.actions.push(write([STACK_VALUES.put(before)]));
-  Object.assign(deployment, { changes, steps, before: before.id, state: "preparing", startedAt: now });
-}
-
 /** Makes the next of the changes that precede those of services. Returns true if none is left. */
 export function prepare(round: Round): boolean {
+  if (round.deployment.state === "running") return true;
+  // what the round has decided is stored first
+  if (round.actions.length > 0) return false;
   for (const change of round.deployment.changes) {
     try {
       make(round, change);

@@ -123,9 +123,9 @@ function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Probat
   round.actions.push(write([PROBATIONS.put(probation)]));
 }
 
-/** Lets all probations pass when the last is over, and nothing else is left that could fail. `leadsSince`: this leader. */
-export function passProbations(round: Round, leadsSince: Millis): void {
-  const { view, deployment, now } = round;
+/** Lets all probations pass when the last is over, and nothing else is left that could fail. */
+export function passProbations(round: Round): void {
+  const { view, deployment, now, leadsSince } = round;
   const open = deployment.steps.flatMap((step) => {
     const service = step.state === "running" ? view.serviceByName(step.service) : undefined;
     const probation = probationIn(round, service);

@@ -12,6 +12,8 @@ import type { StoreView } from "../../store/mod.ts";
 export interface Round {
   view: StoreView;
   now: Millis;
+  /** When this leader has begun to lead. */
+  leadsSince: Millis;
   /** A copy of the deployment, which the round changes and then stores. */
   deployment: Deployment;
   content: StackContent;

@@ -7,7 +7,14 @@ import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
 import { type Target, targetOf } from "../target.ts";
 import { goOnWithout, isOptional } from "./optional.ts";
-import { beginAfterFailure, beginForNew, beginForUpdate, probationIn } from "./probation.ts";
+import {
+  abortProbations,
+  beginAfterFailure,
+  beginForNew,
+  beginForUpdate,
+  passProbations,
+  probationIn,
+} from "./probation.ts";
 import { type Progress, progressOf } from "./progress.ts";
 import { displace } from "./removals.ts";
 import { makeRoom, type Room } from "./room.ts";
@@ -16,8 +23,9 @@ import { type Round, request, serviceIn } from "./round.ts";
 /** A spec is not stored if somebody else changes the service at that moment. */
 const MAX_ATTEMPTS = 5;
 
-/** Takes each service a step further. Throws if the managers refuse a spec. */
-export function advanceSteps(round: Round): void {
+/** Takes each service a step further, and returns true if none has any left. Throws if the managers refuse a spec. */
+export function rollOut(round: Round): boolean {
+  round.deployment.state = "running";
   const { steps } = round.deployment;
   const progress = new Map<string, Progress>();
   const byService = new Map(steps.map((step) => [step.service, step]));
@@ -31,11 +39,17 @@ export function advanceSteps(round: Round): void {
   const next = steps.some(({ state }) => state === "applied")
     ? undefined
     : steps.find(({ state }) => state === "due");
-  if (next && !steps.some((step) => stopsAll(round, step)) && displace(round, next)) apply(round, next);
+  if (next && !mustStop(round) && displace(round, next)) apply(round, next);
+  if (mustStop(round)) abortProbations(round);
+  else passProbations(round);
+  return mustStop(round) || steps.every(({ state }) => ["done", "failed", "skipped"].includes(state));
 }
 
 /** Whether a step has failed so that the deployment must not go on: the services would be left in different versions. */
-export function stopsAll(round: Round, step: DeploymentStep): boolean {
+export const mustStop = (round: Round): boolean =>
+  round.deployment.steps.some((step) => stopsAll(round, step));
+
+function stopsAll(round: Round, step: DeploymentStep): boolean {
   if (step.state === "skipped") return step.changes;
   if (step.state !== "failed" || !step.changes || isOptional(round, step)) return false;
   const { spec } = serviceIn(round, step.service);

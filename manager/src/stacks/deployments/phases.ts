@@ -1,0 +1,81 @@
+// The steps of a deployment, in their order, and what takes a deployment through them.
+import { append, CreelError, messageOf } from "@creel/shared";
+import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { contentValue, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { planOf, type Step } from "@creel/shared/long-work";
+import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
+import { isOptional } from "./optional.ts";
+import { prepare, readValue, spreadValues } from "./prepare.ts";
+import { abortProbations } from "./probation.ts";
+import { keptWarnings, removeObsolete } from "./removals.ts";
+import { type Round, serviceIn } from "./round.ts";
+import { mustStop, rollOut } from "./steps.ts";
+import { undo } from "./undo.ts";
+
+/** Each runs in every round of the loop in which those before it are over, and returns whether it is. */
+const STEPS: Step<Comparison, [Round], boolean, StackChange>[] = [
+  { describe: objectChanges, run: prepare },
+  { describe: serviceChanges, run: rollOut },
+  {
+    describe: removals,
+    run: (round) => mustStop(round) || errorsOf(round).length > 0 || removeObsolete(round),
+  },
+];
+
+/** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
+export function workOf(
+  subject: Pick<Comparison, "view" | "deployment" | "content">,
+  readValue: Comparison["readValue"],
+): Comparison & { changes: StackChange[] } {
+  const comparison: Comparison = { ...subject, readValue, values: new Map(), steps: [], warnings: [] };
+  return { changes: planOf(STEPS, comparison), ...comparison };
+}
+
+/** Takes a deployment as far as this round can. */
+export function advance(round: Round): void {
+  try {
+    if (round.deployment.state === "queued") begin(round);
+    if (!STEPS.every((step) => step.run(round))) return;
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    round.deployment.refused = true;
+    abortProbations(round);
+    undo(round);
+    end(round, [messageOf(error)]);
+    return;
+  }
+  const errors = errorsOf(round);
+  append(round.warnings, keptWarnings(round));
+  if (mustStop(round)) undo(round);
+  else spreadValues(round);
+  end(round, errors);
+}
+
+/** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. */
+function begin(round: Round): void {
+  const { view, deployment, now } = round;
+  const { changes, steps } = workOf(round, (id) => readValue(round, id));
+  const updated = changes.filter(({ kind, action }) => kind === "service" && action === "update");
+  const services = updated.map(({ name }) =>
+    StackService.fromPartial({ spec: view.serviceByName(name)!.spec }),
+  );
+  const before = contentValue(deployment.stack, StackContent.fromPartial({ services }));
+  round.actions.push(write([STACK_VALUES.put(before)]));
+  Object.assign(deployment, { changes, steps, before: before.id, state: "preparing", startedAt: now });
+}
+
+function errorsOf(round: Round): string[] {
+  return round.deployment.steps
+    .filter((step) => step.error !== "" && !isOptional(round, step))
+    .map(({ service, error }) =>
+      [serviceIn(round, service).origin, `service ${service} ${error}`].filter(Boolean).join(": "),
+    );
+}
+
+function end({ deployment, now }: Round, errors: string[]): void {
+  for (const step of deployment.steps)
+    if (step.state === "waiting" || step.state === "due") step.state = "skipped";
+  const state = errors.length > 0 ? "failed" : "completed";
+  Object.assign(deployment, { state, error: errors.join("\n"), endedAt: now, probationUntil: 0, before: "" });
+}
