@@ -116,8 +116,15 @@ export function lenience(edge: Edge): void {
       reused.write("hello\r\n\r\n");
       assert.match(await text(reused), /is ready.*HTTP\/1.1 400 .*does not begin with/s);
       const session = connectHttp2(`http://${edge.addresses[0]}`, { maxSendHeaderBlockLength: 1 << 20 });
-      const stream = session.request({ ":authority": "plain.internal", cookie: "a".repeat(70_000) });
-      assert.match(await text(stream).finally(() => session.destroy()), /more than 64 KiB/);
+      const answerTo = (fields: object) =>
+        text(session.request({ ":authority": "plain.internal", ...fields }));
+      try {
+        assert.match(await answerTo({ cookie: "a".repeat(70_000) }), /more than 64 KiB/);
+        assert.match(await answerTo({ ":path": `/${"a".repeat(70_000)}` }), /URL is longer than 64 KiB/);
+        assert.match(await answerTo({ ":path": `/.creel/ready?${"a".repeat(30_000)}"` }), /is ready/);
+      } finally {
+        session.destroy();
+      }
     });
 
     it("only what comes within the route's timeouts", async () => {

@@ -105,6 +105,11 @@ impl<S: Scan> Mender<S> {
             }
             match self.scan.step(&data[at..]) {
                 Step::Pass(length) => self.passing = length,
+                // Without a copy, as the bytes may come one by one.
+                Step::Wait if was_held && at == 0 => {
+                    self.held = joined;
+                    return Some(Vec::new());
+                }
                 Step::Wait => {
                     self.held = data[at..].to_vec();
                     break;

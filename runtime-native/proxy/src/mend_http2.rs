@@ -1,11 +1,22 @@
 //! Finds the paths in the frames of HTTP/2 (RFC 9113), and reads as much of HPACK (RFC 7541) as that takes.
 
 use crate::mend::{Mender, Scan, Step, escape};
+use std::borrow::Cow;
+use std::ops::Range;
 
+/// Stands for a path that is too long for the `http` crate: h2 would reset its stream without a reason.
+pub const LONG_URL: &str = "/.creel/long-url";
+const MAX_PATH_BYTES: usize = u16::MAX as usize - 1;
 const PREFACE_BYTES: usize = 24;
 const FRAME_HEADER_BYTES: usize = 9;
 const MAX_FRAME_BYTES: usize = 16 << 10;
+/// Of one header: as much as h2 is allowed to read.
+const MAX_FRAMES: usize = 16;
+/// Where a frame has the number of its stream.
+const STREAM: Range<usize> = 5..9;
 const HEADERS: u8 = 1;
+const CONTINUATION: u8 = 9;
+const END_HEADERS: u8 = 0x04;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 /// The entries of the static table that have the name `:path`.
@@ -32,48 +43,89 @@ pub fn mender() -> Mender<Frames> {
 }
 
 impl Scan for Frames {
+    /// Waits for all frames of a header.
     fn step(&mut self, data: &[u8]) -> Step {
-        let [a, b, c, kind, ..] = *data else {
-            return Step::Wait;
-        };
-        let payload = u32::from_be_bytes([0, a, b, c]) as usize;
-        let length = FRAME_HEADER_BYTES + payload;
-        if kind != HEADERS || payload > MAX_FRAME_BYTES {
-            return Step::Pass(length);
+        let mut end = 0;
+        for index in 0..MAX_FRAMES {
+            let [a, b, c, kind, flags, ..] = data[end..] else {
+                return Step::Wait;
+            };
+            let payload = u32::from_be_bytes([0, a, b, c]) as usize;
+            let expected = if index == 0 { HEADERS } else { CONTINUATION };
+            end += FRAME_HEADER_BYTES + payload;
+            if kind != expected || payload > MAX_FRAME_BYTES {
+                break;
+            }
+            if end > data.len() {
+                return Step::Wait;
+            }
+            if flags & END_HEADERS != 0 {
+                let mended = joined(&data[..end]).and_then(|block| mended(data[4], &block));
+                return mended.map_or(Step::Pass(end), |block| Step::Replace(end, framed(data, &block)));
+            }
         }
-        match data.get(..length) {
-            None => Step::Wait,
-            Some(frame) => mended(frame).map_or(Step::Pass(length), |frame| Step::Replace(length, frame)),
-        }
+        Step::Pass(end)
     }
 }
 
-/// None also for a frame that cannot be read here: h2 judges it.
-fn mended(frame: &[u8]) -> Option<Vec<u8>> {
-    let flags = frame[4];
-    let padding = if flags & PADDED != 0 {
-        *frame.get(FRAME_HEADER_BYTES)?
-    } else {
-        0
-    };
-    let start =
-        FRAME_HEADER_BYTES + usize::from(flags & PADDED != 0) + 5 * usize::from(flags & PRIORITY != 0);
-    let end = frame.len().checked_sub(padding.into())?;
-    let mut block = frame.get(start..end)?;
-    find_path(&mut block)?;
-    let from = end - block.len();
-    let path = match string(&mut block)? {
-        (false, text) => escape(text)?,
-        (true, coded) if may_have_long_code(coded) => escape(&decode(coded)?)?,
+/// The payloads of a header's frames, without padding. None, here and below, also for what cannot be read: h2 judges it.
+fn joined(mut frames: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let (stream, mut block) = (frames.get(STREAM)?, Cow::default());
+    while let Some(head) = frames.split_off(..FRAME_HEADER_BYTES) {
+        let mut payload = frames.split_off(..usize::from(u16::from_be_bytes([head[1], head[2]])))?;
+        if head[STREAM] != *stream {
+            return None;
+        }
+        if head[3] == HEADERS && head[4] & PADDED != 0 {
+            let padding = *payload.split_off_first()?;
+            payload = &payload[..payload.len().checked_sub(padding.into())?];
+        }
+        match head[3] {
+            HEADERS => block = payload.into(),
+            _ => block.to_mut().extend_from_slice(payload),
+        }
+    }
+    Some(block)
+}
+
+/// Frames for `block`, with the stream and flags of the frame that `original` begins with.
+fn framed(original: &[u8], block: &[u8]) -> Vec<u8> {
+    let (mut kind, mut flags) = (HEADERS, original[4] & !(PADDED | END_HEADERS));
+    let (mut frames, mut parts) = (Vec::new(), block.chunks(MAX_FRAME_BYTES));
+    while let Some(part) = parts.next() {
+        flags |= if parts.len() == 0 { END_HEADERS } else { 0 };
+        let [_, a, b, c] = (part.len() as u32).to_be_bytes();
+        frames.extend([&[a, b, c, kind, flags], &original[STREAM], part].concat());
+        (kind, flags) = (CONTINUATION, 0);
+    }
+    frames
+}
+
+fn mended(flags: u8, block: &[u8]) -> Option<Vec<u8>> {
+    let mut rest = block.get(5 * usize::from(flags & PRIORITY != 0)..)?;
+    find_path(&mut rest)?;
+    let before = &block[..block.len() - rest.len()];
+    let path = match string(&mut rest)? {
+        (false, text) => mended_path(text)?,
+        // No code has fewer than five bits.
+        (true, coded) if may_have_long_code(coded) || coded.len() * 8 / 5 > MAX_PATH_BYTES => {
+            mended_path(&decode(coded)?)?
+        }
         (true, _) => return None,
     };
-    let mut mended = frame[..from].to_vec();
+    let mut mended = before.to_vec();
     write_length(&mut mended, path.len());
     mended.extend(path);
-    mended.extend(&frame[end - block.len()..]);
-    let payload = Some(mended.len() - FRAME_HEADER_BYTES).filter(|it| *it <= MAX_FRAME_BYTES)?;
-    mended[..3].copy_from_slice(&(payload as u32).to_be_bytes()[1..]);
+    mended.extend(rest);
     Some(mended)
+}
+
+fn mended_path(path: &[u8]) -> Option<Vec<u8>> {
+    let escaped = escape(path);
+    match escaped.as_deref().unwrap_or(path).len() > MAX_PATH_BYTES {
+        true => Some(LONG_URL.into()),
+        false => escaped,
+    }
 }
 
 /// Goes to the value of `:path`, unless the client adds it to the dynamic table: there its length must stay what the client believes.
@@ -186,22 +238,27 @@ mod tests {
         .concat()
     }
 
-    fn request(first: u8, path: &str) -> Vec<u8> {
-        let mut block = vec![2, 0, 0, 0, 0, 16, 0x82, 0x41, 1, b'a', first];
+    fn block(first: u8, path: &str) -> Vec<u8> {
+        let mut block = vec![0, 0, 0, 0, 16, 0x82, 0x41, 1, b'a', first];
         write_length(&mut block, path.len());
-        block.extend([path.as_bytes(), &[0x87, 0, 0]].concat());
-        frame(HEADERS, PADDED | PRIORITY, &block)
+        [&block, path.as_bytes(), &[0x87]].concat()
+    }
+
+    fn request(first: u8, path: &str) -> Vec<u8> {
+        framed(&frame(HEADERS, PRIORITY, &[]), &block(first, path))
+    }
+
+    fn padded(first: u8, path: &str) -> Vec<u8> {
+        let payload = [&[2][..], &block(first, path), &[0, 0]].concat();
+        frame(HEADERS, PADDED | PRIORITY | END_HEADERS, &payload)
     }
 
     #[test]
     fn mends_paths_and_nothing_else_however_the_bytes_come() {
         let long = format!("/{}?", "a".repeat(250));
-        let stream = |quote: &str| {
-            let (body, indexed) = (frame(0, 0, &request(4, "/?\"")), request(0x44, "/?\""));
-            let (first, second) = (
-                request(4, &format!("/?{quote}")),
-                request(0x15, &format!("{long}{quote}")),
-            );
+        let stream = |first: Vec<u8>, quote: &str| {
+            let (body, indexed) = (frame(0, 0, &padded(4, "/?\"")), padded(0x44, "/?\""));
+            let second = request(0x15, &format!("{long}{quote}"));
             [
                 vec![b'P'; PREFACE_BYTES],
                 first,
@@ -212,12 +269,31 @@ mod tests {
             ]
             .concat()
         };
-        for size in 1..=stream("\"").len() {
-            assert_eq!(
-                in_parts(mender(), &stream("\""), size),
-                stream("%22"),
-                "parts of {size}"
-            );
+        let (sent, read) = (
+            stream(padded(4, "/?\""), "\""),
+            stream(request(4, "/?%22"), "%22"),
+        );
+        for size in 1..=sent.len() {
+            assert_eq!(in_parts(mender(), &sent, size), read, "parts of {size}");
+        }
+    }
+
+    #[test]
+    fn reads_paths_of_several_frames() {
+        let stream = |path: &str| [vec![b'P'; PREFACE_BYTES], request(4, path)].concat();
+        let longest = format!("/?{}", "a".repeat(MAX_PATH_BYTES - 2));
+        for (sent, read) in [
+            (longest.clone(), longest.clone()),
+            (format!("{longest}a"), LONG_URL.into()),
+            (longest.replacen('a', "\"", 1), LONG_URL.into()),
+            (
+                format!("{}\"", &longest[..40_000]),
+                format!("{}%22", &longest[..40_000]),
+            ),
+        ] {
+            for size in [1, 1000, 100_000] {
+                assert!(in_parts(mender(), &stream(&sent), size) == stream(&read));
+            }
         }
     }
 

@@ -10,6 +10,7 @@ use crate::connections::Exchange;
 use crate::forward::{Forwarding, forward};
 use crate::headers::{self, Origin};
 use crate::hints::Hints;
+use crate::mend_http2::LONG_URL;
 use crate::paths::{self, Found};
 use crate::proxy::Proxy;
 use crate::readiness;
@@ -193,6 +194,9 @@ fn find_route(table: &Table, head: &Parts, host: &str) -> Result<Arc<Route>, Box
     if !headers::has_plain_framing(&head.headers) {
         let answer = answers::bad_request("The length of the request's body is not clear.\n");
         return Err(Box::new(answers::with(answer, CONNECTION, "close")));
+    }
+    if head.version == Version::HTTP_2 && path == LONG_URL {
+        return refuse(Refusal::LongUrl.status(), Refusal::LongUrl.text());
     }
     if head.version == Version::HTTP_2 && headers::is_too_large(head) {
         return refuse(Refusal::LargeHeader.status(), Refusal::LargeHeader.text());
