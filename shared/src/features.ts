@@ -97,6 +97,7 @@ const FEATURES: readonly Feature[] = [
     level: 3,
     task: ({ container }) => container?.mounts.some(({ type }) => type === "image"),
   },
+  { what: "a service with members", level: 3, everywhere: true, task: (spec) => spec.members },
   { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
   { what: "a privileged service", level: 0, task: ({ container }) => container?.unmaskPaths },
   ...SERVICE_OPTIONS.map(

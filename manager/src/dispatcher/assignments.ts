@@ -189,8 +189,8 @@ function isAssigned(task: TaskRecord): boolean {
 }
 
 function isEmpty(message: Assignments): boolean {
-  const { sequence, full, attachments, routing, ...lists } = message;
-  return !attachments && !routing && Object.values(lists).every((list) => list.length === 0);
+  const { sequence, full, attachments, routing, primaries, ...lists } = message;
+  return !attachments && !routing && !primaries && Object.values(lists).every((list) => list.length === 0);
 }
 
 function add<K>(counts: Map<K, number>, key: K, sign: 1 | -1): void {

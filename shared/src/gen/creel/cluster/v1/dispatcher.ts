@@ -188,7 +188,23 @@ export interface Assignments {
     | NodeAttachments
     | undefined;
   /** absent: unchanged, or with `full` no routes */
-  routing?: RoutingUpdate | undefined;
+  routing?:
+    | RoutingUpdate
+    | undefined;
+  /** absent: unchanged, or with `full` none */
+  primaries?: Primaries | undefined;
+}
+
+/** What a node needs to tell that it is cut off from those who may choose other primaries. Nodes are named by their data-path addresses. */
+export interface Primaries {
+  managers: string[];
+  /** those with a primary */
+  services: ServiceMembers[];
+}
+
+export interface ServiceMembers {
+  serviceId: string;
+  nodes: string[];
 }
 
 export interface NodeAttachments {
@@ -1733,6 +1749,7 @@ function createBaseAssignments(): Assignments {
     specOf: [],
     attachments: undefined,
     routing: undefined,
+    primaries: undefined,
   };
 }
 
@@ -1780,6 +1797,9 @@ export const Assignments: MessageFns<Assignments> = {
     }
     if (message.routing !== undefined) {
       RoutingUpdate.encode(message.routing, writer.uint32(602).fork()).join();
+    }
+    if (message.primaries !== undefined) {
+      Primaries.encode(message.primaries, writer.uint32(434).fork()).join();
     }
     return writer;
   },
@@ -1911,6 +1931,14 @@ export const Assignments: MessageFns<Assignments> = {
             message.routing = RoutingUpdate.decode(reader, reader.uint32());
             continue;
           }
+          case 54: {
+            if (tag !== 434) {
+              break;
+            }
+
+            message.primaries = Primaries.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1968,6 +1996,7 @@ export const Assignments: MessageFns<Assignments> = {
         : [],
       attachments: isSet(object.attachments) ? NodeAttachments.fromJSON(object.attachments) : undefined,
       routing: isSet(object.routing) ? RoutingUpdate.fromJSON(object.routing) : undefined,
+      primaries: isSet(object.primaries) ? Primaries.fromJSON(object.primaries) : undefined,
     };
   },
 
@@ -2012,6 +2041,9 @@ export const Assignments: MessageFns<Assignments> = {
     if (message.routing !== undefined) {
       obj.routing = RoutingUpdate.toJSON(message.routing);
     }
+    if (message.primaries !== undefined) {
+      obj.primaries = Primaries.toJSON(message.primaries);
+    }
     return obj;
   },
 
@@ -2037,6 +2069,185 @@ export const Assignments: MessageFns<Assignments> = {
     message.routing = (object.routing !== undefined && object.routing !== null)
       ? RoutingUpdate.fromPartial(object.routing)
       : undefined;
+    message.primaries = (object.primaries !== undefined && object.primaries !== null)
+      ? Primaries.fromPartial(object.primaries)
+      : undefined;
+    return message;
+  },
+};
+
+function createBasePrimaries(): Primaries {
+  return { managers: [], services: [] };
+}
+
+export const Primaries: MessageFns<Primaries> = {
+  encode(message: Primaries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.managers) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.services) {
+      ServiceMembers.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Primaries {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePrimaries();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.managers.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.services.push(ServiceMembers.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Primaries {
+    return {
+      managers: globalThis.Array.isArray(object?.managers) ? object.managers.map((e: any) => globalThis.String(e)) : [],
+      services: globalThis.Array.isArray(object?.services)
+        ? object.services.map((e: any) => ServiceMembers.fromJSON(e))
+        : [],
+    };
+  },
+
+  toJSON(message: Primaries): unknown {
+    const obj: any = {};
+    if (message.managers?.length) {
+      obj.managers = message.managers;
+    }
+    if (message.services?.length) {
+      obj.services = message.services.map((e) => ServiceMembers.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Primaries>): Primaries {
+    return Primaries.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Primaries>): Primaries {
+    const message = createBasePrimaries();
+    message.managers = object.managers?.map((e) => e) || [];
+    message.services = object.services?.map((e) => ServiceMembers.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseServiceMembers(): ServiceMembers {
+  return { serviceId: "", nodes: [] };
+}
+
+export const ServiceMembers: MessageFns<ServiceMembers> = {
+  encode(message: ServiceMembers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    for (const v of message.nodes) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceMembers {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceMembers();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodes.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ServiceMembers {
+    return {
+      serviceId: isSet(object.serviceId)
+        ? globalThis.String(object.serviceId)
+        : isSet(object.service_id)
+        ? globalThis.String(object.service_id)
+        : "",
+      nodes: globalThis.Array.isArray(object?.nodes) ? object.nodes.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: ServiceMembers): unknown {
+    const obj: any = {};
+    if (message.serviceId !== "") {
+      obj.serviceId = message.serviceId;
+    }
+    if (message.nodes?.length) {
+      obj.nodes = message.nodes;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ServiceMembers>): ServiceMembers {
+    return ServiceMembers.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceMembers>): ServiceMembers {
+    const message = createBaseServiceMembers();
+    message.serviceId = object.serviceId ?? "";
+    message.nodes = object.nodes?.map((e) => e) || [];
     return message;
   },
 };

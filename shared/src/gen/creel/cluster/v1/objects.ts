@@ -1193,7 +1193,19 @@ export interface TaskSpec {
   /** "" or container */
   runtime: string;
   /** the network of the node, instead of `networks` */
-  hostNetwork?: boolean | undefined;
+  hostNetwork?:
+    | boolean
+    | undefined;
+  /** api: from the labels of shared/src/members.ts */
+  members?: Members | undefined;
+}
+
+/** The replicas are the members of a cluster of their own. */
+export interface Members {
+  /** a command that decides which of them get the service's address; empty: all */
+  check: string[];
+  /** only one gets it: the last that has begun to pass the check */
+  hasPrimary: boolean;
 }
 
 export interface Reservations {
@@ -1376,7 +1388,11 @@ export interface Task {
   /** dispatcher, not stored: name -> VolumeCopy.created_at of the volumes that its node must have */
   volumes: { [key: string]: number };
   /** dispatcher, not stored: only if a deployer has created or changed the service */
-  limits?: TaskLimits | undefined;
+  limits?:
+    | TaskLimits
+    | undefined;
+  /** store: the log index from which on it has passed the check of its `members` */
+  passingSince?: number | undefined;
 }
 
 export interface Task_ServiceLabelsEntry {
@@ -1426,7 +1442,11 @@ export interface TaskStatus {
   exitCode: number;
   hostPorts: PortConfig[];
   /** the agent, with every `err`. Older agents and managers leave it out. */
-  errCode?: TaskError | undefined;
+  errCode?:
+    | TaskError
+    | undefined;
+  /** the agent: the last exit status of the check of its `members`, or one of CHECK_FAILURES */
+  checkExit?: number | undefined;
 }
 
 export interface TaskAttachment {
@@ -9624,6 +9644,7 @@ function createBaseTaskSpec(): TaskSpec {
     forceUpdate: 0,
     runtime: "",
     hostNetwork: undefined,
+    members: undefined,
   };
 }
 
@@ -9658,6 +9679,9 @@ export const TaskSpec: MessageFns<TaskSpec> = {
     }
     if (message.hostNetwork !== undefined) {
       writer.uint32(80).bool(message.hostNetwork);
+    }
+    if (message.members !== undefined) {
+      Members.encode(message.members, writer.uint32(434).fork()).join();
     }
     return writer;
   },
@@ -9755,6 +9779,14 @@ export const TaskSpec: MessageFns<TaskSpec> = {
             message.hostNetwork = reader.bool();
             continue;
           }
+          case 54: {
+            if (tag !== 434) {
+              break;
+            }
+
+            message.members = Members.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9793,6 +9825,7 @@ export const TaskSpec: MessageFns<TaskSpec> = {
         : isSet(object.host_network)
         ? globalThis.Boolean(object.host_network)
         : undefined,
+      members: isSet(object.members) ? Members.fromJSON(object.members) : undefined,
     };
   },
 
@@ -9828,6 +9861,9 @@ export const TaskSpec: MessageFns<TaskSpec> = {
     if (message.hostNetwork !== undefined) {
       obj.hostNetwork = message.hostNetwork;
     }
+    if (message.members !== undefined) {
+      obj.members = Members.toJSON(message.members);
+    }
     return obj;
   },
 
@@ -9858,6 +9894,98 @@ export const TaskSpec: MessageFns<TaskSpec> = {
     message.forceUpdate = object.forceUpdate ?? 0;
     message.runtime = object.runtime ?? "";
     message.hostNetwork = object.hostNetwork ?? undefined;
+    message.members = (object.members !== undefined && object.members !== null)
+      ? Members.fromPartial(object.members)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseMembers(): Members {
+  return { check: [], hasPrimary: false };
+}
+
+export const Members: MessageFns<Members> = {
+  encode(message: Members, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.check) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.hasPrimary !== false) {
+      writer.uint32(16).bool(message.hasPrimary);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Members {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMembers();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.check.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.hasPrimary = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Members {
+    return {
+      check: globalThis.Array.isArray(object?.check) ? object.check.map((e: any) => globalThis.String(e)) : [],
+      hasPrimary: isSet(object.hasPrimary)
+        ? globalThis.Boolean(object.hasPrimary)
+        : isSet(object.has_primary)
+        ? globalThis.Boolean(object.has_primary)
+        : false,
+    };
+  },
+
+  toJSON(message: Members): unknown {
+    const obj: any = {};
+    if (message.check?.length) {
+      obj.check = message.check;
+    }
+    if (message.hasPrimary !== false) {
+      obj.hasPrimary = message.hasPrimary;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Members>): Members {
+    return Members.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Members>): Members {
+    const message = createBaseMembers();
+    message.check = object.check?.map((e) => e) || [];
+    message.hasPrimary = object.hasPrimary ?? false;
     return message;
   },
 };
@@ -11997,6 +12125,7 @@ function createBaseTask(): Task {
     genericResources: [],
     volumes: {},
     limits: undefined,
+    passingSince: undefined,
   };
 }
 
@@ -12061,6 +12190,9 @@ export const Task: MessageFns<Task> = {
     });
     if (message.limits !== undefined) {
       TaskLimits.encode(message.limits, writer.uint32(1522).fork()).join();
+    }
+    if (message.passingSince !== undefined) {
+      writer.uint32(432).int64(message.passingSince);
     }
     return writer;
   },
@@ -12244,6 +12376,14 @@ export const Task: MessageFns<Task> = {
             message.limits = TaskLimits.decode(reader, reader.uint32());
             continue;
           }
+          case 54: {
+            if (tag !== 432) {
+              break;
+            }
+
+            message.passingSince = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12361,6 +12501,11 @@ export const Task: MessageFns<Task> = {
         )
         : {},
       limits: isSet(object.limits) ? TaskLimits.fromJSON(object.limits) : undefined,
+      passingSince: isSet(object.passingSince)
+        ? globalThis.Number(object.passingSince)
+        : isSet(object.passing_since)
+        ? globalThis.Number(object.passing_since)
+        : undefined,
     };
   },
 
@@ -12438,6 +12583,9 @@ export const Task: MessageFns<Task> = {
     if (message.limits !== undefined) {
       obj.limits = TaskLimits.toJSON(message.limits);
     }
+    if (message.passingSince !== undefined) {
+      obj.passingSince = Math.round(message.passingSince);
+    }
     return obj;
   },
 
@@ -12490,6 +12638,7 @@ export const Task: MessageFns<Task> = {
     message.limits = (object.limits !== undefined && object.limits !== null)
       ? TaskLimits.fromPartial(object.limits)
       : undefined;
+    message.passingSince = object.passingSince ?? undefined;
     return message;
   },
 };
@@ -13028,6 +13177,7 @@ function createBaseTaskStatus(): TaskStatus {
     exitCode: 0,
     hostPorts: [],
     errCode: undefined,
+    checkExit: undefined,
   };
 }
 
@@ -13059,6 +13209,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.errCode !== undefined) {
       writer.uint32(72).int32(message.errCode);
+    }
+    if (message.checkExit !== undefined) {
+      writer.uint32(432).sint32(message.checkExit);
     }
     return writer;
   },
@@ -13148,6 +13301,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.errCode = reader.int32() as any;
             continue;
           }
+          case 54: {
+            if (tag !== 432) {
+              break;
+            }
+
+            message.checkExit = reader.sint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13187,6 +13348,11 @@ export const TaskStatus: MessageFns<TaskStatus> = {
         : isSet(object.err_code)
         ? taskErrorFromJSON(object.err_code)
         : undefined,
+      checkExit: isSet(object.checkExit)
+        ? globalThis.Number(object.checkExit)
+        : isSet(object.check_exit)
+        ? globalThis.Number(object.check_exit)
+        : undefined,
     };
   },
 
@@ -13219,6 +13385,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     if (message.errCode !== undefined) {
       obj.errCode = taskErrorToJSON(message.errCode);
     }
+    if (message.checkExit !== undefined) {
+      obj.checkExit = Math.round(message.checkExit);
+    }
     return obj;
   },
 
@@ -13236,6 +13405,7 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.exitCode = object.exitCode ?? 0;
     message.hostPorts = object.hostPorts?.map((e) => PortConfig.fromPartial(e)) || [];
     message.errCode = object.errCode ?? undefined;
+    message.checkExit = object.checkExit ?? undefined;
     return message;
   },
 };
