@@ -15,6 +15,7 @@ import {
   EVERYTHING,
   fromStoredProblem,
   lastMessageNumber,
+  MAX_SILENCE_DAYS,
 } from "@creel/shared/kinds/alerts";
 import { callerOf } from "../access.ts";
 import type { ClusterView } from "../backend.ts";
@@ -24,8 +25,6 @@ import type { RestTable } from "../http/rest-table.ts";
 import { limitedProblem } from "../roles/limited-monitor.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
-
-const MAX_SILENCE_DAYS = 90;
 
 const readReceiver = bodyOf(NewReceiverSchema);
 const readSilence = bodyOf(NewSilenceSchema);

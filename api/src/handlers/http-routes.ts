@@ -8,7 +8,6 @@ import {
   PauseSchema,
   RenewalSchema,
 } from "@creel/shared/api/http-routes";
-import { requireFeatures, TRAFFIC_PAUSES } from "@creel/shared/features";
 import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { HTTP_SETTINGS, httpSettings, NODE_PAUSES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
@@ -21,7 +20,6 @@ import { routesServing } from "../map/host-routes.ts";
 import { bodyOf } from "../schema/body.ts";
 
 const MAX_TAIL = 1_000;
-const MAX_SUBNETS = 1_000;
 const readDnsDomain = bodyOf(DnsDomainSchema);
 const readRenewal = bodyOf(RenewalSchema);
 const readMaintenance = bodyOf(MaintenanceSchema);
@@ -66,7 +64,6 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
     const { Route, On, Allow } = readMaintenance(body);
     const [, name = "", path] = /^(?:https?:\/\/)?([^/]*)(\/.*)?$/s.exec(Route) ?? [];
     const host = routeHost(name) ?? refuse(name, "a host name");
-    if (Allow && Allow.length > MAX_SUBNETS) refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
     const allow = Allow?.map((it) => subnet(it) ?? refuse(it, "an address or a subnet")) ?? [];
     const all = await (await cluster.requireManager()).features.sites.list(false);
     // the host may have got routes of its own since its maintenance began
@@ -84,7 +81,6 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
     const { NodeID, Seconds } = readPause(body);
     const current = await view();
     const { id } = findNode(current, NodeID, cluster.local().id);
-    requireFeatures([TRAFFIC_PAUSES], current.nodes());
     const until = Math.round(clock.now()) + Seconds * 1000;
     const ofRemoved = current
       .of(NODE_PAUSES)
@@ -122,8 +118,6 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
   rest.add("POST /creel/routes/settings", "admin:route", async ({ body }) => {
     const { AcmeEmail, AcmeDirectory, AcmeCA, AcmeSkipCheck, AcmeEabID, AcmeEabKey, TrustedProxies } =
       readSettings(body);
-    if (TrustedProxies && TrustedProxies.length > MAX_SUBNETS)
-      refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
     if (Boolean(AcmeEabID) !== Boolean(AcmeEabKey))
       throw invalid("an external account needs both its id and its key");
     const before = httpSettings(await view());

@@ -1,6 +1,6 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { AlertFormat } from "@creel/shared/api/alerts";
-import { ALERT_RECEIVERS, ALERT_SILENCES } from "@creel/shared/kinds/alerts";
+import { ALERT_RECEIVERS, ALERT_SILENCES, MAX_SILENCE_DAYS } from "@creel/shared/kinds/alerts";
 import { type WriteCheck, writable } from "../control/writes.ts";
 
 const FORMATS: AlertFormat[] = ["json", "slack", "discord", "ntfy", "heartbeat"];
@@ -22,7 +22,10 @@ export const ALERT_WRITES: WriteCheck[] = [
     if (receivers.length >= MAX_RECEIVERS)
       throw invalid(`a cluster can have at most ${MAX_RECEIVERS} receivers`);
   }),
-  writable(ALERT_SILENCES, (_, stored, { view }) => {
+  writable(ALERT_SILENCES, ({ until }, stored, { view, clock }) => {
+    // in whole days, since the managers' clocks differ
+    if (Math.floor((until - clock.now()) / 86_400_000) > MAX_SILENCE_DAYS)
+      throw invalid(`a silence lasts for at most ${MAX_SILENCE_DAYS} days`);
     if (!stored && view.of(ALERT_SILENCES).size >= MAX_SILENCES)
       throw invalid(`a cluster can have at most ${MAX_SILENCES} silences`);
   }),

@@ -16,7 +16,7 @@ import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/
 import { hostnameOf } from "@creel/shared/node-name";
 import { checkRepository, isSameKey } from "@creel/shared/repository";
 import type { ManagerParts } from "../feature.ts";
-import { createdOn, ended, isActive, notStartedText, operationsIn } from "../locations/mod.ts";
+import { createdOn, ended, notStartedText, operationsIn } from "../locations/mod.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { recordedHoldings } from "./inventory.ts";
@@ -100,6 +100,7 @@ export class VolumeAdmin {
     checkRepository(repository);
     const configOf = (view: StoreView) =>
       withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
+    // what the leader would refuse must not create a repository first
     const before = await this.#view();
     requireFeatures([STORED_KINDS], before.nodes());
     requireWriting(before);
@@ -139,7 +140,6 @@ export class VolumeAdmin {
   changeSettings(change: SettingsChange): Promise<void> {
     return this.#write((view) => {
       const config = requireConfig(view);
-      if (change.KeepAll) requireFeatures([MOMENTS], view.nodes());
       return [
         BACKUP_CONFIGS.put(withSettings(config, change, this.#parts.clock.now()), config.meta?.version),
       ];
@@ -233,15 +233,10 @@ export class VolumeAdmin {
   cancel(id: string): Promise<void> {
     return this.#write((view) => {
       const operation = operationIn(view, id);
-      const isStarting = operation.phase === Phase.PHASE_STARTING;
-      if (operation.phase > Phase.PHASE_FINISHING && !isStarting) {
-        const message = `operation ${id} has ${isActive(operation) ? "begun to switch over, and ends by itself" : "ended"}`;
-        throw new CreelError("conflict", { message });
-      }
       const cancelled = ended(
         operation,
         false,
-        isStarting
+        operation.phase === Phase.PHASE_STARTING
           ? notStartedText(view, operation, "the wait for its tasks was cancelled")
           : "it was cancelled",
         this.#parts.clock.now(),

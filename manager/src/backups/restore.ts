@@ -1,20 +1,20 @@
-// Chooses the snapshots and the node of a restore. writes.ts checks whether that node can get them.
+// Chooses the snapshots and the node of a restore, and checks them for the leader.
 import { posix } from "node:path";
 import { CreelError, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { Locations, replacementOf } from "../locations/mod.ts";
+import { concerns, Locations, replacementOf } from "../locations/mod.ts";
 import { acceptsTasks, isReady, type StoreView } from "../store/mod.ts";
 import { isSystemPath } from "./folders.ts";
 import { type Holding, holdingText } from "./holding.ts";
 import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
 import { dumpOf } from "./labels.ts";
-import { momentsOf } from "./moments.ts";
+import { momentsOf, requireMoments } from "./moments.ts";
 import { isOwn } from "./recovery.ts";
 import { oneOf, refusal, requireIdle } from "./requests.ts";
-import { chooseTarget } from "./targets.ts";
+import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
 
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
@@ -30,24 +30,11 @@ export function restoreOf(
   requireIdle(view, name);
   const snapshot = snapshotFor(view, request, snapshots);
   const originals = holdingsNamed(view, request.Volume);
-  const services = [
-    ...originals.flatMap((each) => each.services),
-    ...Locations.of(view).servicesOf(request.Volume),
-  ];
-  // only those of release 0.3.0 lack their restore command
-  if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, request.Volume))
-    throw refusal(
-      `the backup of volume ${request.Volume} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
-    );
   const existing = holdingsNamed(view, name);
   const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
-  const companions = replaced ? neighboursOf(view, replaced) : [];
-  // where the other volumes of its tasks are, or are being restored
-  const beside = companions
-    .map((each) => replacementOf(view, each.name)?.toNodeId ?? (each.state === "present" ? each.nodeId : ""))
-    .find((id) => id !== "");
+  const beside = replaced && nodeOfAll(view, neighboursOf(view, replaced));
   const usual = (replaced ? [replaced] : originals).find(({ nodeId }) => isReady(view.node(nodeId)))?.nodeId;
-  const needs = replaced ?? { name, services: Locations.of(view).servicesOf(name), nodeId: "" };
+  const needs = replaced ?? newVolume(view, name);
   const toNodeId =
     request.Node ||
     beside ||
@@ -56,11 +43,6 @@ export function restoreOf(
     chooseTarget(view, [needs], now);
   const isAlone = !replaced || request.Only || name !== request.Volume;
   const others = isAlone ? [] : sameMoment(view, replaced, snapshot, snapshots);
-  const staying = companions.filter((each) => !others.some((other) => other.name === each.name));
-  if (beside && beside !== toNodeId && staying.length > 0)
-    throw refusal(
-      `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
-    );
   return Operation.fromPartial({
     kind: "restore",
     volumes: [{ name }, ...others],
@@ -70,8 +52,52 @@ export function restoreOf(
   });
 }
 
+/** Throws unless the node of a restore can get its volumes, and their tasks can run there. */
+export function checkRestore(
+  view: StoreView,
+  operation: Operation,
+  snapshot: RepositorySnapshot,
+  now: Millis,
+): void {
+  const { volumes, fromNodeId, toNodeId } = operation;
+  const [name, original] = [volumes[0]?.name ?? "", snapshot.volume];
+  checkRestoredName(name);
+  const services = [
+    ...holdingsNamed(view, original).flatMap((each) => each.services),
+    ...Locations.of(view).servicesOf(original),
+  ];
+  // only those of release 0.3.0 lack their restore command
+  if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, original))
+    throw refusal(
+      `the backup of volume ${original} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
+    );
+  const replaced = holdingsNamed(view, name).find(({ nodeId }) => nodeId === fromNodeId);
+  const companions = replaced ? neighboursOf(view, replaced) : [];
+  const staying = companions.filter((each) => !concerns(operation, each.name));
+  if (staying.length > 0 && (nodeOfAll(view, companions) ?? toNodeId) !== toNodeId)
+    throw refusal(
+      `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
+    );
+  const node = view.node(toNodeId);
+  if (!node || !isReady(node) || toNodeId !== replaced?.nodeId)
+    requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
+  else requireSteps(node);
+  if (volumes.length > 1 || [name, original].some(isFolder)) requireMoments(view, toNodeId);
+}
+
+/** Where these volumes are, or are being restored. */
+function nodeOfAll(view: StoreView, holdings: Holding[]): string | undefined {
+  return holdings
+    .map((each) => replacementOf(view, each.name)?.toNodeId ?? (each.state === "present" ? each.nodeId : ""))
+    .find((id) => id !== "");
+}
+
+function newVolume(view: StoreView, name: string): Pick<Holding, "name" | "services" | "nodeId"> {
+  return { name, services: Locations.of(view).servicesOf(name), nodeId: "" };
+}
+
 /** Throws unless a restore may fill a volume or folder of this name. */
-export function checkRestoredName(name: string): void {
+function checkRestoredName(name: string): void {
   const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
   if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
   if (isPath && isSystemPath(name))

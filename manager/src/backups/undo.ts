@@ -1,4 +1,3 @@
-import { CreelError } from "@creel/shared";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { concerns, operationsIn } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -6,11 +5,10 @@ import { nodeName } from "../task-texts.ts";
 import { holdingText } from "./holding.ts";
 import { holdingsNamed } from "./inventory.ts";
 import { requireMoments } from "./moments.ts";
-import { requireIdle } from "./requests.ts";
+import { refusal, requireIdle } from "./requests.ts";
 
 /** The operation that gives the volumes of the last restore of this one back what they had before it. */
 export function undoOf(view: StoreView, name: string): Operation {
-  const refusal = (message: string) => new CreelError("conflict", { message });
   requireIdle(view, name);
   const last = operationsIn(view).findLast(
     (each) => each.kind === "restore" && concerns(each, name) && each.volumes.some(isInstalled),
@@ -24,17 +22,22 @@ export function undoOf(view: StoreView, name: string): Operation {
       `the last restore of ${holdingText(name)} has replaced nothing on ${nodeName(view, toNodeId)}${other ? `: the former data is on ${other}` : ""}`,
     );
   }
-  for (const volume of kept) {
-    requireIdle(view, volume.name);
-    const holdings = holdingsNamed(view, volume.name);
-    if (holdings.length > 0 && !holdings.some(({ nodeId }) => nodeId === toNodeId))
-      throw refusal(
-        `${holdingText(volume.name)} has left ${nodeName(view, toNodeId)}, where ${volume.kept} has its former data`,
-      );
-  }
-  requireMoments(view, toNodeId);
   const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
   return Operation.fromPartial({ kind: "restore", volumes, fromNodeId: toNodeId, toNodeId });
+}
+
+/** Throws unless the node still has each volume, and a restore has kept there what the undo takes. */
+export function checkUndo(view: StoreView, { volumes, toNodeId }: Operation): void {
+  const node = nodeName(view, toNodeId);
+  const restored = operationsIn(view).flatMap((each) => (each.toNodeId === toNodeId ? each.volumes : []));
+  for (const { name, take } of volumes) {
+    if (!take || !restored.some((each) => each.name === name && each.kept === take))
+      throw refusal(`there is no restore of ${holdingText(name)} on ${node} to undo`);
+    const holdings = holdingsNamed(view, name);
+    if (holdings.length > 0 && !holdings.some(({ nodeId }) => nodeId === toNodeId))
+      throw refusal(`${holdingText(name)} has left ${node}, where ${take} has its former data`);
+  }
+  requireMoments(view, toNodeId);
 }
 
 function isInstalled({ toCreatedAt, kept }: Operation["volumes"][number]): boolean {

@@ -1,25 +1,33 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid, type Millis } from "@creel/shared";
+import { requireFeatures } from "@creel/shared/features";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { checkRepository } from "@creel/shared/repository";
-import { isFolder } from "@creel/shared/volume-mounts";
 import { type WriteCheck, writable } from "../control/writes.ts";
-import { isActive, Locations, replacesData } from "../locations/mod.ts";
-import { isReady, type StoreView } from "../store/mod.ts";
-import { holdingsNamed } from "./inventory.ts";
-import { requireMoments } from "./moments.ts";
+import { isActive, replacesData } from "../locations/mod.ts";
+import type { StoreView } from "../store/mod.ts";
+import { MOMENTS } from "./moments.ts";
 import { requireWriting } from "./recovery.ts";
-import { requireIdle } from "./requests.ts";
-import { checkRestoredName } from "./restore.ts";
+import { moveOf, refusal, requireIdle } from "./requests.ts";
+import { checkRestore } from "./restore.ts";
 import { checkSchedules, requireConfig } from "./settings.ts";
-import { requireSteps, requireTarget } from "./targets.ts";
+import { checkUndo } from "./undo.ts";
 
 /** What `VolumeAdmin` may store, which runs on any manager. */
 export const BACKUP_WRITES: WriteCheck[] = [
-  writable(BACKUP_CONFIGS, (next, stored, { clock }) => {
-    if (next.repository && !isDeepStrictEqual(next.repository, stored?.repository))
+  writable(BACKUP_CONFIGS, (next, stored, { view, clock }) => {
+    if (next.repository && !isDeepStrictEqual(next.repository, stored?.repository)) {
+      requireWriting(view);
       checkRepository(next.repository);
+    }
+    if (
+      (next.keepAll && !stored?.keepAll) ||
+      next.formerKeyIds.some((id) => !stored?.formerKeyIds.includes(id))
+    )
+      requireFeatures([MOMENTS], view.nodes());
+    if (!(next.keep?.last >= 1)) throw invalid("at least the last backup must be kept");
+    if (next.maxPause < 1_000) throw invalid("the longest pause must be a second or more");
     checkSchedules(next, clock.now());
   }),
   writable(BACKUP_RECORDS, () => {
@@ -29,35 +37,36 @@ export const BACKUP_WRITES: WriteCheck[] = [
     const isNew = next.phase === Phase.PHASE_WAITING;
     // another request has taken the number
     if (isNew && stored) throw new CreelError("out_of_sequence");
-    if (!isNew && !(stored && isActive(stored) && next.phase === Phase.PHASE_FAILED))
-      throw invalid("a request can only start or cancel an operation");
-    if (!isNew) return;
+    if (stored && next.phase === Phase.PHASE_FAILED) return checkCancel(stored);
+    if (!isNew) throw invalid("a request can only start or cancel an operation");
     if (replacesData(next)) return checkReplacement(view, next, clock.now());
     requireConfig(view);
     if (next.kind !== "verify") requireWriting(view);
   }),
 ];
 
-/** Throws unless the node of a move or a restore can get its volumes. */
+/** Throws unless a move or a restore fits the cluster's state. */
 function checkReplacement(view: StoreView, operation: Operation, now: Millis): void {
   const { kind, volumes, fromNodeId, toNodeId, snapshot } = operation;
-  const node = view.node(toNodeId);
-  if (!node) throw new CreelError("no_such_node", { id: toNodeId });
+  if (!view.node(toNodeId)) throw new CreelError("no_such_node", { id: toNodeId });
+  if (!volumes[0]) throw invalid(`a ${kind} needs a volume`);
   for (const { name } of volumes) requireIdle(view, name);
-  const [first, ...others] = volumes.map(
-    ({ name }) =>
-      holdingsNamed(view, name).find(({ nodeId }) => nodeId === fromNodeId) ?? {
-        name,
-        services: Locations.of(view).servicesOf(name),
-        nodeId: "",
-      },
-  );
-  if (!first) throw invalid(`a ${kind} needs a volume`);
-  if (kind === "move") requireTarget(view, toNodeId, [first, ...others], now);
-  // an undo takes what is on the node already
-  if (kind === "move" || !snapshot) return;
-  checkRestoredName(first.name);
-  if (toNodeId !== first.nodeId || !isReady(node)) requireTarget(view, toNodeId, [first], now);
-  requireSteps(node);
-  if (others.length > 0 || [first.name, snapshot.volume].some(isFolder)) requireMoments(view, toNodeId);
+  if (kind === "move") {
+    const due = moveOf(view, volumes[0].name, { from: fromNodeId, toNodeId }, now);
+    // the volumes have changed since the other manager looked, which then looks again
+    if (!isDeepStrictEqual(sourcesOf(due), sourcesOf(operation))) throw new CreelError("out_of_sequence");
+  } else if (snapshot) checkRestore(view, operation, snapshot, now);
+  else checkUndo(view, operation);
+}
+
+const sourcesOf = ({ fromNodeId, volumes }: Operation): Set<string> =>
+  new Set(volumes.map(({ name, fromCreatedAt }) => `${fromNodeId} ${name} ${fromCreatedAt}`));
+
+/** An operation can be cancelled until it changes a volume, and while it only waits for its tasks. */
+function checkCancel(operation: Operation): void {
+  const { id, phase } = operation;
+  if (phase > Phase.PHASE_FINISHING && phase !== Phase.PHASE_STARTING)
+    throw refusal(
+      `operation ${id} has ${isActive(operation) ? "begun to switch over, and ends by itself" : "ended"}`,
+    );
 }

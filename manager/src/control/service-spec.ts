@@ -127,6 +127,7 @@ function checkContainer(container: ContainerSpec | undefined): void {
   if (badLink !== undefined) throw invalid(`ContainerSpec: the link "${badLink}" is not NAME:ALIAS`);
   for (const { stored, name, type, choice } of SERVICE_OPTIONS) {
     const value = container[stored];
+    if (type === "bytes" && Number(value) < 0) throw invalid(`ContainerSpec: ${name} cannot be negative`);
     if (typeof value !== "string" || value === "") continue;
     if (choice && !choice.values.includes(value))
       throw invalid(
@@ -145,6 +146,19 @@ function checkContainer(container: ContainerSpec | undefined): void {
   checkReferences(container.secrets, container.configs);
   if (container.stopGracePeriod < 0) throw invalid("ContainerSpec: stop grace period cannot be negative");
   checkHealth(container.healthcheck);
+  checkRanges(container);
+}
+
+function checkRanges({ oomScoreAdj, runOptions }: ContainerSpec): void {
+  for (const [name, value = 0, least, most = Number.POSITIVE_INFINITY] of [
+    ["OomScoreAdj", oomScoreAdj, -1000, 1000],
+    ["CpuShares", runOptions?.cpuShares, 0],
+    ["MemoryReservation", runOptions?.memoryReservation, 0],
+    ["MemorySwap", runOptions?.memorySwap, -1],
+    ["MemorySwappiness", runOptions?.memorySwappiness, 0, 100],
+    ["BlkioWeight", runOptions?.blkioWeight, 0, 1000],
+  ] as const)
+    if (value < least || value > most) throw invalid(`ContainerSpec: ${name} ${value} is out of range`);
 }
 
 function checkHealth(check: Healthcheck | undefined): void {

@@ -6,6 +6,7 @@ import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import type { StoreView } from "../store/mod.ts";
 import { type Claim, claimsOf } from "./claims.ts";
+import { checkSubnets } from "./writes.ts";
 
 const MAX_HOSTS_OF_ROUTE = 100;
 
@@ -14,6 +15,7 @@ export function setMaintenance(
   { routes, on, allow, host }: SetMaintenance,
   { view }: RequestContext,
 ): Proposal {
+  checkSubnets(allow);
   const { served } = claimsOf(view);
   const writes = routes.map((routeId) => {
     const claim = served.get(routeId);

@@ -1,8 +1,10 @@
 import { CreelError, invalid } from "@creel/shared";
-import { ACME_REQUESTS, requireFeatures } from "@creel/shared/features";
+import { ACME_REQUESTS, requireFeatures, TRAFFIC_PAUSES } from "@creel/shared/features";
 import { HTTP_SETTINGS, NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { subnet } from "@creel/shared/route-labels";
 import { type WriteCheck, writable } from "../control/writes.ts";
+
+const MAX_SUBNETS = 1_000;
 
 /** What users may store for routes. */
 export const SITE_WRITES: WriteCheck[] = [
@@ -14,13 +16,21 @@ export const SITE_WRITES: WriteCheck[] = [
     if (directory && URL.parse(directory)?.protocol !== "https:") refuse(directory, "an https:// URL");
     if (key && !/^[\w+/-]{16,}={0,2}$/.test(key)) refuse("…", "the key of an external account, in base 64");
     if (id) requireFeatures([ACME_REQUESTS], view.nodes());
-    for (const each of next.trustedProxies)
-      if (!subnet(each) && !stored?.trustedProxies.includes(each)) refuse(each, "an address or a subnet");
+    if (id && !next.acmeEabKey) throw invalid("an external account needs both its id and its key");
+    checkSubnets(next.trustedProxies, stored?.trustedProxies);
   }),
   writable(NODE_PAUSES, ({ id }, _, { view }) => {
     if (!view.node(id)) throw new CreelError("no_such_node", { id });
+    requireFeatures([TRAFFIC_PAUSES], view.nodes());
   }),
 ];
+
+/** Throws if the list is too long, or has something new that is no subnet. */
+export function checkSubnets(list: string[], stored: string[] = []): void {
+  if (list.length > MAX_SUBNETS) refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
+  for (const each of list)
+    if (!subnet(each) && !stored.includes(each)) refuse(each, "an address or a subnet");
+}
 
 function refuse(value: string, expected: string): never {
   throw invalid(`${JSON.stringify(value.slice(0, 100))} is not ${expected}`);

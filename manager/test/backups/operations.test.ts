@@ -6,7 +6,9 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { describeVolumes } from "../../src/backups/describe.ts";
 import { backupsOf, moveOf, numbered } from "../../src/backups/requests.ts";
 import { restoreOf } from "../../src/backups/restore.ts";
+import type { RequestContext } from "../../src/control/proposal.ts";
 import { createdOn } from "../../src/locations/mod.ts";
+import { proposalFor } from "../../src/requests.ts";
 import { occupiesNode } from "../../src/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
@@ -40,7 +42,11 @@ const homeOf = (sim: Sim, name: string) =>
     .join();
 const elsewhere = (...used: string[]) => ["n1", "n2", "n3"].find((id) => !used.includes(id))!;
 const names = ({ volumes }: Operation) => volumes.map(({ name }) => name);
-const start = (sim: Sim, draft: Operation) => sim.apply(write(numbered(sim.view, [draft], sim.now).writes));
+/** As a request, which the leader checks. */
+function start(sim: Sim, draft: Operation): void {
+  const context = { view: sim.view, clock: { now: () => sim.now } } as RequestContext;
+  sim.apply(...proposalFor(write(numbered(sim.view, [draft], sim.now).writes), context).actions);
+}
 const current = (sim: Sim) => sim.view.of(OPERATIONS).get("1")!;
 const change = (sim: Sim, more: Partial<Operation>) =>
   sim.apply(write([OPERATIONS.put({ ...current(sim), phaseSince: sim.now, ...more })]));
@@ -174,7 +180,11 @@ describe("backups and restores", () => {
     assert.notEqual(toNodeId, lost);
     assert.equal(restoreOf(sim.view, { Volume: "wal" }, snapshots, sim.now).toNodeId, toNodeId);
     assert.throws(
-      () => restoreOf(sim.view, { Volume: "wal", Node: elsewhere(lost, toNodeId) }, snapshots, sim.now),
+      () =>
+        start(
+          sim,
+          restoreOf(sim.view, { Volume: "wal", Node: elsewhere(lost, toNodeId) }, snapshots, sim.now),
+        ),
       /also need data/,
     );
   });

@@ -1,21 +1,25 @@
 import assert from "node:assert/strict";
 import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
-import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { type BackupConfig, Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
-import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
+import { ALERT_RECEIVERS, ALERT_SILENCES } from "@creel/shared/kinds/alerts";
 import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
-import { HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
+import { HTTP_SETTINGS, httpSettings, NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { USERS } from "@creel/shared/kinds/users";
+import { moveOf } from "../../src/backups/requests.ts";
 import { defaultConfig } from "../../src/backups/settings.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import { proposalFor } from "../../src/requests.ts";
+import type { StoreView } from "../../src/store/mod.ts";
 import { Sim } from "../support/sim.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 describe("the leader's checks of written objects", () => {
   let sim: Sim;
@@ -27,10 +31,11 @@ describe("the leader's checks of written objects", () => {
     USERS.put(UserDirectory.fromPartial({ id: "users", users: all }));
   const receiver = (id: string, url: string): ObjectWrite =>
     ALERT_RECEIVERS.put(AlertReceiver.fromPartial({ id, url, format: "json" }));
-  const move = (id: string, more: Partial<Operation> = {}): Operation => ({
-    ...Operation.fromPartial({ id, kind: "move", volumes: [{ name: "data" }], toNodeId: "n1" }),
-    ...more,
-  });
+  /** Of the volumes data and wal. */
+  let moving: Operation;
+  const move = (id: string, more: Partial<Operation> = {}): Operation => ({ ...moving, id, ...more });
+  const config = (more: Partial<BackupConfig>): ObjectWrite =>
+    BACKUP_CONFIGS.put({ ...defaultConfig(sim.now), ...more });
   const restore = (name: string, toNodeId: string): ObjectWrite =>
     OPERATIONS.put(
       Operation.fromPartial({
@@ -45,9 +50,13 @@ describe("the leader's checks of written objects", () => {
   beforeEach(() => {
     sim = new Sim();
     sim.cluster();
-    sim.nodes("n1", "n2");
+    sim.nodes("n1", "n2", "n3");
     sim.kill("n2");
     sim.run(5_000);
+    const mounts = ["data", "wal"].map((source) => ({ type: "volume", source, target: `/${source}` }));
+    sim.service("db", aServiceSpec("db", 1, { task: aTaskSpec({ container: { image: "db:1", mounts } }) }));
+    sim.run(10_000);
+    moving = moveOf(sim.view, "data", {}, sim.now);
   });
 
   it("refuse what is not valid, whichever manager has sent it", () => {
@@ -62,15 +71,22 @@ describe("the leader's checks of written objects", () => {
       [restore("../etc", "n1"), /\.\.\/etc/],
       [restore("/etc", "n1"), /belongs to the node's system/],
       [restore("files", "n2"), /host-n2 is down/],
-      [
-        OPERATIONS.put(Operation.fromPartial({ ...move("2"), volumes: [{ name: "files" }], toNodeId: "n2" })),
-        /host-n2 is down/,
-      ],
       [HTTP_SETTINGS.put({ ...httpSettings(sim.view), acmeEmail: "nobody" }), /not an email address/],
-      [BACKUP_CONFIGS.put({ ...defaultConfig(sim.now), schedule: "often" }), /schedule/],
+      [config({ schedule: "often" }), /schedule/],
+      [config({ keep: { last: 0, daily: 0, weekly: 0, monthly: 0 } }), /last backup must be kept/],
+      [config({ maxPause: 0 }), /a second or more/],
+      [
+        ALERT_SILENCES.put({ id: "db", meta: undefined, until: sim.now + 100 * 86_400_000 }),
+        /at most 90 days/,
+      ],
+      [
+        HTTP_SETTINGS.put({ ...httpSettings(sim.view), trustedProxies: Array(1_001).fill("10.0.0.1/32") }),
+        /at most 1000 subnets/,
+      ],
+      [HTTP_SETTINGS.put({ ...httpSettings(sim.view), acmeEabId: "id" }), /both its id and its key/],
       [CLUSTER_PLUGINS.put(ClusterPlugin.fromPartial({ id: "rclone:latest" })), /needs a reference/],
       [OPERATIONS.put(move("1"), ABSENT), /out of sequence/],
-      [OPERATIONS.put(move("2"), ABSENT), /is being moved/],
+      [OPERATIONS.put(move("2"), ABSENT), /data, wal are being moved/],
       [OPERATIONS.put(move("1", { phase: Phase.PHASE_SUCCEEDED })), /only start or cancel/],
     ];
     for (const [each, message] of refused) assert.throws(() => request(each), message);
@@ -80,6 +96,73 @@ describe("the leader's checks of written objects", () => {
       restore("files", "n1"),
     );
     assert.deepEqual([sim.refusals, sim.view.of(ALERT_RECEIVERS).size], [[], 0]);
+  });
+
+  it("refuse operations that do not fit the volumes as they are", () => {
+    const { fromNodeId, toNodeId, volumes } = moving;
+    const operation = (more: Parameters<typeof Operation.fromPartial>[0]): ObjectWrite =>
+      OPERATIONS.put(Operation.fromPartial({ ...move("1"), ...more }));
+    const refused: [ObjectWrite, RegExp][] = [
+      [operation({ toNodeId: "n2" }), /host-n2 is down/],
+      [operation({ volumes: [{ name: "files" }] }), /no such volume/],
+      [operation({ fromNodeId: toNodeId, toNodeId: fromNodeId }), /volume data is on host-/],
+      [operation({ volumes: volumes.slice(0, 1) }), /out of sequence/],
+      [
+        operation({ kind: "restore", volumes: [{ name: "data" }], snapshot: { volume: "data" } }),
+        /also need wal/,
+      ],
+      [operation({ kind: "restore", snapshot: { volume: "data", method: "dump" } }), /is a dump/],
+      [operation({ kind: "restore", volumes: [{ name: "data", take: "wal" }] }), /no restore of volume data/],
+    ];
+    for (const [each, message] of refused) assert.throws(() => request(each), message);
+
+    const undo = (nodeId: string): ObjectWrite =>
+      operation({ id: "2", kind: "restore", volumes: [{ name: "data", take: "old" }], toNodeId: nodeId });
+    const restoredOn = (nodeId: string, phase: Phase): unknown =>
+      sim.apply(
+        write([
+          operation({ kind: "restore", volumes: [{ name: "data", kept: "old" }], toNodeId: nodeId, phase }),
+        ]),
+      );
+    restoredOn(toNodeId, Phase.PHASE_INSTALLING);
+    assert.throws(() => request(operation({ phase: Phase.PHASE_FAILED })), /begun to switch over/);
+    restoredOn(toNodeId, Phase.PHASE_SUCCEEDED);
+    assert.throws(() => request(undo(toNodeId)), /volume data has left/);
+    restoredOn(fromNodeId, Phase.PHASE_SUCCEEDED);
+    request(undo(fromNodeId));
+  });
+
+  it("refuse what a manager of an older release would drop", () => {
+    const node = sim.view.node("n1") ?? assert.fail();
+    const older = Node.fromPartial({
+      ...node,
+      manager: {},
+      description: { ...node.description, featureLevel: 2 },
+    });
+    const view: StoreView = Object.assign(Object.create(sim.view), {
+      nodes: () => [older],
+      of: sim.view.of.bind(sim.view),
+      node: () => older,
+    });
+    const context = { view, clock: { now: () => sim.now } } as RequestContext;
+    proposalFor(write([config({})]), context);
+    for (const each of [
+      config({ keepAll: true }),
+      config({ formerKeyIds: ["a"] }),
+      NODE_PAUSES.put({ id: "n1", meta: undefined, until: 1 }),
+    ])
+      assert.throws(() => proposalFor(write([each]), context), /host-n1/);
+  });
+
+  it("refuse numbers of a service that are out of range", () => {
+    for (const more of [{ shmSize: -1 }, { oomScoreAdj: 1001 }, { runOptions: { memorySwappiness: 101 } }]) {
+      const spec = aServiceSpec("web", 1, { task: aTaskSpec({ container: { image: "web:1", ...more } }) });
+      const context = { view: sim.view, clock: { now: () => sim.now } } as RequestContext;
+      assert.throws(
+        () => proposalFor({ kind: { $case: "createService", value: { spec } } }, context),
+        /cannot be negative|out of range/,
+      );
+    }
   });
 
   it("pass what was stored before", () => {

@@ -49,3 +49,6 @@ export function fromStoredProblem(stored: AlertProblem): Problem {
     Since: new Date(stored.since).toISOString(),
   } as Problem;
 }
+
+/** How long a silence may last. */
+export const MAX_SILENCE_DAYS = 90;
