@@ -9,6 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { creationText, stopText, taskName } from "./causes/format.ts";
+import { rounded, scaleCauseText, scaleChangeBetween } from "./causes/scaling.ts";
 import {
   type Change,
   type ChangeSet,
@@ -174,6 +175,9 @@ function serviceDifferences(before: Service, after: Service): Record<string, str
     replicas: [replicas(before), replicas(after)],
     image: [image(before), image(after)],
   });
+  const scaled = scaleChangeBetween(before, after);
+  if (scaled) attributes.cause = scaleCauseText(scaled);
+  for (const { kind, total } of scaled?.loads ?? []) attributes[`load.${kind}`] = String(rounded(total));
   const [old, now] = [update(before), update(after)];
   if (old !== now && now !== "") {
     if (old !== "") attributes["updatestate.old"] = old;

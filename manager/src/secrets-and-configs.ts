@@ -10,6 +10,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { restartConditionOf } from "@creel/shared/stack";
+import { ruleInForce } from "./scaling-rule.ts";
 import { inBatches, isJob, type StoreView, withRequestedPorts } from "./store/mod.ts";
 
 /** Accessors for either secrets or configs: they have the same shape, in separate tables. */
@@ -49,7 +50,7 @@ export const CONFIGS: SecretOrConfigKind = {
 
 export const SECRETS_AND_CONFIGS: readonly SecretOrConfigKind[] = [SECRETS, CONFIGS];
 
-/** Whether the specs differ at most in what the cluster chooses: revisions of secrets and configs, and awaited ports. */
+/** Whether the specs differ at most in what the cluster chooses: revisions of secrets and configs, awaited ports, scaled replicas. */
 export function isSameServiceSpec(a: ServiceSpec | undefined, b: ServiceSpec | undefined): boolean {
   return isDeepStrictEqual(asRequested(a), asRequested(b));
 }
@@ -62,6 +63,7 @@ function asRequested(spec: ServiceSpec | undefined): unknown {
   const [secrets, configs] = [unpinned(container.secrets), unpinned(container.configs as SecretReference[])];
   return {
     ...withRequestedPorts(spec),
+    mode: ruleInForce(spec) ? undefined : spec.mode,
     task: { ...spec.task, container: { ...container, secrets, configs } },
   };
 }

@@ -9,12 +9,17 @@ export const SCALE_LABEL = "creel.scale.";
 export const DEFAULT_REQUESTS = 10;
 const DEFAULT_IDLE_MS = 15 * 60_000;
 const MIN_IDLE_MS = 1_000;
+const DOWN_AFTER_MS = { default: 5 * 60_000, least: 5_000, most: 3_600_000 };
 const MAX_REPLICAS = 10_000;
 const MAX_PATH_LENGTH = 256;
 const METRIC_OPTIONS = ["metric.target", "metric.name", "metric.combine"];
 /** They concern sleeping alone, and need no rule. */
 const SLEEP_KEYS = ["with", "wait"];
-const KEYS = ["min", "max", "cpu", "requests", "idle", ...SLEEP_KEYS, "metric", ...METRIC_OPTIONS];
+const RULE_KEYS = ["min", "max", "cpu", "requests", "idle", "down-after", "metric", ...METRIC_OPTIONS];
+const KEYS = [...RULE_KEYS, ...SLEEP_KEYS];
+
+/** The labels that make a rule. */
+export const RULE_LABELS: readonly string[] = RULE_KEYS.map((key) => SCALE_LABEL + key);
 
 /** A number that a service's tasks report by HTTP. */
 export interface Metric {
@@ -37,6 +42,8 @@ export interface ScalingRule {
   /** The requests in flight that a replica is meant to have. */
   requests: number | undefined;
   metric: Metric | undefined;
+  /** How long the load has to be lower before replicas are removed. */
+  downAfterMs: number;
   /** The service sleeps after so long without a request. Set if, and only if, `min` is 0. */
   idleMs: number | undefined;
 }
@@ -64,13 +71,21 @@ export function ruleOf(spec: LabelledSpec | undefined): ScalingRule | undefined 
 
   const min = count(options, "min", 0) ?? 1;
   const [cpu, requests, metric] = [share(options), amount(options, "requests"), metricOf(options)];
-  const namesLoad = cpu !== undefined || requests !== undefined || metric !== undefined;
-  const max = count(options, "max", 1) ?? (min === 0 && !namesLoad ? 1 : undefined);
+  const hasLoad = cpu !== undefined || requests !== undefined || metric !== undefined;
+  const max = count(options, "max", 1) ?? (min === 0 && !hasLoad ? 1 : undefined);
   const idleMs = idleOf(options, min);
   if (max === undefined) throw wrong("max", "is missing: say how many replicas there may be at most");
   if (min > max) throw wrong("min", `is ${min}, which is above the maximum of ${max}`);
   const hasRoom = max > Math.max(min, 1);
-  return { min, max, cpu, requests: !namesLoad && hasRoom ? DEFAULT_REQUESTS : requests, metric, idleMs };
+  return {
+    min,
+    max,
+    cpu,
+    requests: !hasLoad && hasRoom ? DEFAULT_REQUESTS : requests,
+    metric,
+    downAfterMs: downAfterOf(options),
+    idleMs,
+  };
 }
 
 const known = new WeakMap<LabelledSpec, ScalingRule | undefined>();
@@ -89,9 +104,19 @@ export function validRuleOf(spec: LabelledSpec | undefined): ScalingRule | undef
   return known.get(spec);
 }
 
-/** The number nearest to `replicas` that the rule allows. */
-export function withinRule({ min, max }: ScalingRule, replicas: number): number {
-  return Math.min(Math.max(replicas, min), max);
+/** The fewest replicas of a service that is awake. */
+export function floorOf({ min }: ScalingRule): number {
+  return Math.max(min, 1);
+}
+
+/** The number nearest to `replicas` that the rule allows a service that is awake. */
+export function withinRule(rule: ScalingRule, replicas: number): number {
+  return Math.min(Math.max(replicas, floorOf(rule)), rule.max);
+}
+
+/** Whether there is a rule, and it goes by a load. */
+export function namesLoad(rule: ScalingRule | undefined): boolean {
+  return (rule?.requests ?? rule?.cpu ?? rule?.metric) !== undefined;
 }
 
 function wrong(key: string, problem: string): Error {
@@ -132,6 +157,13 @@ function idleOf({ idle }: Options, min: number): number | undefined {
   if (ms === undefined || ms < MIN_IDLE_MS)
     throw wrong("idle", "must be a duration of at least 1s, such as 10m");
   if (min > 0) throw wrong("idle", `needs a minimum of 0: with ${min}, the service never sleeps`);
+  return ms;
+}
+
+function downAfterOf({ "down-after": text }: Options): number {
+  const ms = text === undefined ? DOWN_AFTER_MS.default : durationInMillis(text);
+  if (ms === undefined || ms < DOWN_AFTER_MS.least || ms > DOWN_AFTER_MS.most)
+    throw wrong("down-after", "must be a duration from 5s to 1h, such as 2m");
   return ms;
 }
 

@@ -1,4 +1,4 @@
-import type { PlottedUsage } from "./api/usage.ts";
+import type { PlottedLoad, PlottedUsage } from "./api/usage.ts";
 
 /** What nodes keep a history of. */
 export const PLOTTED = [
@@ -12,6 +12,12 @@ export const PLOTTED = [
   "Errors",
   "RequestSeconds",
 ] as const satisfies (keyof PlottedUsage)[];
+
+/** The columns of the loads of a scaling rule. */
+export const LOAD_NAMES = { requests: "InFlight", cpu: "Cores", metric: "Reported" } as const;
+
+/** What the leader's node keeps a history of, for each service that scales by its load. */
+export const LOAD_COLUMNS: readonly (keyof PlottedLoad)[] = ["Replicas", ...Object.values(LOAD_NAMES)];
 
 /** The resolutions of the history: seconds between two values, and their number. */
 export const RESOLUTIONS = [

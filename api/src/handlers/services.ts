@@ -14,6 +14,7 @@ import type { RestTable } from "../http/rest-table.ts";
 import { findService } from "../map/find.ts";
 import { keepOwnFields } from "../map/own-fields.ts";
 import { randomName } from "../map/random-name.ts";
+import { replicaIntent } from "../map/replica-intent.ts";
 import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
 import { fromServiceBody } from "../map/service-spec.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
@@ -119,11 +120,13 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
       setAuth(spec, auth);
       image = await pin(request, spec, service.spec);
     }
+    const version = integer(query, "version", 0);
+    const replicas = body && replicaIntent(body, service, version);
     const { warnings } = await cluster.control(
       ControlRequest.fromPartial({
         kind: {
           $case: "updateService",
-          value: { id, version: integer(query, "version", 0), spec, rollback },
+          value: { id, version, spec, rollback, replicas },
         },
       }),
     );

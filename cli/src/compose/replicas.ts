@@ -1,9 +1,11 @@
+import { validRuleOf } from "@creel/shared/scale-labels";
 import type { Service } from "./model.ts";
 
 /** Whether no two tasks of the service run at the same time. */
-export function hasOneTask({ deploy = {}, scale }: Service): boolean {
+export function hasOneTask({ deploy = {}, scale, labels }: Service): boolean {
   const startsFirst = [deploy.update_config, deploy.rollback_config].some(
     (each) => each?.order === "start-first",
   );
-  return !deploy.mode?.startsWith("global") && (deploy.replicas ?? scale ?? 1) <= 1 && !startsFirst;
+  const most = validRuleOf({ labels: { ...labels, ...deploy.labels } })?.max ?? deploy.replicas ?? scale ?? 1;
+  return !deploy.mode?.startsWith("global") && most <= 1 && !startsFirst;
 }

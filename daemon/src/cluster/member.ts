@@ -27,6 +27,7 @@ import {
 import { serveAudit } from "../audit/nodes.ts";
 import { serveProxy } from "../proxy/service.ts";
 import { UsageMeter } from "../usage/meter.ts";
+import { serveTaskLoads } from "../usage/task-loads.ts";
 import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -300,6 +301,7 @@ export class Member {
     const { dataRoot } = this.#dependencies;
     const meter = new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger });
     meter.serve(this.#server, this.#stopping.signal);
+    serveTaskLoads(this.#server, { engine, containerOf: (id) => worker.containerOf(id), clock, logger });
     serveProxy(this.#server, proxy);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock, () => this.connected);
     serveAnnouncements(this.#server, (addrs) => worker.addManagers(addrs));

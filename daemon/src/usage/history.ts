@@ -1,32 +1,32 @@
 import type { Millis } from "@creel/shared";
-import type { PlottedUsage } from "@creel/shared/api/usage";
 import type { HistoryReply, HistoryRequest } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
 
 /** Each takes 24 KB. Beyond this number, a new series only takes the place of one that has not been written for a while. */
 const MAX_SERIES = 200;
 const STALE_MS = 15 * 60_000;
-const WIDTH = PLOTTED.length;
 
 /** Mean values for steps of time, of which the last `count` are kept. */
 class Ring {
   readonly #stepMs: number;
   readonly #count: number;
+  readonly #width: number;
   /** For each slot: the number of its step since 1970, and the share of that step that was measured. */
   readonly #steps: Uint32Array;
   readonly #measured: Float32Array;
   readonly #means: Float32Array;
 
-  constructor(step: number, count: number) {
+  constructor(step: number, count: number, width: number) {
+    this.#width = width;
     this.#stepMs = step * 1000;
     // one more for the step that is not complete
     this.#count = count + 1;
     this.#steps = new Uint32Array(this.#count);
     this.#measured = new Float32Array(this.#count);
-    this.#means = new Float32Array(this.#count * WIDTH);
+    this.#means = new Float32Array(this.#count * this.#width);
   }
 
-  add(from: Millis, to: Millis, values: Partial<PlottedUsage>): void {
+  add(from: Millis, to: Millis, values: number[]): void {
     const last = Math.floor(to / this.#stepMs);
     for (let step = Math.max(Math.floor(from / this.#stepMs), last - this.#count + 1); step <= last; step++) {
       const share = Math.min(to / this.#stepMs, step + 1) - Math.max(from / this.#stepMs, step);
@@ -35,16 +35,18 @@ class Ring {
       const before = this.#steps[slot] === step ? this.#measured[slot]! : 0;
       this.#steps[slot] = step;
       this.#measured[slot] = before + share;
-      for (const [column, name] of PLOTTED.entries()) {
-        const at = slot * WIDTH + column;
-        this.#means[at] = (this.#means[at]! * before + (values[name] ?? 0) * share) / (before + share);
+      for (const [column, value] of values.entries()) {
+        const at = slot * this.#width + column;
+        const mean = this.#means[at]!;
+        if (before === 0 || Number.isNaN(mean)) this.#means[at] = value;
+        else if (!Number.isNaN(value)) this.#means[at] = (mean * before + value * share) / (before + share);
       }
     }
   }
 
   at(step: number, column: number): number | undefined {
     const slot = step % this.#count;
-    return this.#steps[slot] === step ? this.#means[slot * WIDTH + column] : undefined;
+    return this.#steps[slot] === step ? this.#means[slot * this.#width + column] : undefined;
   }
 }
 
@@ -52,19 +54,29 @@ class Ring {
 export class UsageHistory {
   /** The series that was written last comes last. */
   readonly #series = new Map<string, { rings: Ring[]; writtenAt: Millis }>();
+  readonly #columns: readonly string[];
+  readonly #absent: number;
+
+  /** `absent` stands for a value that is not given: NaN if that means "not measured". */
+  constructor(columns: readonly string[] = PLOTTED, absent = 0) {
+    this.#columns = columns;
+    this.#absent = absent;
+  }
 
   /** Records the mean values of a span of time. */
-  add(series: string, from: Millis, to: Millis, values: Partial<PlottedUsage>): void {
+  add(series: string, from: Millis, to: Millis, values: Partial<Record<string, number>>): void {
     if (!this.#series.has(series) && this.#series.size >= MAX_SERIES) {
       const [oldest, { writtenAt }] = this.#series.entries().next().value!;
       if (to - writtenAt < STALE_MS) return;
       this.#series.delete(oldest);
     }
     const rings =
-      this.#series.get(series)?.rings ?? RESOLUTIONS.map(({ step, count }) => new Ring(step, count));
+      this.#series.get(series)?.rings ??
+      RESOLUTIONS.map(({ step, count }) => new Ring(step, count, this.#columns.length));
     this.#series.delete(series);
     this.#series.set(series, { rings, writtenAt: to });
-    for (const ring of rings) ring.add(from, to, values);
+    const row = this.#columns.map((name) => values[name] ?? this.#absent);
+    for (const ring of rings) ring.add(from, to, row);
   }
 
   /** The sum of some series, up to the last complete step before `now`. */
@@ -78,7 +90,7 @@ export class UsageHistory {
       const known = rings.flatMap((ring) => ring.at(at, column) ?? []);
       return known.length === 0 ? Number.NaN : known.reduce((a, b) => a + b);
     };
-    const columns = PLOTTED.map((name, column) => [
+    const columns = this.#columns.map((name, column) => [
       name,
       { values: Array.from({ length }, (_, i) => sumAt(first + i, column)) },
     ]);

@@ -5,6 +5,7 @@ import { parameter, setParameter } from "../address.ts";
 import { bytes, cpu, latency, perSecond, rate } from "../format.ts";
 import { useRead } from "../use-read.ts";
 import { Note } from "./basics.tsx";
+import { LoadPlots } from "./load-plots.tsx";
 import { type Line, Plot } from "./plot.tsx";
 
 const RANGES = [
@@ -66,6 +67,7 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
           ))}
         </fieldset>
       </div>
+      {value?.Load && !requestsOnly && <LoadPlots load={value.Load} times={times} colours={[BLUE, TEAL]} />}
       {requestsOnly ? (
         <div class="plot-grid two">
           {requestPlot}
@@ -119,7 +121,7 @@ export function Plots({ title, of, requestsOnly }: PlotsProps) {
 /** Without the time before the first value. */
 function trimmed(history: UsageHistory | undefined) {
   const { Start = 0, Step = 0, Values } = history ?? {};
-  const all = Values?.CPU ?? [];
+  const all = (Values?.CPU ?? []).map((value, i) => value ?? history?.Load?.Replicas?.[i] ?? null);
   const first = Math.max(
     0,
     Math.min(

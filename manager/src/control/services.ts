@@ -10,6 +10,7 @@ import {
 import { hostAccessOf } from "@creel/shared/host-access";
 import { restoredSpec } from "../loops/actions.ts";
 import { withPortTrial } from "../loops/updater/port-trial.ts";
+import { scalingAfter, withRuledReplicas } from "../scaling-rule.ts";
 import {
   findPortClash,
   isIngress,
@@ -31,7 +32,8 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   checkServiceSpec(spec);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
-  const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(spec, view));
+  const ruled = withRuledReplicas(spec, spec, "declared");
+  const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(ruled.spec, view));
   const more = checks.flatMap((each) => each.checkService?.(resolved, undefined, context) ?? []);
   checkPublishedPorts("", resolved, view);
   if (publishesOnInternal(resolved, view))
@@ -52,7 +54,7 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [...warnings, ...more, ...labelWarnings(resolved)],
+    warnings: [...ruled.warnings, ...warnings, ...more, ...labelWarnings(resolved)],
   };
 }
 
@@ -75,13 +77,16 @@ export function updateService(request: UpdateService, context: RequestContext): 
     throw new CreelError("unsupported", { message: "service mode change is not allowed" });
   }
   checkHostAccess(requested, existing.spec, view);
-  const complete = resolveSpec(withRequestedPorts(requested), view);
+  const intent = request.rollback ? undefined : request.replicas;
+  const ruled = withRuledReplicas(requested, existing.spec, intent);
+  const complete = resolveSpec(withRequestedPorts(ruled.spec), view);
   const pinned = namesRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
   const oneMode = withOneModePerPort(pinned, existing.spec);
   const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
   const more = checks.flatMap((each) => each.checkService?.(resolved, existing, context) ?? []);
   checkPublishedPorts(existing.id, resolved, view);
-  const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec };
+  const scaling = scalingAfter(existing, resolved, intent === "set", clock.now());
+  const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec, scaling };
   const rollback = request.rollback && !existing.jobStatus;
   const begun = rollback
     ? UpdateStatus.fromPartial({
@@ -96,7 +101,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [...oneMode.warnings, ...warnings, ...more, ...labelWarnings(resolved)],
+    warnings: [...ruled.warnings, ...oneMode.warnings, ...warnings, ...more, ...labelWarnings(resolved)],
   };
 }
 

@@ -7,6 +7,7 @@ import {
   type TaskState,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { withKeptReplicas } from "../scaling-rule.ts";
 import { inBatches } from "../store/mod.ts";
 
 /** The reason why tasks are created or stopped, shown by `creel why`. */
@@ -44,9 +45,10 @@ export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
   };
 }
 
-/** The previous spec as a rollback restores it: it records the image that it replaces. */
+/** The previous spec as a rollback restores it: it records the image that it replaces, and a scaling rule keeps its number. */
 export function restoredSpec({ spec, previousSpec }: Service): ServiceSpec | undefined {
+  if (!previousSpec) return undefined;
   const image = spec?.task?.container?.image;
-  const isOther = previousSpec && previousSpec.task?.container?.image !== image;
-  return isOther ? { ...previousSpec, rolledBackFrom: image } : previousSpec;
+  const restored = withKeptReplicas(previousSpec, spec);
+  return previousSpec.task?.container?.image !== image ? { ...restored, rolledBackFrom: image } : restored;
 }

@@ -1,13 +1,10 @@
 import type { Millis } from "@creel/shared";
 import { nodesWithout, SCALING } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { ScaleChange, Scaling, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Scaling, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ScalingRule } from "@creel/shared/scale-labels";
+import { ruleInForce, type ScaleReason, withChange } from "../scaling-rule.ts";
 import type { StoreView } from "../store/mod.ts";
-import { ruleInForce } from "./checks.ts";
-
-/** How many changes a service remembers. */
-const KEPT_CHANGES = 10;
 
 /** A service with the rule that scales it, and the number of replicas that it is meant to have. */
 export interface Scaled {
@@ -28,22 +25,21 @@ export function scaledOf(service: Service | undefined): Scaled | undefined {
 /** The services with a rule. None while a node is of a release without scaling. */
 export function scaledServices(view: StoreView): Scaled[] {
   const all = view.services().flatMap((service) => scaledOf(service) ?? []);
-  return all.length > 0 && nodesWithout(SCALING, view.nodes()).length > 0 ? [] : all;
+  return all.length > 0 && !mayScale(view) ? [] : all;
+}
+
+/** Whether all nodes are of a release with scaling. */
+export function mayScale(view: StoreView): boolean {
+  return nodesWithout(SCALING, view.nodes()).length === 0;
 }
 
 /**
  * The one way in which a rule changes the number of replicas. It is no update: the previous spec and the state of an update stay.
  * It fails with `out_of_sequence` if the service has changed since it was read.
  */
-export function setReplicas(
-  { service, replicas: from }: Scaled,
-  to: number,
-  why: Pick<ScaleChange, "cause"> & Partial<Pick<ScaleChange, "loads" | "serviceName">>,
-  now: Millis,
-): Action {
-  const change = ScaleChange.fromPartial({ ...why, at: now, from, to });
-  const changes = [...(service.scaling?.changes ?? []), change].slice(-KEPT_CHANGES);
-  return scaleService(service, to, Scaling.fromPartial({ changes }));
+export function setReplicas({ service }: Scaled, to: number, reason: ScaleReason, now: Millis): Action {
+  // the service is no longer at its maximum, or only just
+  return scaleService(service, to, { ...withChange(service, to, reason, now), shortage: undefined });
 }
 
 /** Changes what is noted about a service's scaling, and not its replicas. */

@@ -8,6 +8,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { credentialsFor } from "@creel/shared/stack";
+import { withKeptReplicas } from "../scaling-rule.ts";
 import { CONFIGS, SECRETS, SECRETS_AND_CONFIGS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
 import type { StoreView } from "../store/mod.ts";
 import { specDifferences } from "./differences.ts";
@@ -39,7 +40,7 @@ export function targetOf(
   current: Service | undefined,
   newValues: NewValues = () => undefined,
 ): Target {
-  const linked = withIds(view, wanted);
+  const linked = withKeptReplicas(withIds(view, wanted), current?.spec);
   if (!current?.spec) return { spec: linked, differences: [] };
   const spec = withKeptParts(linked, current.spec);
   const fields = [

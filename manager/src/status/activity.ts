@@ -7,6 +7,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { MAX_ACTIVITY } from "@creel/shared/overview";
 import { serviceSubject } from "../causes/finding.ts";
 import { endText, nodeName, taskName } from "../causes/format.ts";
+import { scaleCauseText, scaleChangeBetween } from "../causes/scaling.ts";
 import {
   type Change,
   type ChangeSet,
@@ -117,5 +118,7 @@ function serviceText({ before, after }: Change<Service>): string | undefined {
   if (after.specVersion !== before.specVersion) return `${name} was updated`;
   const replicas = ({ spec }: Service) => (spec?.mode?.$case === "replicated" ? spec.mode.value.replicas : 0);
   if (replicas(after) === replicas(before)) return undefined;
-  return `${name} was scaled from ${replicas(before)} to ${replicas(after)}`;
+  const scaled = scaleChangeBetween(before, after);
+  const cause = scaled ? `: ${scaleCauseText(scaled)}` : "";
+  return `${name} was scaled from ${replicas(before)} to ${replicas(after)}${cause}`;
 }

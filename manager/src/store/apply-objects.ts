@@ -138,6 +138,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
       spec: sameTask ? { ...spec, task: existing.spec.task } : spec,
       specVersion: sameVersion ? existing.specVersion : tx.index,
       previousSpec: service.previousSpec,
+      scaling: service.scaling,
       updateStatus,
       jobStatus: sameRun ? existing.jobStatus : nextIteration(tx, existing),
     }),

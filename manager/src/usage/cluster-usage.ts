@@ -1,30 +1,26 @@
-import { type Clock, isCreelError, messageOf, type PromiseClient, type Timer } from "@creel/shared";
+import { type Clock, maxOf } from "@creel/shared";
 import type { ClusterStats, MissingNode, Usage, UsageHistory } from "@creel/shared/api/usage";
+import { type NodeLoadServer, NodeLoadService } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ContainerSample,
   type CurrentUsage,
+  type HistoryReply,
+  type HistoryRequest,
   type NodeUsageServer,
   NodeUsageService,
   type Traffic,
 } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
-import { PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
-import { status } from "@grpc/grpc-js";
+import { namesLoad } from "@creel/shared/scale-labels";
+import type { NodeConnector } from "@creel/shared/tls";
+import { LOAD_NAMES, PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
 import { taskName } from "../causes/format.ts";
-import { nodeAddress } from "../grpc/addresses.ts";
-import { hasLeft, isDown, type StoreView } from "../store/mod.ts";
+import { ruleInForce } from "../scaling-rule.ts";
+import type { StoreView } from "../store/mod.ts";
+import { NodeCalls } from "./node-calls.ts";
 
 const TIMEOUT_MS = 8_000;
-/** A connection to a node is closed when it was not used for so long. */
-const UNUSED_MS = 30_000;
-
-/** What the nodes have answered, and which have not. */
-interface Answers<T> {
-  answers: { node: Node; answer: T }[];
-  missing: MissingNode[];
-}
 
 /** Which history is wanted. */
 export interface HistoryQuery {
@@ -37,18 +33,25 @@ export interface HistoryQuery {
 
 /** Asks the nodes for their usage. */
 export class ClusterUsage {
-  readonly #peers: NodeConnector;
   readonly #clock: Clock;
-  readonly #connections = new Map<string, { connection: NodeConnection<NodeUsageServer>; timer: Timer }>();
+  readonly #usage: NodeCalls<NodeUsageServer>;
+  readonly #load: NodeCalls<NodeLoadServer>;
 
   constructor(peers: NodeConnector, clock: Clock) {
-    this.#peers = peers;
     this.#clock = clock;
+    this.#usage = new NodeCalls(
+      (addr, nodeId) => peers.open(NodeUsageService, addr, { nodeId }, TIMEOUT_MS),
+      clock,
+    );
+    this.#load = new NodeCalls(
+      (addr, nodeId) => peers.open(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
+      clock,
+    );
   }
 
   /** The usage of a node and its tasks, or why it is unknown. */
   ofNode(node: Node): Promise<CurrentUsage | MissingNode> {
-    return this.#ask(node, (calls) => calls.current({ allContainers: false }));
+    return this.#usage.ask(node, (calls) => calls.current({ allContainers: false }));
   }
 
   /** The containers of all nodes, or the tasks of some services. */
@@ -57,7 +60,7 @@ export class ClusterUsage {
     const tasks = serviceIds.flatMap((id) => view.recordsOfService(id));
     const used = new Set(tasks.filter((task) => task.pid !== 0).map(({ nodeId }) => nodeId));
     const nodes = view.nodes().filter(({ id }) => allContainers || used.has(id));
-    const { answers, missing } = await this.#askAll(nodes, (calls) => calls.current({ allContainers }));
+    const { answers, missing } = await this.#usage.askAll(nodes, (calls) => calls.current({ allContainers }));
     const containers = answers.flatMap(({ node, answer }) =>
       answer.containers
         .filter(({ serviceId }) => allContainers || serviceIds.includes(serviceId))
@@ -85,71 +88,50 @@ export class ClusterUsage {
     const count = Math.min(Math.ceil((minutes * 60) / step), fitting.count);
     const start = (Math.floor(this.#clock.now() / 1000 / step) - count) * step;
     const nodes = view.nodes().filter(({ id }) => nodeId === "" || id === nodeId);
-    const { answers, missing } = await this.#askAll(nodes, (calls) => calls.history({ series, step, count }));
-    const sumAt = (name: string, i: number) => {
-      const known = answers.map(({ answer }) => answer.columns[name]?.values[i] ?? Number.NaN);
-      const values = known.filter((value) => !Number.isNaN(value));
-      return values.length === 0 ? null : Number(values.reduce((a, b) => a + b).toPrecision(4));
-    };
-    const columns = PLOTTED.map((name) => [name, Array.from({ length: count }, (_, i) => sumAt(name, i))]);
-    return { Start: start, Step: step, Values: Object.fromEntries(columns), Missing: missing };
+    const request = { series, step, count };
+    const [{ answers, missing }, Load] = await Promise.all([
+      this.#usage.askAll(nodes, (calls) => calls.history(request)),
+      nodeId === "" ? this.#loadHistory(view, request) : undefined,
+    ]);
+    const Values = columnsOf(answers, PLOTTED, count, (values) => values.reduce((a, b) => a + b));
+    return { Start: start, Step: step, Values, ...(Load && { Load }), Missing: missing };
   }
 
   stop(): void {
-    for (const key of this.#connections.keys()) this.#close(key);
+    this.#usage.stop();
+    this.#load.stop();
   }
 
-  async #askAll<T extends object>(
-    nodes: Node[],
-    call: (calls: PromiseClient<NodeUsageServer>) => Promise<T>,
-  ): Promise<Answers<T>> {
-    const members = nodes.filter((node) => !hasLeft(node));
-    const results = await Promise.all(members.map((node) => this.#ask(node, call)));
-    return {
-      answers: results.flatMap((answer, i) => ("Reason" in answer ? [] : [{ node: members[i]!, answer }])),
-      missing: results.filter((answer): answer is Awaited<T> & MissingNode => "Reason" in answer),
-    };
-  }
-
-  async #ask<T>(
-    node: Node,
-    call: (calls: PromiseClient<NodeUsageServer>) => Promise<T>,
-  ): Promise<T | MissingNode> {
-    const Node = hostnameOf(node);
-    const addr = nodeAddress(node);
-    if (isDown(node)) return { Node, Reason: "down" };
-    if (addr === "") return { Node, Reason: "not connected yet" };
-    try {
-      return await call(this.#connect(node.id, addr));
-    } catch (error) {
-      return { Node, Reason: reasonOf(error) };
-    }
-  }
-
-  #connect(nodeId: string, addr: string): PromiseClient<NodeUsageServer> {
-    const key = `${nodeId} ${addr}`;
-    const known = this.#connections.get(key);
-    known?.timer.cancel();
-    const connection =
-      known?.connection ?? this.#peers.open<NodeUsageServer>(NodeUsageService, addr, { nodeId }, TIMEOUT_MS);
-    this.#connections.set(key, { connection, timer: this.#clock.after(UNUSED_MS, () => this.#close(key)) });
-    return connection.calls;
-  }
-
-  #close(key: string): void {
-    const { connection, timer } = this.#connections.get(key)!;
-    this.#connections.delete(key);
-    timer.cancel();
-    connection.close();
+  /** Each manager has the times at which it has led; at a change of leader, two may have the same step. */
+  async #loadHistory(view: StoreView, request: HistoryRequest): Promise<UsageHistory["Load"]> {
+    const [id = "", ...others] = request.series;
+    const service = others.length === 0 ? view.service(id) : undefined;
+    const rule = service && ruleInForce(service.spec);
+    if (!rule || !namesLoad(rule)) return undefined;
+    const managers = view.nodes().filter(({ manager }) => manager);
+    const { answers } = await this.#load.askAll(managers, (calls) => calls.history(request));
+    const names = (["requests", "cpu", "metric"] as const).flatMap((kind) =>
+      rule[kind] ? [LOAD_NAMES[kind]] : [],
+    );
+    return columnsOf(answers, ["Replicas", ...names], request.count, maxOf);
   }
 }
 
-function reasonOf(error: unknown): string {
-  const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
-  if (code === status.UNIMPLEMENTED) return "an older release of Creel";
-  if (isCreelError(error, "engine_unresponsive") || isCreelError(error, "engine_unavailable"))
-    return "creel-engine does not answer";
-  return code === status.UNAVAILABLE || code === status.DEADLINE_EXCEEDED ? "no answer" : messageOf(error);
+/** The nodes' values for each step, combined. */
+function columnsOf<Name extends string>(
+  answers: { answer: HistoryReply }[],
+  names: readonly Name[],
+  count: number,
+  combine: (values: number[]) => number,
+): Record<Name, (number | null)[]> {
+  const valueAt = (name: string, i: number): number | null => {
+    const known = answers.map(({ answer }) => answer.columns[name]?.values[i] ?? Number.NaN);
+    const values = known.filter((value) => !Number.isNaN(value));
+    return values.length === 0 ? null : Number(combine(values).toPrecision(4));
+  };
+  return Object.fromEntries(
+    names.map((name) => [name, Array.from({ length: count }, (_, i) => valueAt(name, i))]),
+  ) as Record<Name, (number | null)[]>;
 }
 
 /** A container's usage, rounded so that that of an idle one stays the same. */

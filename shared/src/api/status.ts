@@ -10,6 +10,8 @@ export type ProblemKind =
   | "address-lost"
   | "replicas-missing"
   | "crash-loop"
+  | "at-maximum"
+  | "load-unknown"
   | "update-failed"
   | "deployment-failed"
   | "job-failed"

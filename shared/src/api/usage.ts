@@ -58,6 +58,18 @@ export interface PlottedUsage extends Usage {
   RequestSeconds: number;
 }
 
+/** What a scaling rule goes by, for all replicas of a service together. */
+export interface PlottedLoad {
+  /** Those that are ready. */
+  Replicas: number;
+  /** Requests in flight. */
+  InFlight: number;
+  /** Processor cores. */
+  Cores: number;
+  /** The number that the service reports. */
+  Reported: number;
+}
+
 /** Usage at regular times. */
 export interface UsageHistory {
   /** The time of the first values, in seconds since 1970. */
@@ -66,6 +78,8 @@ export interface UsageHistory {
   Step: number;
   /** Null where nothing was measured. */
   Values: { [Name in keyof PlottedUsage]: (number | null)[] };
+  /** For one service that scales by its load: its replicas, and the loads that its rule names. */
+  Load?: { [Name in keyof PlottedLoad]?: (number | null)[] };
   Missing: MissingNode[];
 }
 

@@ -6,6 +6,14 @@ import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { clientWithAuth } from "../image/pull.ts";
+import {
+  type RuleOptions,
+  ruleChanges,
+  ruleIn,
+  ruleOptions,
+  ruleText,
+  withRuleChanges,
+} from "./scale-rule.ts";
 import { applyOptions, type FindId } from "./spec.ts";
 import { changeOptions, createOptions, type SpecOptions, specOptions } from "./spec-options.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "./tasks.ts";
@@ -99,32 +107,52 @@ async function rollBackService(context: Context, name: string, o: Options, servi
 }
 
 export function scale(command: Command, bind: Bind): void {
-  waitOptions(command.argument("<service=replicas...>")).action(
-    bind(async (context: Context, args: string[], o: Options) => {
-      const requests = args.map((arg) => {
-        const [, name, replicas] = /^(.+)=(\d+)$/.exec(arg) ?? [];
-        if (name === undefined) throw invalid(`invalid scale specifier '${arg}': use SERVICE=REPLICAS`);
-        return { name, replicas: Number(replicas) };
-      });
-      const ids: string[] = [];
-      await forEachName(
-        context,
-        requests.map(({ name }) => name),
-        async (name) => {
-          const { replicas } = requests.find((each) => each.name === name)!;
-          const service = await findService(context, name);
-          if (!service.Spec.Mode.Replicated && !service.Spec.Mode.ReplicatedJob)
-            throw invalid(`${name}: scale can only be used with replicated or replicated-job mode`);
-          const spec = await applyOptions(service.Spec, { replicas, healthcheck: true }, noLookup);
-          showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
-          ids.push(service.ID);
-          return `${name} scaled to ${replicas}`;
-        },
-      );
-      await waitFor(context, ids, o);
-    }),
+  waitOptions(
+    ruleOptions(command.argument("<service=replicas...>", "with the flags of a rule, the name is enough")),
+  ).action(bind(scaleServices));
+  examples(
+    command,
+    "creel service scale web=6",
+    "creel service scale -d web=6 api=3",
+    "creel service scale web --min 2 --max 10",
+    "creel service scale api --min 1 --max 6 --cpu 70%",
+    "creel service scale worker --max 20 --metric :9090/queue --metric-target 100",
+    "creel service scale docs --min 0 --max 3 --idle 10m",
+    "creel service scale web=3 --no-rule",
   );
-  examples(command, "creel service scale web=6", "creel service scale -d web=6 api=3");
+}
+
+async function scaleServices(context: Context, args: string[], o: WaitOptions & RuleOptions): Promise<void> {
+  const changes = ruleChanges(o);
+  const numbers = new Map<string, number | undefined>();
+  for (const arg of args) {
+    const [, name, replicas] = /^(.+)=(\d+)$/.exec(arg) ?? [];
+    if (name !== undefined) numbers.set(name, numbers.get(name) ?? Number(replicas));
+    else if (changes.size > 0 && !arg.includes("=")) numbers.set(arg, numbers.get(arg));
+    else throw invalid(`invalid scale specifier '${arg}': use SERVICE=REPLICAS`);
+  }
+  const ids: string[] = [];
+  await forEachName(context, [...numbers.keys()], async (name) => {
+    const replicas = numbers.get(name);
+    const service = await findService(context, name);
+    if (!service.Spec.Mode.Replicated && !service.Spec.Mode.ReplicatedJob)
+      throw invalid(`${name}: scale can only be used with replicated or replicated-job mode`);
+    const spec = withRuleChanges(
+      await applyOptions(service.Spec, { replicas, healthcheck: true }, noLookup),
+      changes,
+    );
+    const rule = changes.size > 0 ? ruleText(ruleIn(spec)) : undefined;
+    showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
+    ids.push(service.ID);
+    const stack = spec.Labels?.["com.docker.stack.namespace"];
+    if (rule && stack !== undefined)
+      context.warn(
+        `the next deployment of stack ${stack} gives ${name} the rule of its compose file, or none: to keep this one, write its creel.scale labels there`,
+      );
+    const number = replicas === undefined ? [] : [`scaled to ${replicas}`];
+    return `${name} ${[...number, ...(rule ? [rule] : [])].join(", and ")}`;
+  });
+  await waitFor(context, ids, o);
 }
 
 const noLookup = () => Promise.reject(invalid("scaling looks up no networks, secrets or configs"));

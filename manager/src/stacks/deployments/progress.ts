@@ -4,6 +4,7 @@ import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { endCause, type VerdictCause } from "../../causes/cause.ts";
 import { type Verdict, verdictOf } from "../../causes/verdict.ts";
+import { spareReplicas } from "../../scaling/give-way.ts";
 import {
   errorCodeOf,
   hasFailed,
@@ -62,7 +63,9 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
   if (judged.state === "rolled-back") judged.cause &&= withFailedTask(round, step, service, judged.cause);
   const deferred = room.deferred.filter(({ serviceId }) => serviceId === service.id);
   const awaitsRoom =
-    judged.state === "stuck" && judged.cause?.code === "no-place" && (room.isComing || deferred.length > 0);
+    judged.state === "stuck" &&
+    judged.cause?.code === "no-place" &&
+    (room.isComing || deferred.length > 0 || spareReplicas(view, service) > 0);
   const verdict: Verdict = awaitsRoom ? { ...judged, state: "converging" } : judged;
   const slots = verdict.progress;
   const isReplaced = slots.outdated.length === 0;

@@ -114,6 +114,8 @@ export interface UpdateService {
     | undefined;
   /** to the previous spec; `spec` is ignored */
   rollback: boolean;
+  /** What the spec's number means under a scaling rule: the user has set it, has left it as it was read, or has it in a file. */
+  replicas?: string | undefined;
 }
 
 export interface UpdateNode {
@@ -1350,7 +1352,7 @@ export const CreateService: MessageFns<CreateService> = {
 };
 
 function createBaseUpdateService(): UpdateService {
-  return { id: "", version: 0, spec: undefined, rollback: false };
+  return { id: "", version: 0, spec: undefined, rollback: false, replicas: undefined };
 }
 
 export const UpdateService: MessageFns<UpdateService> = {
@@ -1366,6 +1368,9 @@ export const UpdateService: MessageFns<UpdateService> = {
     }
     if (message.rollback !== false) {
       writer.uint32(32).bool(message.rollback);
+    }
+    if (message.replicas !== undefined) {
+      writer.uint32(1522).string(message.replicas);
     }
     return writer;
   },
@@ -1415,6 +1420,14 @@ export const UpdateService: MessageFns<UpdateService> = {
             message.rollback = reader.bool();
             continue;
           }
+          case 190: {
+            if (tag !== 1522) {
+              break;
+            }
+
+            message.replicas = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1433,6 +1446,7 @@ export const UpdateService: MessageFns<UpdateService> = {
       version: isSet(object.version) ? globalThis.Number(object.version) : 0,
       spec: isSet(object.spec) ? ServiceSpec.fromJSON(object.spec) : undefined,
       rollback: isSet(object.rollback) ? globalThis.Boolean(object.rollback) : false,
+      replicas: isSet(object.replicas) ? globalThis.String(object.replicas) : undefined,
     };
   },
 
@@ -1450,6 +1464,9 @@ export const UpdateService: MessageFns<UpdateService> = {
     if (message.rollback !== false) {
       obj.rollback = message.rollback;
     }
+    if (message.replicas !== undefined) {
+      obj.replicas = message.replicas;
+    }
     return obj;
   },
 
@@ -1464,6 +1481,7 @@ export const UpdateService: MessageFns<UpdateService> = {
       ? ServiceSpec.fromPartial(object.spec)
       : undefined;
     message.rollback = object.rollback ?? false;
+    message.replicas = object.replicas ?? undefined;
     return message;
   },
 };

@@ -971,7 +971,7 @@ export interface Service {
   jobStatus:
     | JobStatus
     | undefined;
-  /** manager/scaling */
+  /** manager/scaling, control */
   scaling?: Scaling | undefined;
 }
 
@@ -987,12 +987,12 @@ export interface ScaleChange {
   at: number;
   from: number;
   to: number;
-  /** one of: load, idle, request, dependent, deployment */
-  cause: "load" | "idle" | "request" | "dependent" | "deployment";
+  /** one of: load, saturation, user, range, sleep, no-room */
+  cause: "load" | "saturation" | "user" | "range" | "sleep" | "no-room";
   /** the numbers behind it */
   loads: Load[];
-  /** of the cause `dependent`: the service that it sleeps and wakes with */
-  serviceName: string;
+  /** the service's last version with the number `from` */
+  fromVersion: number;
 }
 
 export interface Load {
@@ -1004,7 +1004,7 @@ export interface Load {
   target: number;
 }
 
-/** The load needs more replicas than the rule's maximum. */
+/** The load keeps the service at its rule's maximum. */
 export interface Shortage {
   since: number;
   /** when it was noted */
@@ -7156,7 +7156,7 @@ export const Scaling: MessageFns<Scaling> = {
 };
 
 function createBaseScaleChange(): ScaleChange {
-  return { at: 0, from: 0, to: 0, cause: "", loads: [], serviceName: "" };
+  return { at: 0, from: 0, to: 0, cause: "", loads: [], fromVersion: 0 };
 }
 
 export const ScaleChange: MessageFns<ScaleChange> = {
@@ -7176,8 +7176,8 @@ export const ScaleChange: MessageFns<ScaleChange> = {
     for (const v of message.loads) {
       Load.encode(v!, writer.uint32(42).fork()).join();
     }
-    if (message.serviceName !== "") {
-      writer.uint32(50).string(message.serviceName);
+    if (message.fromVersion !== 0) {
+      writer.uint32(48).uint64(message.fromVersion);
     }
     return writer;
   },
@@ -7236,11 +7236,11 @@ export const ScaleChange: MessageFns<ScaleChange> = {
             continue;
           }
           case 6: {
-            if (tag !== 50) {
+            if (tag !== 48) {
               break;
             }
 
-            message.serviceName = reader.string();
+            message.fromVersion = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -7262,11 +7262,11 @@ export const ScaleChange: MessageFns<ScaleChange> = {
       to: isSet(object.to) ? globalThis.Number(object.to) : 0,
       cause: isSet(object.cause) ? globalThis.String(object.cause) : "",
       loads: globalThis.Array.isArray(object?.loads) ? object.loads.map((e: any) => Load.fromJSON(e)) : [],
-      serviceName: isSet(object.serviceName)
-        ? globalThis.String(object.serviceName)
-        : isSet(object.service_name)
-        ? globalThis.String(object.service_name)
-        : "",
+      fromVersion: isSet(object.fromVersion)
+        ? globalThis.Number(object.fromVersion)
+        : isSet(object.from_version)
+        ? globalThis.Number(object.from_version)
+        : 0,
     };
   },
 
@@ -7287,8 +7287,8 @@ export const ScaleChange: MessageFns<ScaleChange> = {
     if (message.loads?.length) {
       obj.loads = message.loads.map((e) => Load.toJSON(e));
     }
-    if (message.serviceName !== "") {
-      obj.serviceName = message.serviceName;
+    if (message.fromVersion !== 0) {
+      obj.fromVersion = Math.round(message.fromVersion);
     }
     return obj;
   },
@@ -7303,7 +7303,7 @@ export const ScaleChange: MessageFns<ScaleChange> = {
     message.to = object.to ?? 0;
     message.cause = object.cause ?? "";
     message.loads = object.loads?.map((e) => Load.fromPartial(e)) || [];
-    message.serviceName = object.serviceName ?? "";
+    message.fromVersion = object.fromVersion ?? 0;
     return message;
   },
 };

@@ -1,0 +1,110 @@
+// The flags of `creel service scale` that write a service's scaling rule into its labels.
+import type { ServiceSpec } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
+import {
+  DEFAULT_REQUESTS,
+  RULE_LABELS,
+  ruleOf,
+  SCALE_LABEL,
+  type ScalingRule,
+} from "@creel/shared/scale-labels";
+import type { Command } from "commander";
+
+/** As a flag's value: removes that part of the rule. */
+const NONE = "none";
+
+/** By the end of their label: the value's name, and the help. */
+const FLAGS = {
+  min: ["<number>", "fewest replicas; with 0, the service sleeps when nobody calls (default: 1)"],
+  max: ["<number>", "most replicas"],
+  requests: [
+    "<number>",
+    `requests in flight for each replica (default without another load: ${DEFAULT_REQUESTS})`,
+  ],
+  cpu: [
+    "<percent>",
+    "processor use of each replica, such as 70%: of its limit, else its reservation, else one core",
+  ],
+  metric: ["<:port/path>", "where the tasks report a number by HTTP, such as the length of a queue"],
+  "metric.target": ["<number>", "how much of that number one replica deals with"],
+  "metric.name": ["<name>", "the number's name, if the answer is in Prometheus's format"],
+  "metric.combine": ["<max|sum>", "sum if each task reports only its own share (default: max)"],
+  idle: ["<duration>", "with --min 0: sleep after this time without a request (default: 15m)"],
+  "down-after": ["<duration>", "how long the load has to be lower before replicas are removed (default: 5m)"],
+} as const;
+
+/** The flags as commander names them. `rule` is false with `--no-rule`. */
+export type RuleOptions = { rule?: boolean } & Record<string, unknown>;
+
+type Labels = Record<string, string>;
+
+export function ruleOptions(command: Command): Command {
+  for (const [key, [value, help]] of Object.entries(FLAGS))
+    command.option(`--${key.replace(".", "-")} ${value}`, help);
+  return command.option(
+    "--no-rule",
+    `remove the scaling rule; one part of it is removed by the value ${NONE}`,
+  );
+}
+
+/** The labels that the flags set, and with `undefined` those that they remove. */
+export function ruleChanges(o: RuleOptions): Map<string, string | undefined> {
+  const changes = new Map<string, string | undefined>();
+  for (const key of Object.keys(FLAGS)) {
+    const value = o[key.replace(/[.-](\w)/, (_, letter: string) => letter.toUpperCase())];
+    if (typeof value === "string") changes.set(SCALE_LABEL + key, value === NONE ? undefined : value);
+  }
+  if (o.rule === false && changes.size > 0)
+    throw invalid("--no-rule cannot be combined with the flags of a rule");
+  const remove = (isObsolete: (label: string) => boolean): void => {
+    for (const label of RULE_LABELS)
+      if (isObsolete(label) && !changes.has(label)) changes.set(label, undefined);
+  };
+  if (o.rule === false) remove(() => true);
+  if (o.metric === NONE) remove((label) => label.startsWith(`${SCALE_LABEL}metric.`));
+  if (o.min !== undefined && Number(o.min) !== 0) remove((label) => label === `${SCALE_LABEL}idle`);
+  return changes;
+}
+
+/** A label of the containers is only touched to remove it, since that replaces the tasks. */
+export function withRuleChanges(spec: ServiceSpec, changes: Map<string, string | undefined>): ServiceSpec {
+  const result = structuredClone(spec);
+  const labels: Labels = { ...result.Labels };
+  for (const [label, value] of changes) {
+    if (value !== undefined) labels[label] = value;
+    else {
+      delete labels[label];
+      delete result.TaskTemplate.ContainerSpec.Labels?.[label];
+    }
+  }
+  return { ...result, Labels: labels };
+}
+
+/** Throws if the labels are wrong. */
+export function ruleIn({ Labels, TaskTemplate }: ServiceSpec): ScalingRule | undefined {
+  return ruleOf({
+    labels: Labels ?? {},
+    task: { container: { labels: TaskTemplate.ContainerSpec.Labels ?? {} } },
+  });
+}
+
+/** A rule in a sentence, without its subject. */
+export function ruleText(rule: ScalingRule | undefined): string {
+  if (!rule) return "has no scaling rule";
+  const { min, max, requests, cpu, metric, idleMs } = rule;
+  const loads = [
+    ...(requests === undefined ? [] : [`${requests} requests in flight`]),
+    ...(cpu === undefined ? [] : [`${Number((cpu * 100).toFixed(2))}% processor use`]),
+    ...(metric === undefined ? [] : [`${metric.target} of the number at :${metric.port}${metric.path}`]),
+  ];
+  return [
+    `scales between ${min} and ${max} replicas`,
+    ...(loads.length > 0 ? [`aiming at ${loads.join(" or ")} for each`] : []),
+    ...(idleMs === undefined ? [] : [`and sleeps after ${durationText(idleMs)} without a request`]),
+  ].join(", ");
+}
+
+function durationText(ms: number): string {
+  if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
+  return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1000}s`;
+}

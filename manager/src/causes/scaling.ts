@@ -1,0 +1,41 @@
+// How changes of the number of replicas are told, in `creel why` and in events.
+import { plural } from "@creel/shared/amounts";
+import type { Load, ScaleChange, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+
+/** The change that a scaling rule has recorded between two states of a service. */
+export function scaleChangeBetween(before: Service, after: Service): ScaleChange | undefined {
+  const change = after.scaling?.changes.at(-1);
+  return change?.fromVersion === before.meta?.version ? change : undefined;
+}
+
+/** A number with three digits, or all that come before the point. */
+export function rounded(value: number): number {
+  return value >= 100 ? Math.round(value) : Number(value.toFixed(value >= 10 ? 1 : 2));
+}
+
+/** "43 requests in flight, at 10 for each replica" */
+export function loadText({ kind, total, target }: Load): string {
+  const what = { requests: "requests in flight", cpu: "cores in use", metric: "reported by the service" }[
+    kind
+  ];
+  return `${rounded(total)} ${what}, at ${rounded(target)} for each replica`;
+}
+
+/** Why the number has changed, with the numbers. */
+export function scaleCauseText({ cause, from, to, loads }: ScaleChange): string {
+  const numbers = loads.map(loadText).join("; ");
+  switch (cause) {
+    case "load":
+      return to > from ? numbers : `for a while at most ${numbers}`;
+    case "saturation":
+      return `its replicas used all the processor time that they can get: ${numbers}`;
+    case "user":
+      return "a user has set the number";
+    case "range":
+      return "the number was outside of its rule";
+    case "sleep":
+      return "it sleeps, and wakes with one replica";
+    case "no-room":
+      return `no node had room for ${plural(from - to, "replica")}, which would have held up an update`;
+  }
+}

@@ -1,0 +1,53 @@
+import type { Millis } from "@creel/shared";
+import { type LoadValues, type NodeLoadServer, NodeLoadService } from "@creel/shared/gen/cluster/v1/load.ts";
+import type { ControllerContext } from "../../controllers/controller.ts";
+import type { ManagerParts } from "../../feature.ts";
+import type { StoreView } from "../../store/mod.ts";
+import { NodeCalls } from "../../usage/node-calls.ts";
+import { ProxyActivity } from "../activity.ts";
+import { type Answers, type Measured, questionsOf } from "./readings.ts";
+
+const TIMEOUT_MS = 2_500;
+
+/** Where the numbers of services come from, and where they are kept for plots. */
+export interface LoadSources {
+  ask(context: ControllerContext, measured: Measured[]): Promise<Answers>;
+  /** `services`: by their ids, the values of the last `span` ms. */
+  record(view: StoreView, span: Millis, services: Record<string, LoadValues>): void;
+}
+
+/** Asks the nodes, for one term of leadership. Connections that are not used close by themselves. */
+export function nodeSources({ peers, clock, identity, stopped }: ManagerParts): LoadSources {
+  const proxies = new ProxyActivity(peers);
+  const nodes = new NodeCalls(
+    (addr, nodeId) => peers.open<NodeLoadServer>(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
+    clock,
+  );
+  let hasAsked = false;
+  return {
+    async ask(context, measured) {
+      if (!hasAsked) context.signal.addEventListener("abort", () => nodes.stop());
+      hasAsked = true;
+      const [view, at] = [context.view(), clock.now()];
+      const routed = measured
+        .filter(({ rule }) => rule.requests !== undefined)
+        .map(({ service }) => service.id);
+      const questions = Map.groupBy(measured.flatMap(questionsOf), ({ nodeId }) => nodeId);
+      const [activity, { answers }] = await Promise.all([
+        routed.length > 0 ? proxies.read(context, routed) : undefined,
+        nodes.askAll(
+          view.nodes().filter(({ id }) => questions.has(id)),
+          (calls, { id }) =>
+            calls.measure({ tasks: (questions.get(id) ?? []).map(({ question }) => question) }),
+        ),
+      ]);
+      return { at, activity, tasks: new Map(answers.flatMap(({ answer }) => Object.entries(answer.tasks))) };
+    },
+    record(view, span, services) {
+      const own = view.node(identity.current().nodeId);
+      // a plot with a gap is no reason to hold up the next reading
+      if (own && !stopped.aborted && span > 0)
+        void nodes.ask(own, (calls) => calls.record({ span: Math.round(span), services }));
+    },
+  };
+}
