@@ -6,6 +6,7 @@ import { type Builder, createBuilder } from "@creel/builder";
 import { CreelError, createLogger, systemClock } from "@creel/shared";
 import { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import {
+  type ApiContext,
   type ClusterBackend,
   createApi,
   type EngineBackend,
@@ -103,6 +104,36 @@ export interface TestApi {
   close(graceMs?: number): Promise<void>;
 }
 
+/** What the API of a node needs. */
+export function apiContext(engine: EngineBackend = unavailableEngine, cluster = noCluster): ApiContext {
+  const logger = createLogger("fatal");
+  const events = new EventHub(engine, cluster, systemClock, logger);
+  const facts = {
+    version: "0.0.0-test",
+    commit: "",
+    id: "test",
+    labels: [],
+    genericResources: { generic: {}, named: {} },
+    debug: false,
+  };
+  const registry = () => RegistryOptions.fromPartial({});
+  return {
+    engine,
+    builder: createBuilder({ engine, clock: systemClock, logger, registry }),
+    cluster,
+    membership: noMembership,
+    audit: { add: () => {}, read: async () => ({ Entries: [], Warnings: [] }) },
+    events,
+    facts,
+    metrics: { request: () => {}, render: async () => ({ contentType: "text/plain", text: "" }) },
+    clock: systemClock,
+    logger,
+    hostname: () => "test",
+    registry,
+    warnings: () => [],
+  };
+}
+
 /** Starts the API of a node on its own socket. By default the node is not in a cluster, and its engine is unavailable. */
 export async function startApi(
   engine: EngineBackend = unavailableEngine,
@@ -116,33 +147,9 @@ export async function startApi(
 ): Promise<TestApi> {
   const dir = mkdtempSync(join(tmpdir(), "creel-api-"));
   const socket = join(dir, "api.sock");
-  const logger = createLogger("fatal");
-  const events = new EventHub(engine, cluster, systemClock, logger);
-  const facts = {
-    version: "0.0.0-test",
-    commit: "",
-    id: "test",
-    labels: [],
-    genericResources: { generic: {}, named: {} },
-    debug: false,
-  };
-  const registry = () => RegistryOptions.fromPartial({});
-  const api = await createApi({
-    engine,
-    builder: builder ?? createBuilder({ engine, clock: systemClock, logger, registry }),
-    cluster,
-    membership,
-    audit: { add: () => {}, read: async () => ({ Entries: [], Warnings: [] }) },
-    events,
-    facts,
-    metrics: { request: () => {}, render: async () => ({ contentType: "text/plain", text: "" }) },
-    clock: systemClock,
-    logger,
-    hostname: () => "test",
-    registry,
-    warnings: () => [],
-    guards,
-  });
+  const context = apiContext(engine, cluster);
+  const { events } = context;
+  const api = await createApi({ ...context, builder: builder ?? context.builder, membership, guards });
   const server = api.server({ identify });
   await new Promise<void>((resolve) => server.listen(socket, resolve));
   return {

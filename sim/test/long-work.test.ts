@@ -2,12 +2,14 @@ import assert from "node:assert/strict";
 import type { Manager } from "@creel/manager";
 import type { OperationsStarted } from "@creel/shared/api/cluster-volumes";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Availability, NodeRole, NodeSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { retire } from "../../cli/src/commands/node/retire.ts";
 import { whyNotConverged } from "../src/checks/convergence.ts";
 import type { Machine } from "../src/machine.ts";
 import { World } from "../src/world.ts";
+import { runCommand } from "./commands.ts";
 import { VolumeSteps } from "./volume-steps.ts";
 
 const TICK_MS = 100;
@@ -91,6 +93,35 @@ class Database {
     }
   }
 
+  /** Runs `creel node retire` on another manager. A disturbed one may fail, and must then succeed undisturbed. */
+  async retire(retired: Machine): Promise<void> {
+    const { world } = this;
+    for (const isDisturbed of [true, false]) {
+      const asked = world.pick(world.managers().filter((machine) => machine !== retired));
+      let outcome: string[] | Error | undefined;
+      runCommand(world, asked, retire, ["--yes", retired.id]).then(
+        (lines) => (outcome = lines),
+        (error: Error) => (outcome = error),
+      );
+      if (isDisturbed) await this.disturb();
+      await this.until("the retirement ends", () => outcome !== undefined);
+      if (Array.isArray(outcome)) return assert.match(outcome.at(-1) ?? "", /is retired/);
+      assert.ok(isDisturbed, outcome);
+      // the move goes on without the command
+      await this.until(
+        "no operation is left",
+        () =>
+          world
+            .view()
+            ?.of(OPERATIONS)
+            .list()
+            .every(({ phase }) => phase >= Phase.PHASE_SUCCEEDED) === true,
+      );
+      await this.pass(10_000);
+      await this.settle();
+    }
+  }
+
   #write(): void {
     const [home, second] = this.world.machines.flatMap((machine) =>
       machine.engine.running().map(() => machine),
@@ -135,24 +166,13 @@ describe("long work under faults", function () {
       assert.ok(snapshot.content > 0);
       assert.equal(db.restored, undefined, "it has started with the backup's data");
 
-      // the requests of `creel node retire`
       const retired = db.home ?? assert.fail("the database does not run");
-      const { id } = retired;
-      await db.operate((backups) => backups.move("data", { from: db.home?.id ?? id }));
-      const change = { availability: Availability.AVAILABILITY_DRAIN, role: NodeRole.NODE_ROLE_WORKER };
-      const node = db.leader.view().node(id);
-      const drained = NodeSpec.fromPartial({ ...node?.spec, ...change });
-      await db.control({
-        $case: "updateNode",
-        value: { id, version: node?.meta?.version ?? 0, spec: drained },
-      });
-      await db.until(
-        "it is a worker",
-        () => !retired.manager && world.view()?.node(id)?.manager === undefined,
-      );
-      await db.until("there is a leader", () => world.leader() !== undefined);
+      await db.retire(retired);
       retired.powerOff();
-      await db.control({ $case: "removeNode", value: { id, force: true } });
+      world.machines.splice(world.machines.indexOf(retired), 1);
+      await db.settle();
+      assert.equal(world.view()?.node(retired.id), undefined);
+      assert.equal(world.managers().length, 3, "a worker has taken a manager's place");
       const written = db.writes;
       await db.pass(30_000);
       assert.ok(db.writes >= written + 290, "the database has run all the time");

@@ -13,7 +13,7 @@ const TABLE: Record<string, string[]> = {
   daemon: ["shared", "node-raft-server", "manager", "worker", "builder", "api", "bus"],
   dashboard: ["shared"],
   cli: ["shared", "bus", "dashboard"],
-  sim: ["shared", "manager", "worker", "node-raft-server"],
+  sim: ["shared", "manager", "worker", "node-raft-server", "api", "cli"],
   tools: ["shared"],
   e2e: ["tools"],
   bench: ["tools", "node-raft-server", "shared", "manager", "worker"],

@@ -1,0 +1,83 @@
+// Runs commands of `creel` on a simulated cluster: the real client talks to the real REST API of a manager, through memory.
+import type { Server } from "node:http";
+import type { Socket } from "node:net";
+import { duplexPair } from "node:stream";
+import type { Manager } from "@creel/manager";
+import type { Clock } from "@creel/shared";
+import { Command } from "commander";
+import { createApi } from "../../api/src/mod.ts";
+import { apiContext, noCluster } from "../../api/test/support.ts";
+import type { DefineCommand } from "../../cli/src/command.ts";
+import type { Context } from "../../cli/src/context.ts";
+import type { ResolvedCall } from "../../cli/src/rest/calls.ts";
+import { Client } from "../../cli/src/rest/client.ts";
+import type { Machine } from "../src/machine.ts";
+import { Process } from "../src/time.ts";
+import type { World } from "../src/world.ts";
+
+/** So soon a connection to a daemon that was killed is closed. */
+const RESET_MS = 100;
+
+/** A client of the daemon on one machine. */
+class SimulatedClient extends Client {
+  override readonly clock: Clock;
+  readonly #machine: Machine;
+
+  constructor(machine: Machine, clock: Clock) {
+    const servers = new WeakMap<Manager, Promise<Server>>();
+    super({ socketPath: machine.name }, {}, async () => {
+      const { manager } = machine;
+      if (!manager) throw new Error("no manager runs there");
+      const server = await servers.getOrInsertComputed(manager, () => serve(machine, manager, clock));
+      const [near, far] = duplexPair();
+      const watch = (): unknown =>
+        machine.manager === manager ? near.destroyed || clock.after(RESET_MS, watch) : near.destroy();
+      watch();
+      server.emit("connection", far);
+      return near as Socket;
+    });
+    this.clock = clock;
+    this.#machine = machine;
+  }
+
+  /** The simulated engine cannot describe its machine. */
+  override async send(request: ResolvedCall): Promise<unknown> {
+    return request.path === "/info" ? { Swarm: { NodeID: this.#machine.id } } : await super.send(request);
+  }
+}
+
+async function serve({ id }: Machine, manager: Manager, clock: Clock): Promise<Server> {
+  const context = apiContext(undefined, {
+    ...noCluster,
+    local: () => ({ ...noCluster.local(), state: "active", id, isManager: true }),
+    requireManager: async () => manager,
+    view: async (options) => (options?.linearizable ? manager.linearizableView() : manager.view()),
+    control: (request) => manager.control(request),
+  });
+  return (await createApi({ ...context, clock })).server();
+}
+
+/** Runs a command against a machine's manager, and resolves with the lines that it has printed. */
+export async function runCommand(
+  world: World,
+  machine: Machine,
+  define: DefineCommand,
+  args: string[],
+): Promise<string[]> {
+  const lines: string[] = [];
+  const print = (line: string): void => {
+    lines.push(line);
+    world.trace.log("creel", line);
+  };
+  const program = new Command("creel").exitOverride();
+  const client = new SimulatedClient(machine, new Process("client", world.time, 0).clock);
+  const context: Context = { client, globalOptions: { context: "default" }, program, print, warn: print };
+  define(
+    program,
+    (action) =>
+      async (...given) =>
+        action(context, ...given),
+  );
+  await program.parseAsync(args, { from: "user" });
+  return lines;
+}
