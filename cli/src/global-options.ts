@@ -3,6 +3,7 @@ export interface GlobalOptions {
   host?: string;
   context?: string;
   environment?: string;
+  preview?: string;
   tls?: boolean;
   tlsverify?: boolean;
   tlscacert?: string;

@@ -17,6 +17,7 @@ export function makeProgram(): Command {
     .option("-H, --host <address>", "address of the daemon: ssh://USER@HOST, unix://PATH or tcp://HOST:PORT")
     .option("-c, --context <name>", "context to use (see creel context)")
     .option("-e, --environment <name>", "environment in creel.yaml: its context, stack and files")
+    .option("--preview <name>", "preview of this name, in place of an environment")
     .option("--config <dir>", "folder of contexts, credentials and config.json (default: ~/.docker)")
     .option("-D, --debug", "print each request and each call of ssh")
     .addOption(
@@ -52,7 +53,8 @@ export function makeProgram(): Command {
       // commander's last argument is the command
       const command = args.at(-1) as Command;
       let context = makeContext(program.opts<GlobalOptions>(), program);
-      if ((command.opts().environment ?? context.globalOptions.environment) !== undefined)
+      const named = { ...context.globalOptions, ...command.opts() };
+      if ((named.environment ?? named.preview) !== undefined)
         context = await (await import("./commands/stack/environment.ts")).enterEnvironment(context, command);
       await action(context, ...(await withFullNames(context, command, args)));
     };

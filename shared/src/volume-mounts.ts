@@ -28,6 +28,9 @@ export const PATH_LABEL = "creel.path";
 /** The label of a volume that `creel up` has named, so that it outlasts its task. Its value is where that mounts it. */
 export const ANONYMOUS_LABEL = "creel.anonymous";
 
+/** The label with the name of the volume whose former content a volume has. */
+export const REPLACED_LABEL = "creel.replaced";
+
 /** Whether the name of something that is backed up is that of a folder or file on a node: its path, which no volume can have. */
 export function isFolder(name: string): boolean {
   return name.startsWith("/");

@@ -1,7 +1,11 @@
 // A project's environments, as its creel.yaml has them.
+
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
+import { MAX_PREVIEW_NAME, PREVIEW_PREFIX, PREVIEW_PREFIX_RULE } from "@creel/shared/api/previews";
+import { durationInNanos } from "@creel/shared/duration";
 import { invalid } from "@creel/shared/errors";
+import { hostName } from "@creel/shared/route-labels";
 import { STACK_NAME } from "@creel/shared/stack";
 import { readText } from "@creel/shared/text";
 import { COMPOSE_FILES } from "../compose/find-files.ts";
@@ -18,13 +22,21 @@ import {
 } from "../compose/read/schema.ts";
 import { parseYaml } from "../compose/yaml/parse.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
+import { hostOf, previewLabel } from "./preview-names.ts";
 
 /** The name of the file. */
 export const ENVIRONMENTS_FILE = "creel.yaml";
+/** With `-e`, the name for what all previews have in common. */
+export const ALL_PREVIEWS = "previews";
 const NAME = /^[a-zA-Z0-9][\w.-]*$/;
 
+const DEFAULT_IDLE = "15m";
+
 /** The environments of one project, by name. */
-export type Environments = Map<string, StackEnvironment>;
+export class Environments extends Map<string, StackEnvironment> {
+  /** What its previews are made from: `stack` is what theirs begin with, and `preview.label` is empty. */
+  previews: Required<StackEnvironment> | undefined;
+}
 
 interface Entry {
   context?: string;
@@ -35,50 +47,115 @@ interface Entry {
   variables?: Record<string, string>;
 }
 
+interface PreviewsEntry extends Entry {
+  host: string;
+  expires?: string;
+  idle?: string;
+  copy_from?: string;
+}
+
 const path: Reader<string> = (node, scope) => {
   const given = scalarText(node, scope);
   return given === undefined ? undefined : scope.resolve(given);
 };
 
-const entry = object<Entry>(
+const ENTRY_KEYS = {
+  context: scalarText,
+  stack: checked(scalarText, (name) =>
+    STACK_NAME.test(name) ? undefined : "must be letters, digits, dots, dashes and underscores, at most 63",
+  ),
+  files: oneOrList(path),
+  env_files: oneOrList(path),
+  profiles: oneOrList(scalarText),
+  variables: keyValueMap(""),
+};
+
+const durationProblem = (text: string): string | undefined =>
+  (durationInNanos(text) ?? 0) >= 1e9 ? undefined : "must be a duration of at least 1s, such as 30m or 7d";
+
+const readPreviews = object<PreviewsEntry>(
   {
-    context: scalarText,
+    ...ENTRY_KEYS,
     stack: checked(scalarText, (name) =>
-      STACK_NAME.test(name) ? undefined : "must be letters, digits, dots, dashes and underscores, at most 63",
+      PREVIEW_PREFIX.test(name) ? undefined : `must be ${PREVIEW_PREFIX_RULE}`,
     ),
-    files: oneOrList(path),
-    env_files: oneOrList(path),
-    profiles: oneOrList(scalarText),
-    variables: keyValueMap(""),
+    host: checked(scalarText, (template) =>
+      template.includes("{name}") && !template.includes("*") && hostName(hostOf(template, "name"))
+        ? undefined
+        : 'must be a host name with {name} in it, such as "{name}.preview.example"',
+    ),
+    expires: checked(scalarText, durationProblem),
+    idle: checked(scalarText, (text) => (text === "never" ? undefined : durationProblem(text))),
+    copy_from: scalarText,
   },
-  { required: ["stack", "files"] },
+  { required: ["stack", "files", "host"] },
 );
-const readFile = object<{ environments: Record<string, Entry> }>(
-  { environments: dictOf(entry) },
-  { required: ["environments"] },
-);
+const readFile = object<{ environments?: Record<string, Entry>; previews?: PreviewsEntry }>({
+  environments: dictOf(object<Entry>(ENTRY_KEYS, { required: ["stack", "files"] })),
+  previews: readPreviews,
+});
 
 /** Reads the text of a creel.yaml in `folder`. Throws one error with all problems. `shown`: the file's name in them. */
 export function parseEnvironments(text: string, folder: string, shown = ENVIRONMENTS_FILE): Environments {
   const problems = new Problems();
   const scope = new Scope(problems, { folder, home: process.env.HOME });
   const root = parseYaml(shown, text, problems);
-  const entries = Object.entries((root && readFile(root, scope))?.environments ?? {});
+  const { environments = {}, previews } = (root && readFile(root, scope)) ?? {};
   problems.throwIfAny();
-  const found: Environments = new Map();
-  for (const [name, { context, stack, files, env_files = [], profiles = [], variables = {} }] of entries) {
+  const fail = (key: string, message: string) => problems.add(scope.positions.get(key), key, message);
+  const project = projectName([...Object.values(environments), ...(previews ? [previews] : [])]);
+  const read = (key: string, name: string, entry: Entry): StackEnvironment => {
+    const { context, stack, files, env_files = [], profiles = [], variables = {} } = entry;
+    if (files.length === 0) fail(key, "files is empty");
+    return { name, context, stack, files, envFiles: env_files, profiles, variables, project };
+  };
+  const found = new Environments();
+  for (const [name, entry] of Object.entries(environments)) {
     const key = `environments.${name}`;
-    const fail = (message: string) => problems.add(scope.positions.get(key), key, message);
-    if (!NAME.test(name)) fail("a name has letters, digits, dots, dashes and underscores");
-    if (files.length === 0) fail("files is empty");
-    const twin = [...found.values()].find(
-      (other) => other.stack === stack && (!context || !other.context || other.context === context),
-    );
-    if (twin) fail(`${twin.name} is the stack ${stack} too: give each its own stack or context`);
-    found.set(name, { name, context, stack, files, envFiles: env_files, profiles, variables });
+    if (!NAME.test(name)) fail(key, "a name has letters, digits, dots, dashes and underscores");
+    const twin = [...found.values()].find((other) => other.stack === entry.stack && mayMeet(other, entry));
+    if (twin) fail(key, `${twin.name} is the stack ${entry.stack} too: give each its own stack or context`);
+    if (previews && name === ALL_PREVIEWS) fail(key, "this name means the previews: choose another");
+    if (previews && entry.stack.startsWith(`${previews.stack}-`) && mayMeet(previews, entry))
+      fail(
+        key,
+        `the stacks that begin with ${previews.stack}- are previews: give those another stack, such as ${project}-preview`,
+      );
+    found.set(name, read(key, name, entry));
+  }
+  if (previews) {
+    const { stack: prefix, host, expires, idle = DEFAULT_IDLE, copy_from } = previews;
+    const source = found.get(copy_from ?? "");
+    if (copy_from !== undefined && !source)
+      fail("previews.copy_from", `there is no environment ${copy_from}`);
+    found.previews = {
+      ...read("previews", ALL_PREVIEWS, previews),
+      // no preview can have this name, and a deployer's pattern for them covers it
+      sharedValuesStack: `${prefix}-`,
+      preview: {
+        prefix,
+        label: "",
+        hostTemplate: host,
+        lifetime: expires === undefined ? undefined : durationInNanos(expires),
+        idle: idle === "never" ? undefined : idle,
+        copyFrom: source?.stack,
+      },
+    };
   }
   problems.throwIfAny();
   return found;
+}
+
+/** Whether two may be on the same cluster. */
+function mayMeet(a: { context?: string | undefined }, b: { context?: string | undefined }): boolean {
+  return !a.context || !b.context || a.context === b.context;
+}
+
+/** The words with which all stacks begin, or else the first stack: a folder's name differs between checkouts. */
+function projectName(entries: Entry[]): string {
+  const [first = [], ...others] = entries.map(({ stack }) => stack.split(/(?=[_.-])/));
+  const end = first.findIndex((word, i) => others.some((words) => words[i] !== word));
+  return first.slice(0, end > 0 ? end : undefined).join("");
 }
 
 /** The environments of the project that a folder belongs to; undefined if it has none. */
@@ -88,9 +165,9 @@ export function findEnvironments(start: string): Environments | undefined {
     const found = environmentsIn(folder);
     if (found) {
       // a compose file further down is a project of its own, unless an environment has files there
-      const files = [...found.values()].flatMap((each) => each.files);
+      const files = [...found.values(), found.previews].flatMap((each) => each?.files ?? []);
       const isOwn = !composeFolder || files.some((file) => dirname(file) === composeFolder);
-      return isOwn && found.size > 0 ? found : undefined;
+      return isOwn && files.length > 0 ? found : undefined;
     }
     if (COMPOSE_FILES.some((name) => existsSync(join(folder, name)))) composeFolder ??= folder;
     if (dirname(folder) === folder) return undefined;
@@ -103,14 +180,16 @@ function environmentsIn(folder: string): Environments | undefined {
   const found = readText(readFileSync(file));
   if (!("text" in found)) throw invalid(`${file}: ${found.problem.message}`);
   // a compose file, or another program's, may have this name too
-  if (!/^environments *:/m.test(found.text)) return undefined;
+  if (!/^(environments|previews) *:/m.test(found.text)) return undefined;
   return parseEnvironments(found.text, folder, relative(process.cwd(), file));
 }
 
 /** The environment of this name in the project that a folder belongs to. */
 export function environmentNamed(name: string, folder: string): StackEnvironment {
   const all = findEnvironments(folder);
-  if (!all)
+  if (name === ALL_PREVIEWS && all?.previews)
+    throw invalid("name one of the previews with --preview NAME: only creel env takes -e previews");
+  if (!all?.size)
     throw invalid(
       `there is no environment ${name}: this project has no ${ENVIRONMENTS_FILE} with the key environments`,
     );
@@ -119,4 +198,42 @@ export function environmentNamed(name: string, folder: string): StackEnvironment
   throw invalid(
     `${ENVIRONMENTS_FILE} has no environment ${name}; ${didYouMean(name, all.keys()) || `it has ${[...all.keys()].join(", ")}`}`,
   );
+}
+
+function previewsIn(folder: string): Required<StackEnvironment> {
+  const previews = findEnvironments(folder)?.previews;
+  if (previews) return previews;
+  throw invalid(
+    `this project has no ${ENVIRONMENTS_FILE} with the key previews, which says how they are made`,
+  );
+}
+
+/** What stands for the values that all previews of a folder's project take; undefined if it has no previews. */
+export function allPreviews(folder: string): StackEnvironment | undefined {
+  const previews = findEnvironments(folder)?.previews;
+  if (!previews) return undefined;
+  const { preview: _, sharedValuesStack: stack, ...rest } = previews;
+  return { ...rest, stack };
+}
+
+/** The preview of this name, which may be any text, in the project that a folder belongs to. */
+export function previewNamed(name: string, folder: string): StackEnvironment {
+  if (name === "" || name.length > MAX_PREVIEW_NAME || /\p{Cc}/u.test(name))
+    throw invalid(
+      `--preview needs a name, such as a branch's: one line of at most ${MAX_PREVIEW_NAME} characters`,
+    );
+  const previews = previewsIn(folder);
+  const { prefix, hostTemplate } = previews.preview;
+  const label = previewLabel(prefix, name);
+  const filled = (text: string) =>
+    text.replaceAll("{host}", hostOf(hostTemplate, label)).replaceAll("{name}", label);
+  return {
+    ...previews,
+    name,
+    stack: `${prefix}-${label}`,
+    variables: Object.fromEntries(
+      Object.entries(previews.variables).map(([key, text]) => [key, filled(text)]),
+    ),
+    preview: { ...previews.preview, label },
+  };
 }

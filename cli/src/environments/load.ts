@@ -1,10 +1,12 @@
 // The compose files of an environment.
+
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { type LoadedStack, type LoadOptions, loadStack } from "../compose/load.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { ENVIRONMENTS_FILE, findEnvironments } from "./file.ts";
+import { makePreview } from "./preview-model.ts";
 
 /** The shell's variables that choose what an environment chooses itself. */
 const CHOOSING = /^COMPOSE_(FILE|ENV_FILES|PROFILES|PROJECT_NAME)$/;
@@ -15,7 +17,7 @@ export function loadEnvironment(
   more: LoadOptions,
   { env, folder }: { env: NodeJS.ProcessEnv; folder: string } = { env: process.env, folder: process.cwd() },
 ): LoadedStack {
-  const { name, stack: project, files, envFiles, profiles, variables } = environment;
+  const { name, stack: project, files, envFiles, profiles, variables, preview } = environment;
   const ofShell = Object.entries(env).filter(([variable]) => !CHOOSING.test(variable));
   const paths = new Set<string>();
   const read = (path: string): Buffer => {
@@ -31,8 +33,10 @@ export function loadEnvironment(
   const dotEnv = join(stack.folder, ".env");
   if (paths.has(dotEnv) && !envFiles.includes(dotEnv))
     stack.warnings.push(
-      `WARNING: the compose files name .env, so environment ${name} gets values from it: give it an env_file of its own, or list .env under its env_files`,
+      `WARNING: the compose files name .env, so ${preview ? "preview" : "environment"} ${name} gets values from it: give it an env_file of its own, or list .env under its env_files`,
     );
+  if (preview && !more.namesOnly && !more.raw)
+    for (const note of makePreview(stack.model, project, preview)) stack.warnings.push(note);
   return { ...stack, nameInEnvFile: undefined };
 }
 

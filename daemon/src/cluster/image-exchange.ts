@@ -111,7 +111,11 @@ export function startImageExchange(
       };
       server.add(FastNodeImagesService, service, rules);
       const resources = stackResourcesService(engine, join(dataRoot, "deployed-images.json"), imageLogger);
-      server.add(StackResourcesService, resources, { compareVolumes: MANAGERS, removeOldImages: MANAGERS });
+      server.add(StackResourcesService, resources, {
+        compareVolumes: MANAGERS,
+        removeOldImages: MANAGERS,
+        removePreview: MANAGERS,
+      });
       const stacks = nodeStacksService(engine, fetcher, imageLogger);
       server.add(NodeStacksService, stacks, { findPaths: MANAGERS, keepImages: MANAGERS });
     },

@@ -8,9 +8,10 @@ import type {
 } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { digestOf, withoutTag } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
+import { removePreviewRemains } from "./preview-remains.ts";
 import { KEPT } from "./service.ts";
 
-/** The gRPC service with which managers look at this node's volumes, and make it remove old images. `path`: a file for its notes. */
+/** The gRPC service with which managers look at this node's volumes, and make it remove old images and previews. `path`: a file for its notes. */
 export function stackResourcesService(
   engine: EngineClient,
   path: string,
@@ -25,6 +26,13 @@ export function stackResourcesService(
       await turns.run(() => removeOldImages(engine, request, path, logger));
       return {};
     }),
+    removePreview: unary((remains) =>
+      turns.run(async () => {
+        const removed = await removePreviewRemains(engine, remains);
+        await changeNotes(path, async (known) => void known.delete(remains.stack));
+        return { removed };
+      }),
+    ),
   };
 }
 
@@ -53,18 +61,28 @@ async function removeOldImages(
   path: string,
   logger: Logger,
 ): Promise<void> {
+  const needed = new Set([...inUse, ...histories.flatMap(({ images }) => images)].map(digestOf));
+  await changeNotes(path, async (known) => {
+    for (const { stack, images } of histories) {
+      const left: string[] = [];
+      for (const ref of (known.get(stack) ?? []).filter((each) => !images.includes(each)))
+        if (needed.has(digestOf(ref)) || !(await remove(engine, ref, logger))) left.push(ref);
+      known.set(stack, [...images, ...left]);
+    }
+  });
+}
+
+/** Changes the node's notes of the images that it has seen in each stack's history. */
+async function changeNotes(
+  path: string,
+  change: (known: Map<string, string[]>) => Promise<void>,
+): Promise<void> {
   const known = await readFile(path, "utf8")
     .then((text) => new Map(JSON.parse(text) as [stack: string, images: string[]][]))
     // without the file, old images stay until a prune
     .catch(() => new Map<string, string[]>());
   const before = JSON.stringify([...known]);
-  const needed = new Set([...inUse, ...histories.flatMap(({ images }) => images)].map(digestOf));
-  for (const { stack, images } of histories) {
-    const left: string[] = [];
-    for (const ref of (known.get(stack) ?? []).filter((each) => !images.includes(each)))
-      if (needed.has(digestOf(ref)) || !(await remove(engine, ref, logger))) left.push(ref);
-    known.set(stack, [...images, ...left]);
-  }
+  await change(known);
   const after = JSON.stringify([...known]);
   if (after === before) return;
   await writeFile(`${path}.tmp`, after);

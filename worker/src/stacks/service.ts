@@ -12,6 +12,11 @@ const FETCH_TIMEOUT_MS = 30 * 60_000;
 /** A path on a file server that does not answer counts as existing. */
 const STAT_TIMEOUT_MS = 3_000;
 
+/** The tag that keeps the image `name:tag@digest`. */
+export function keptTag(ref: string): string {
+  return `${KEPT}:${digestOf(ref)?.split(":")[1]?.slice(0, 32)}`;
+}
+
 /** The gRPC service with which managers look for paths on this node, and make it keep images. */
 export function nodeStacksService(
   { images }: EngineClient,
@@ -19,12 +24,11 @@ export function nodeStacksService(
   logger: Logger,
 ): NodeStacksServer {
   const turns = new Semaphore(1);
-  const tagOf = (ref: string) => `${KEPT}:${digestOf(ref)?.split(":")[1]?.slice(0, 32)}`;
 
   async function keep(ref: string): Promise<boolean> {
     try {
       await fetcher.ensure({ ref, auth: undefined, onlyNodes: true }, AbortSignal.timeout(FETCH_TIMEOUT_MS));
-      await images.tag({ source: ref, target: tagOf(ref) });
+      await images.tag({ source: ref, target: keptTag(ref) });
       return true;
     } catch (error) {
       logger.debug({ image: ref, error: messageOf(error) }, "could not keep an image of a deployment");
@@ -36,8 +40,8 @@ export function nodeStacksService(
     const all = await images.list(ListImagesRequest.fromPartial({}));
     const tags = all.images.flatMap(({ repoTags }) => repoTags).filter((tag) => tag.startsWith(`${KEPT}:`));
     const missing: string[] = [];
-    for (const ref of refs) if (!tags.includes(tagOf(ref)) && !(await keep(ref))) missing.push(ref);
-    for (const tag of tags.filter((each) => !refs.some((ref) => tagOf(ref) === each))) {
+    for (const ref of refs) if (!tags.includes(keptTag(ref)) && !(await keep(ref))) missing.push(ref);
+    for (const tag of tags.filter((each) => !refs.some((ref) => keptTag(ref) === each))) {
       // an image that a container uses stays until a later request
       await images.remove({ ref: tag, force: false, noPrune: true }).catch((error: unknown) => {
         if (!isCreelError(error)) throw error;

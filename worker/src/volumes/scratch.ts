@@ -5,7 +5,7 @@ import { hostname } from "node:os";
 import type { Install, Release, StepResult, Tidy } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
+import { isFolder, REPLACED_LABEL, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { removeRestoreContainer } from "./dump.ts";
 import { failure, type StepContext, type VolumeEnvironment } from "./environment.ts";
 import { installFolder, resolved, tidyFolder } from "./folders.ts";
@@ -25,8 +25,6 @@ import {
 
 /** The label with the name of the volume that a scratch volume is for. */
 const FOR = "creel.scratch-for";
-/** The label with the name of the volume whose former content a volume has. */
-const REPLACED = "creel.replaced";
 
 /** The operation's scratch volume for a volume; it is created if need be. With `empty`, what it has is removed. */
 export async function scratchFor(
@@ -98,10 +96,10 @@ async function installVolume(
       `${taken ? `volume ${taken}` : `the new copy of volume ${name}`} was removed from ${hostname()}`,
     );
   if (existsSync(scratch.mountpoint)) {
-    const { [FOR]: _, [REPLACED]: __, ...labels } = scratch.labels;
+    const { [FOR]: _, [REPLACED_LABEL]: __, ...labels } = scratch.labels;
     await create(context, name, { ...request.labels, ...labels });
     const volume = await dataVolume(context, name, 0);
-    const keep = hasContent(volume) ? await create(context, keptName, { [REPLACED]: name }) : undefined;
+    const keep = hasContent(volume) ? await create(context, keptName, { [REPLACED_LABEL]: name }) : undefined;
     await requireUnused(context, volume);
     await requireUnused(context, scratch);
     context.signal.throwIfAborted();

@@ -1,8 +1,14 @@
-// What `-e` does to a command.
+// What `-e` and `--preview` do to a command.
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Context, makeContext } from "../../context.ts";
-import { environmentNamed } from "../../environments/file.ts";
+import {
+  ALL_PREVIEWS,
+  allPreviews,
+  ENVIRONMENTS_FILE,
+  environmentNamed,
+  previewNamed,
+} from "../../environments/file.ts";
 import type { GlobalOptions } from "../../global-options.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import type { FileOptions } from "./files.ts";
@@ -16,25 +22,38 @@ const REPLACED = {
   envFile: "--env-file",
 } as const;
 
-/** The context of a command that names an environment, before or after its own name. */
+/** The context of a command that names an environment or a preview, before or after its own name. */
 export async function enterEnvironment(context: Context, command: Command): Promise<Context> {
-  const own = command.opts<FileOptions & { composeFile?: string[]; environment?: string }>();
-  const { environment: before, host, context: chosen } = context.globalOptions;
-  const name = own.environment ?? before ?? "";
-  if (before !== undefined && before !== name)
-    throw invalid(`two environments are named, ${before} and ${name}: leave one out`);
-  const environment = environmentNamed(name, process.cwd());
+  const own = command.opts<FileOptions & { composeFile?: string[] } & GlobalOptions>();
+  const { host, context: chosen } = context.globalOptions;
+  const environment = namedBy(command, context.globalOptions);
+  const what = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
   const isAboutFiles = command.options.some(({ long }) => long === "--project" || long === "--compose-file");
   const [, replaced] =
     Object.entries(REPLACED).find(([key]) => own[key as keyof typeof REPLACED] !== undefined) ?? [];
-  if (isAboutFiles && replaced)
-    throw invalid(`environment ${name} has its own stack and files: leave out ${replaced}`);
+  if (isAboutFiles && replaced) throw invalid(`${what} has its own stack and files: leave out ${replaced}`);
   const wanted = environment.context;
   if (wanted !== undefined && (host !== undefined || (chosen ?? wanted) !== wanted))
     throw invalid(
-      `environment ${name} is on the context ${wanted}: leave out ${host === undefined ? "--context" : "--host"}`,
+      `${what} is on the context ${wanted}: leave out ${host === undefined ? "--context" : "--host"}`,
     );
   return contextOf(environment, context);
+}
+
+function namedBy(command: Command, before: GlobalOptions): StackEnvironment {
+  const own = command.opts<GlobalOptions>();
+  const [name, preview] = (["environment", "preview"] as const).map((key) => {
+    const [first, second] = [before[key], own[key]];
+    if (first !== undefined && second !== undefined && first !== second)
+      throw invalid(`two ${key}s are named, ${first} and ${second}: leave one out`);
+    return first ?? second;
+  });
+  const folder = process.cwd();
+  if (preview !== undefined && name !== undefined)
+    throw invalid(`a preview has its own part of ${ENVIRONMENTS_FILE}: leave out --environment ${name}`);
+  if (preview !== undefined) return previewNamed(preview, folder);
+  const isAboutAll = name === ALL_PREVIEWS && ["env", "preview"].includes(command.parent?.name() ?? "");
+  return (isAboutAll ? allPreviews(folder) : undefined) ?? environmentNamed(name ?? "", folder);
 }
 
 /** A context whose client talks to the cluster of this environment. */

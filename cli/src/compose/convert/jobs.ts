@@ -28,10 +28,10 @@ export function mayEnd(key: string, model: Model): boolean {
 }
 
 /**
- * Makes a service a job if it runs once. `maybe`: only `restart: "no"` says so, which people also write for servers; those that
+ * Whether a service runs once. `maybe`: only `restart: "no"` says so, which people also write for servers; those that
  * show it by ports, a health check or dependents stay what they are.
  */
-export function useJobMode(spec: StackServiceSpec, key: string, model: Model): "yes" | "maybe" | "no" {
+export function runsOnce(key: string, model: Model): "yes" | "maybe" | "no" {
   const { restart, deploy, scale, expose, labels } = model.services[key]!;
   if (deploy?.mode?.endsWith("-job")) return "yes";
   const conditions = conditionsOn(key, model);
@@ -45,8 +45,15 @@ export function useJobMode(spec: StackServiceSpec, key: string, model: Model): "
     !deploy?.restart_policy &&
     !deploy?.mode &&
     (deploy?.replicas ?? scale ?? 1) === 1;
-  if (!isCertain && !(restart === "no" && isAlone && !isServer)) return "no";
+  if (isCertain) return "yes";
+  return restart === "no" && isAlone && !isServer ? "maybe" : "no";
+}
 
+/** Makes a service a job if it runs once. Returns as {@link runsOnce} does. */
+export function useJobMode(spec: StackServiceSpec, key: string, model: Model): "yes" | "maybe" | "no" {
+  const { deploy, scale } = model.services[key] ?? {};
+  const isJob = runsOnce(key, model);
+  if (isJob === "no" || deploy?.mode?.endsWith("-job")) return isJob;
   const count = deploy?.replicas ?? scale ?? 1;
   const task = spec.TaskTemplate;
   spec.Mode =
@@ -59,5 +66,5 @@ export function useJobMode(spec: StackServiceSpec, key: string, model: Model): "
   task.RestartPolicy ??= { Condition: "none" };
   // The image's check is usually meant for the server in it, and would end a long job.
   task.ContainerSpec.Healthcheck ??= { Test: ["NONE"] };
-  return isCertain ? "yes" : "maybe";
+  return isJob;
 }

@@ -25,6 +25,7 @@ import {
 import { LogsRequest } from "../../engine/v1/container.ts";
 import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
+import { OpenPreview } from "./previews.ts";
 import { DnsDomain, RenewCertificate, SetMaintenance } from "./routes.ts";
 import { Deploy, StackValue } from "./stacks.ts";
 
@@ -56,6 +57,10 @@ export interface ControlRequest {
     | //
     /** its name: ends its deployments, and removes its history */
     { $case: "forgetStack"; value: string }
+    | { $case: "openPreview"; value: OpenPreview }
+    | //
+    /** its stack */
+    { $case: "removePreview"; value: string }
     | { $case: "createNetwork"; value: CreateNetwork }
     | //
     /** id */
@@ -302,6 +307,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "forgetStack":
         writer.uint32(378).string(message.kind.value);
         break;
+      case "openPreview":
+        OpenPreview.encode(message.kind.value, writer.uint32(2082).fork()).join();
+        break;
+      case "removePreview":
+        writer.uint32(2090).string(message.kind.value);
+        break;
       case "createNetwork":
         CreateNetwork.encode(message.kind.value, writer.uint32(58).fork()).join();
         break;
@@ -464,6 +475,22 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             }
 
             message.kind = { $case: "forgetStack", value: reader.string() };
+            continue;
+          }
+          case 260: {
+            if (tag !== 2082) {
+              break;
+            }
+
+            message.kind = { $case: "openPreview", value: OpenPreview.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 261: {
+            if (tag !== 2090) {
+              break;
+            }
+
+            message.kind = { $case: "removePreview", value: reader.string() };
             continue;
           }
           case 7: {
@@ -662,6 +689,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "forgetStack", value: globalThis.String(object.forgetStack) }
         : isSet(object.forget_stack)
         ? { $case: "forgetStack", value: globalThis.String(object.forget_stack) }
+        : isSet(object.openPreview)
+        ? { $case: "openPreview", value: OpenPreview.fromJSON(object.openPreview) }
+        : isSet(object.open_preview)
+        ? { $case: "openPreview", value: OpenPreview.fromJSON(object.open_preview) }
+        : isSet(object.removePreview)
+        ? { $case: "removePreview", value: globalThis.String(object.removePreview) }
+        : isSet(object.remove_preview)
+        ? { $case: "removePreview", value: globalThis.String(object.remove_preview) }
         : isSet(object.createNetwork)
         ? { $case: "createNetwork", value: CreateNetwork.fromJSON(object.createNetwork) }
         : isSet(object.create_network)
@@ -758,6 +793,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.storeStackValue = StackValue.toJSON(message.kind.value);
     } else if (message.kind?.$case === "forgetStack") {
       obj.forgetStack = message.kind.value;
+    } else if (message.kind?.$case === "openPreview") {
+      obj.openPreview = OpenPreview.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "removePreview") {
+      obj.removePreview = message.kind.value;
     } else if (message.kind?.$case === "createNetwork") {
       obj.createNetwork = CreateNetwork.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeNetwork") {
@@ -871,6 +910,18 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "forgetStack": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "forgetStack", value: object.kind.value };
+        }
+        break;
+      }
+      case "openPreview": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "openPreview", value: OpenPreview.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "removePreview": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "removePreview", value: object.kind.value };
         }
         break;
       }

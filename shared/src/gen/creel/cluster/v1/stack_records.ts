@@ -85,6 +85,12 @@ export interface StackSource {
   folder: string;
   /** the git repository, and the folder within it; empty if there is none */
   repository: string;
+  /** of a project with a creel.yaml */
+  project?:
+    | string
+    | undefined;
+  /** its name there */
+  environment?: string | undefined;
 }
 
 /** A path that the compose file mounts. It is in a volume, on nodes, or neither: then each task gets a copy. */
@@ -229,7 +235,7 @@ export const StackRecord: MessageFns<StackRecord> = {
 };
 
 function createBaseStackSource(): StackSource {
-  return { files: [], folder: "", repository: "" };
+  return { files: [], folder: "", repository: "", project: undefined, environment: undefined };
 }
 
 export const StackSource: MessageFns<StackSource> = {
@@ -242,6 +248,12 @@ export const StackSource: MessageFns<StackSource> = {
     }
     if (message.repository !== "") {
       writer.uint32(26).string(message.repository);
+    }
+    if (message.project !== undefined) {
+      writer.uint32(34).string(message.project);
+    }
+    if (message.environment !== undefined) {
+      writer.uint32(42).string(message.environment);
     }
     return writer;
   },
@@ -283,6 +295,22 @@ export const StackSource: MessageFns<StackSource> = {
             message.repository = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.project = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.environment = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -300,6 +328,8 @@ export const StackSource: MessageFns<StackSource> = {
       files: globalThis.Array.isArray(object?.files) ? object.files.map((e: any) => globalThis.String(e)) : [],
       folder: isSet(object.folder) ? globalThis.String(object.folder) : "",
       repository: isSet(object.repository) ? globalThis.String(object.repository) : "",
+      project: isSet(object.project) ? globalThis.String(object.project) : undefined,
+      environment: isSet(object.environment) ? globalThis.String(object.environment) : undefined,
     };
   },
 
@@ -314,6 +344,12 @@ export const StackSource: MessageFns<StackSource> = {
     if (message.repository !== "") {
       obj.repository = message.repository;
     }
+    if (message.project !== undefined) {
+      obj.project = message.project;
+    }
+    if (message.environment !== undefined) {
+      obj.environment = message.environment;
+    }
     return obj;
   },
 
@@ -325,6 +361,8 @@ export const StackSource: MessageFns<StackSource> = {
     message.files = object.files?.map((e) => e) || [];
     message.folder = object.folder ?? "";
     message.repository = object.repository ?? "";
+    message.project = object.project ?? undefined;
+    message.environment = object.environment ?? undefined;
     return message;
   },
 };

@@ -73,6 +73,26 @@ export interface ImageHistory {
 export interface RemoveOldImagesReply {
 }
 
+export interface PreviewRemains {
+  /** the volumes go that have its label and begin with its name */
+  stack: string;
+  /** these too, unless they have another stack's label */
+  copiedVolumes: string[];
+  /** these stay, as other services mount them */
+  sharedVolumes: string[];
+  /** all names of images in these go */
+  repositories: string[];
+  /** name:tag@digest; these go unless they have other names */
+  images: string[];
+  /** name:tag@digest, of other stacks and services */
+  neededImages: string[];
+}
+
+export interface RemovePreviewReply {
+  /** there was something to remove */
+  removed: boolean;
+}
+
 function createBaseWantedVolumes(): WantedVolumes {
   return { volumes: [] };
 }
@@ -899,6 +919,236 @@ export const RemoveOldImagesReply: MessageFns<RemoveOldImagesReply> = {
   },
 };
 
+function createBasePreviewRemains(): PreviewRemains {
+  return { stack: "", copiedVolumes: [], sharedVolumes: [], repositories: [], images: [], neededImages: [] };
+}
+
+export const PreviewRemains: MessageFns<PreviewRemains> = {
+  encode(message: PreviewRemains, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    for (const v of message.copiedVolumes) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.sharedVolumes) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.repositories) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.images) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.neededImages) {
+      writer.uint32(50).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreviewRemains {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreviewRemains();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.copiedVolumes.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.sharedVolumes.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.repositories.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.images.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.neededImages.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): PreviewRemains {
+    return {
+      stack: isSet(object.stack) ? globalThis.String(object.stack) : "",
+      copiedVolumes: globalThis.Array.isArray(object?.copiedVolumes)
+        ? object.copiedVolumes.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.copied_volumes)
+        ? object.copied_volumes.map((e: any) => globalThis.String(e))
+        : [],
+      sharedVolumes: globalThis.Array.isArray(object?.sharedVolumes)
+        ? object.sharedVolumes.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.shared_volumes)
+        ? object.shared_volumes.map((e: any) => globalThis.String(e))
+        : [],
+      repositories: globalThis.Array.isArray(object?.repositories)
+        ? object.repositories.map((e: any) => globalThis.String(e))
+        : [],
+      images: globalThis.Array.isArray(object?.images) ? object.images.map((e: any) => globalThis.String(e)) : [],
+      neededImages: globalThis.Array.isArray(object?.neededImages)
+        ? object.neededImages.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.needed_images)
+        ? object.needed_images.map((e: any) => globalThis.String(e))
+        : [],
+    };
+  },
+
+  toJSON(message: PreviewRemains): unknown {
+    const obj: any = {};
+    if (message.stack !== "") {
+      obj.stack = message.stack;
+    }
+    if (message.copiedVolumes?.length) {
+      obj.copiedVolumes = message.copiedVolumes;
+    }
+    if (message.sharedVolumes?.length) {
+      obj.sharedVolumes = message.sharedVolumes;
+    }
+    if (message.repositories?.length) {
+      obj.repositories = message.repositories;
+    }
+    if (message.images?.length) {
+      obj.images = message.images;
+    }
+    if (message.neededImages?.length) {
+      obj.neededImages = message.neededImages;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<PreviewRemains>): PreviewRemains {
+    return PreviewRemains.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PreviewRemains>): PreviewRemains {
+    const message = createBasePreviewRemains();
+    message.stack = object.stack ?? "";
+    message.copiedVolumes = object.copiedVolumes?.map((e) => e) || [];
+    message.sharedVolumes = object.sharedVolumes?.map((e) => e) || [];
+    message.repositories = object.repositories?.map((e) => e) || [];
+    message.images = object.images?.map((e) => e) || [];
+    message.neededImages = object.neededImages?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseRemovePreviewReply(): RemovePreviewReply {
+  return { removed: false };
+}
+
+export const RemovePreviewReply: MessageFns<RemovePreviewReply> = {
+  encode(message: RemovePreviewReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.removed !== false) {
+      writer.uint32(8).bool(message.removed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RemovePreviewReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemovePreviewReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.removed = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): RemovePreviewReply {
+    return { removed: isSet(object.removed) ? globalThis.Boolean(object.removed) : false };
+  },
+
+  toJSON(message: RemovePreviewReply): unknown {
+    const obj: any = {};
+    if (message.removed !== false) {
+      obj.removed = message.removed;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<RemovePreviewReply>): RemovePreviewReply {
+    return RemovePreviewReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RemovePreviewReply>): RemovePreviewReply {
+    const message = createBaseRemovePreviewReply();
+    message.removed = object.removed ?? false;
+    return message;
+  },
+};
+
 export type StackResourcesService = typeof StackResourcesService;
 export const StackResourcesService = {
   /** Tells which of these volumes the node has, and how they differ. It never tells their options, which may have passwords. */
@@ -922,6 +1172,16 @@ export const StackResourcesService = {
       Buffer.from(RemoveOldImagesReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveOldImagesReply => RemoveOldImagesReply.decode(value),
   },
+  /** Makes the node remove all that it has of a preview. Fails while one of its containers is left. */
+  removePreview: {
+    path: "/creel.cluster.v1.StackResources/RemovePreview" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: PreviewRemains): Buffer => Buffer.from(PreviewRemains.encode(value).finish()),
+    requestDeserialize: (value: Buffer): PreviewRemains => PreviewRemains.decode(value),
+    responseSerialize: (value: RemovePreviewReply): Buffer => Buffer.from(RemovePreviewReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RemovePreviewReply => RemovePreviewReply.decode(value),
+  },
 } as const;
 
 export interface StackResourcesServer extends UntypedServiceImplementation {
@@ -929,6 +1189,8 @@ export interface StackResourcesServer extends UntypedServiceImplementation {
   compareVolumes: handleUnaryCall<WantedVolumes, VolumeComparisons>;
   /** Makes the node remove the images that have left the history of their stack since an earlier call. */
   removeOldImages: handleUnaryCall<ImageHistories, RemoveOldImagesReply>;
+  /** Makes the node remove all that it has of a preview. Fails while one of its containers is left. */
+  removePreview: handleUnaryCall<PreviewRemains, RemovePreviewReply>;
 }
 
 export interface StackResourcesClient extends Client {
@@ -963,6 +1225,22 @@ export interface StackResourcesClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveOldImagesReply) => void,
+  ): ClientUnaryCall;
+  /** Makes the node remove all that it has of a preview. Fails while one of its containers is left. */
+  removePreview(
+    request: PreviewRemains,
+    callback: (error: ServiceError | null, response: RemovePreviewReply) => void,
+  ): ClientUnaryCall;
+  removePreview(
+    request: PreviewRemains,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RemovePreviewReply) => void,
+  ): ClientUnaryCall;
+  removePreview(
+    request: PreviewRemains,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RemovePreviewReply) => void,
   ): ClientUnaryCall;
 }
 

@@ -20,6 +20,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { Meta, NetworkSpec, SecretSpec, ServiceSpec } from "./objects.ts";
+import { OpenPreview } from "./previews.ts";
 import { StackRecord } from "./stack_records.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -203,6 +204,8 @@ export interface Deploy {
     | undefined;
   /** what that forgets first */
   resetPaths: string[];
+  /** the stack is a preview, or becomes one */
+  preview?: OpenPreview | undefined;
   probation?: number | undefined;
   commit?: Commit | undefined;
 }
@@ -1961,6 +1964,7 @@ function createBaseDeploy(): Deploy {
     remove: [],
     record: undefined,
     resetPaths: [],
+    preview: undefined,
     probation: undefined,
     commit: undefined,
   };
@@ -2009,6 +2013,9 @@ export const Deploy: MessageFns<Deploy> = {
     }
     for (const v of message.resetPaths) {
       writer.uint32(1130).string(v!);
+    }
+    if (message.preview !== undefined) {
+      OpenPreview.encode(message.preview, writer.uint32(2082).fork()).join();
     }
     if (message.probation !== undefined) {
       writer.uint32(240).int64(message.probation);
@@ -2147,6 +2154,14 @@ export const Deploy: MessageFns<Deploy> = {
             message.resetPaths.push(reader.string());
             continue;
           }
+          case 260: {
+            if (tag !== 2082) {
+              break;
+            }
+
+            message.preview = OpenPreview.decode(reader, reader.uint32());
+            continue;
+          }
           case 30: {
             if (tag !== 240) {
               break;
@@ -2218,6 +2233,7 @@ export const Deploy: MessageFns<Deploy> = {
         : globalThis.Array.isArray(object?.reset_paths)
         ? object.reset_paths.map((e: any) => globalThis.String(e))
         : [],
+      preview: isSet(object.preview) ? OpenPreview.fromJSON(object.preview) : undefined,
       probation: isSet(object.probation) ? globalThis.Number(object.probation) : undefined,
       commit: isSet(object.commit) ? Commit.fromJSON(object.commit) : undefined,
     };
@@ -2273,6 +2289,9 @@ export const Deploy: MessageFns<Deploy> = {
     if (message.resetPaths?.length) {
       obj.resetPaths = message.resetPaths;
     }
+    if (message.preview !== undefined) {
+      obj.preview = OpenPreview.toJSON(message.preview);
+    }
     if (message.probation !== undefined) {
       obj.probation = Math.round(message.probation);
     }
@@ -2313,6 +2332,9 @@ export const Deploy: MessageFns<Deploy> = {
       ? StackRecord.fromPartial(object.record)
       : undefined;
     message.resetPaths = object.resetPaths?.map((e) => e) || [];
+    message.preview = (object.preview !== undefined && object.preview !== null)
+      ? OpenPreview.fromPartial(object.preview)
+      : undefined;
     message.probation = object.probation ?? undefined;
     message.commit = (object.commit !== undefined && object.commit !== null)
       ? Commit.fromPartial(object.commit)
