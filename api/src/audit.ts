@@ -122,7 +122,9 @@ function subjectOf({ route, params, query, body }: Call, view: ClusterView | und
       ? serviceDetail(body, query.rollback === "previous", service)
       : route.kind === "user"
         ? userDetail(body)
-        : "";
+        : route.key === "POST /creel/stacks/:name/env"
+          ? envDetail(body)
+          : "";
   return { Object: known ?? name ?? "", Detail: detail };
 }
 
@@ -162,6 +164,14 @@ function deploymentDetail({ Deployment, New }: DeployResponse): string {
   );
   const head = [`deployment ${number}`, RollbackTo && `back to ${RollbackTo}`, Commit && commitText(Commit)];
   return `${head.filter(Boolean).join(", ")}: ${changes.join(", ") || "no change"}`;
+}
+
+/** The names of the variables. A request that fails, as it does with a value in place of a name, has no detail. */
+function envDetail(body: unknown): string {
+  const listed = (verb: string, names: unknown[]) =>
+    names.filter((name) => typeof name === "string").map((name) => `${verb} ${name}`);
+  const set = [field(body, "Set")].flat().map((each) => field(each, "Name"));
+  return [...listed("set", set), ...listed("rm", [field(body, "Remove")].flat())].join(", ");
 }
 
 function userDetail(body: unknown): string {

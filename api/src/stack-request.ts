@@ -20,6 +20,7 @@ import { fromServiceBody } from "./map/service-spec.ts";
 import type { RecentLookups } from "./recent-lookups.ts";
 import { pinImage } from "./service-image.ts";
 import { nameGlobalDrivers } from "./service-volumes.ts";
+import type { EnvValues } from "./stack-env.ts";
 
 /** The objects and values in the body of a deployment, as the managers take them. */
 export async function readStack(
@@ -27,8 +28,10 @@ export async function readStack(
   lookups: RecentLookups,
   stack: string,
   body: DeployBody,
+  env: EnvValues,
 ): Promise<{ content: StackContent; values: StackValue[]; warnings: string[] }> {
   const view = await context.cluster.view({ linearizable: true });
+  env.fillStack(body);
   const values = (body.Values ?? []).map((text) => stackValue(stack, fromBase64(text)));
   const warnings: string[] = [];
   const fileOf = (file: NonNullable<DeployBody["Secrets"]>[number]): StackFile => {
@@ -38,7 +41,8 @@ export async function readStack(
   };
   const serviceOf = async (service: ServiceBody) => {
     try {
-      return await readService(context, view, lookups, service, warnings);
+      const read = await readService(context, view, lookups, service, warnings);
+      return { ...read, envValues: env.takenBy(service.Spec) };
     } catch (error) {
       if (!(error instanceof CreelError)) throw error;
       const place = [service.Origin, `service ${service.Spec.Name}`].filter(Boolean).join(": ");
@@ -69,7 +73,7 @@ async function readService(
   lookups: RecentLookups,
   body: ServiceBody,
   warnings: string[],
-): Promise<StackService> {
+): Promise<Omit<StackService, "envValues">> {
   const spec = fromServiceBody(body.Spec);
   if (body.MayEnd && nodesWithout(STACK_RESOURCES, view.nodes()).length === 0) spec.mayEnd = true;
   const container = spec.task.container;

@@ -106,6 +106,7 @@ const serviceLogs = lazy(() => import("./commands/service/logs.ts"));
 const serviceRestart = lazy(() => import("./commands/service/restart.ts"));
 const services = lazy(() => import("./commands/service/services.ts"));
 const serviceStats = lazy(() => import("./commands/service/stats.ts"));
+const env = lazy(() => import("./commands/env/env.ts"));
 const stackDeploy = lazy(() => import("./commands/stack/deploy.ts"));
 const stackDown = lazy(() => import("./commands/stack/down.ts"));
 const stackExec = lazy(() => import("./commands/stack/exec.ts"));
@@ -332,6 +333,15 @@ export const groups: CommandGroup[] = [
       command("show", "print the current context's name", contexts.show),
       command("update", "change a context", contexts.update),
       command("use", "make a context the current one", contexts.use),
+    ],
+  },
+  {
+    name: "env",
+    summary: "values that the cluster keeps for the variables of a stack, such as passwords",
+    commands: [
+      command("ls", "list the variables, without their values", env.ls, "list"),
+      command("rm", "remove values", env.rm, "remove"),
+      command("set", "set a value, for the next creel up", env.set),
     ],
   },
   {

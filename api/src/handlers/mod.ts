@@ -31,6 +31,7 @@ import { registryHandlers } from "./registry.ts";
 import { secretAndConfigHandlers } from "./secrets-and-configs.ts";
 import { serviceLogHandlers } from "./service-logs.ts";
 import { serviceHandlers } from "./services.ts";
+import { stackEnvHandlers } from "./stack-env.ts";
 import { stackImageHandlers } from "./stack-images.ts";
 import { stackHandlers } from "./stacks.ts";
 import { statusHandlers } from "./status.ts";
@@ -69,6 +70,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   nodeHandlers(rest, context);
   serviceHandlers(rest, context, lookups);
   stackHandlers(rest, context, lookups);
+  stackEnvHandlers(rest, context);
   stackImageHandlers(rest, context);
   portForwardHandlers(rest, context);
   httpRouteHandlers(rest, context);

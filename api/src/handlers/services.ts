@@ -6,6 +6,7 @@ import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyRequest } from "fastify";
+import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
 import { flag, integer, type Query, text } from "../http/query.ts";
@@ -20,8 +21,8 @@ import { fromServiceBody } from "../map/service-spec.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf } from "../schema/body.ts";
 import { type PinOptions, type PinResult, pinImage } from "../service-image.ts";
-
 import { nameGlobalDrivers } from "../service-volumes.ts";
+import { EnvValues } from "../stack-env.ts";
 
 const readSpec = bodyOf(ServiceSpecSchema);
 const MODES: Record<string, string> = {
@@ -76,7 +77,10 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
   });
 
   rest.add("POST /services/create", "deploy:service", async (request, reply) => {
-    const spec = await specOf(readSpec(request.body));
+    const body = readSpec(request.body);
+    const from = text(request.query, "valuesFrom");
+    if (from !== "") new EnvValues(await currentView(), callerOf(request), from.split(",")).fillService(body);
+    const spec = await specOf(body);
     spec.name ||= randomName();
     const auth = readRegistryAuth(request.headers[AUTH_HEADER]);
     setAuth(spec, auth);

@@ -29,6 +29,7 @@ import type { RecentLookups } from "../recent-lookups.ts";
 import { checkStack } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
+import { EnvValues, ignoredValues } from "../stack-env.ts";
 import { readStack } from "../stack-request.ts";
 import { checkStackVolumes } from "../stack-volumes.ts";
 
@@ -47,9 +48,10 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
 
   async function deployOf(
     request: StackRequest,
+    body: DeployBody,
+    env: EnvValues,
   ): Promise<{ deploy: Deploy; warnings: string[]; external: string[] }> {
-    const body = readDeploy(request.body);
-    const { content, values, warnings } = await readStack(context, lookups, stackOf(request), body);
+    const { content, values, warnings } = await readStack(context, lookups, stackOf(request), body, env);
     const deploy = {
       ...baseOf(request, body),
       ...fromRecord(body.Record),
@@ -64,6 +66,20 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
         : undefined,
     };
     return { deploy, warnings, external: body.ExternalVolumes ?? [] };
+  }
+
+  /** Starts or plans the deployment of a request, with the cluster's values in it. */
+  async function withDeploy<T>(
+    request: StackRequest,
+    use: (deploy: Deploy, warnings: string[], external: string[]) => Promise<T>,
+  ): Promise<T> {
+    const body = readDeploy(request.body);
+    const view = await currentView();
+    const env = new EnvValues(view, callerOf(request), body.ValuesFrom ?? []);
+    return await env.hideInErrors(async () => {
+      const { deploy, warnings, external } = await deployOf(request, body, env);
+      return await use(deploy, [...warnings, ...ignoredValues(view, deploy.stack, body)], external);
+    });
   }
 
   /** Carries the deployment through on a copy of the cluster; throws if the managers refuse any part of it. */
@@ -110,15 +126,11 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     };
   }
 
-  rest.add("POST /creel/stacks/:name/deploy", "deploy:stack", async (request) => {
-    const { deploy, warnings, external } = await deployOf(request);
-    return await start(deploy, warnings, external);
-  });
+  rest.add("POST /creel/stacks/:name/deploy", "deploy:stack", (request) => withDeploy(request, start));
 
-  rest.add("POST /creel/stacks/:name/plan", { access: "deploy:stack", changes: false }, async (request) => {
-    const { deploy, warnings, external } = await deployOf(request);
-    return await planOf(deploy, warnings, external);
-  });
+  rest.add("POST /creel/stacks/:name/plan", { access: "deploy:stack", changes: false }, (request) =>
+    withDeploy(request, planOf),
+  );
 
   rest.add("POST /creel/stacks/:name/rollback", "deploy:stack", (request) => start(rollbackOf(request), []));
 

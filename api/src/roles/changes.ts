@@ -4,6 +4,7 @@ import { checkDeployment, checkStack } from "./deployments.ts";
 import { checkOwnsRoutes } from "./http-routes.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, checkUpdate } from "./objects.ts";
 import type { Scope } from "./scope.ts";
+import { checkEnvChange } from "./stack-env.ts";
 import { checkVolume } from "./volumes.ts";
 
 /** Refuses a change of the cluster that the deployer may not make. Every kind of change that is not listed here is refused. */
@@ -18,6 +19,8 @@ export async function checkChange(
       return await checkDeployment(scope, images, kind.value);
     case "storeStackValue":
       return checkStack(scope, kind.value.id.split("/")[0]);
+    case "changeStackEnv":
+      return checkEnvChange(scope, kind.value.stack);
     case "forgetStack":
       return checkStack(scope, kind.value);
     case "createService":

@@ -54,8 +54,10 @@ export function parseEnvFile(
             problems.warnings.add(`${file}:${position.line}: ${name}: ${unsetText(unset)} ${hint}`);
           }),
         );
-        if ("why" in value) problems.add(position, name, value.why);
-        else {
+        if ("why" in value) {
+          if (value.required !== undefined) problems.missing.add(value.required);
+          problems.add(position, name, value.why);
+        } else {
           found.set(name, value.text);
           next = value.end + 1;
         }
@@ -68,7 +70,7 @@ export function parseEnvFile(
 }
 
 /** A value, and the end of its last line. */
-type Value = { text: string; end: number } | { why: string };
+type Value = { text: string; end: number } | { why: string; required?: string | undefined };
 
 type Expand = (text: string) => ReturnType<typeof expand>;
 
@@ -101,6 +103,7 @@ function readValue(source: string, start: number, expanded: Expand): Value {
 function asValue(value: ReturnType<Expand>, end: number): Value {
   if (typeof value === "string") return { text: value, end };
   return {
+    required: value.required,
     why:
       value.required === undefined
         ? `invalid value${value.why}`

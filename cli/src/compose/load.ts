@@ -1,5 +1,7 @@
 import { basename, resolve } from "node:path";
+import { placeholderFor } from "@creel/shared/env-placeholders";
 import { checkModel } from "./check.ts";
+import { checkClusterValues } from "./cluster-values.ts";
 import { type Contents, readContents } from "./contents.ts";
 import { withDependencies } from "./dependencies.ts";
 import type { Environment } from "./environment.ts";
@@ -28,6 +30,8 @@ export interface LoadOptions {
   build?: boolean | undefined;
   /** Leaves out the data of secrets and configs, and the files that services name. */
   namesOnly?: boolean;
+  /** The variables whose values the cluster keeps. They get placeholders, whatever this machine has for them. */
+  clusterValues?: ReadonlySet<string>;
 }
 
 /** A stack after reading its files. */
@@ -42,6 +46,8 @@ export interface LoadedStack extends Pick<Sources, "localPaths" | "variables"> {
   nameInEnvFile: string | undefined;
   /** Whether that name is from a file that releases up to 0.3.0 did not read. */
   isNameFromFurtherFile?: boolean;
+  /** The stacks whose values the managers put in place of the placeholders. */
+  valuesFrom?: string[];
   /** A variable as the files see it. */
   lookup: Lookup;
   /** The services that the files have, but whose profiles are not selected. */
@@ -56,8 +62,32 @@ export interface LoadedStack extends Pick<Sources, "localPaths" | "variables"> {
 /** Reads a stack's files and merges them in order. Throws one error with all problems, by file, line and key. */
 export function loadStack(paths: string[], environment: Environment, o: LoadOptions = {}): LoadedStack {
   const problems = new Problems();
+  try {
+    return readStack(paths, environment, o, problems);
+  } catch (error) {
+    const known = o.clusterValues ?? new Set();
+    if (!o.namesOnly || problems.missing.isSubsetOf(known)) throw error;
+    try {
+      // the cluster may keep the required ones, and no name depends on such a value
+      return loadStack(paths, environment, { ...o, clusterValues: problems.missing.union(known) });
+    } catch {
+      // a name does depend on one
+      throw error;
+    }
+  }
+}
+
+function readStack(
+  paths: string[],
+  environment: Environment,
+  o: LoadOptions,
+  problems: Problems,
+): LoadedStack {
+  const placeholders = [...(o.clusterValues ?? [])]
+    .filter((name) => !name.startsWith("COMPOSE_"))
+    .map((name) => [name, placeholderFor(name)]);
   const sources: Sources = {
-    environment,
+    environment: { ...environment, env: { ...environment.env, ...Object.fromEntries(placeholders) } },
     problems,
     raw: o.raw ?? false,
     variables: new Map(),
@@ -92,6 +122,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     ? { secrets: new Map(), configs: new Map() }
     : readContents(model, positions, environment.read, project.lookupFor, problems, needed);
   if (!isIncomplete) checkModel(model, positions, problems, Object.keys(all.services ?? {}));
+  if (placeholders.length > 0) checkClusterValues(model, contents.secrets, positions, problems);
   problems.throwIfAny();
   const nameInEnvFile = project.fromEnvFile("COMPOSE_PROJECT_NAME") || undefined;
   return {

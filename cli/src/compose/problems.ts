@@ -17,6 +17,8 @@ export class Problems {
   readonly warnings = new Set<string>();
   /** The keys that are wrong but only ignored, because released versions accepted them. Each with its warning. */
   readonly ignored = new Map<string, string>();
+  /** The variables that are required, and have no value. */
+  readonly missing = new Set<string>();
 
   ignore(path: string, warning: string): void {
     this.ignored.set(path, warning);

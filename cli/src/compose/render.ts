@@ -1,3 +1,4 @@
+import { replacePlaceholders } from "@creel/shared/env-placeholders";
 import { stringify } from "yaml";
 import type { Model } from "./model.ts";
 
@@ -21,7 +22,8 @@ const isEmpty = (value: unknown) =>
   typeof value === "object" && value !== null && Object.keys(value).length === 0;
 
 function escaped(value: unknown): unknown {
-  if (typeof value === "string") return value.replaceAll("$", "$$$$");
+  if (typeof value === "string")
+    return replacePlaceholders(value.replaceAll("$", "$$$$"), (name) => `\${${name}}`);
   if (Array.isArray(value)) return value.map(escaped);
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, escaped(inner)]));

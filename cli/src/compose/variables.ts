@@ -1,3 +1,4 @@
+import { refuseClusterValue, takesClusterValues } from "./cluster-values.ts";
 import type { Problems, SourcePosition } from "./problems.ts";
 import { mapText, type Node } from "./yaml/node.ts";
 
@@ -19,8 +20,9 @@ export function substitute(root: Node, lookup: Lookup, problems: Problems): Node
     const value = expand(text, lookup, (name) => {
       problems.warnings.add(unsetText(name));
     });
-    if (typeof value === "string") return { ...scalar, value, source: value };
-    report(problems, scalar.position, path, text, value);
+    if (typeof value !== "string") report(problems, scalar.position, path, text, value);
+    else if (takesClusterValues(path) || !refuseClusterValue(value, path, scalar.position, problems))
+      return { ...scalar, value, source: value };
     return scalar;
   });
 }
@@ -81,9 +83,10 @@ function report(
   text: string,
   failure: ExpansionFailure,
 ): void {
-  if (failure.required !== undefined)
+  if (failure.required !== undefined) {
+    problems.missing.add(failure.required);
     problems.add(position, path, `required variable ${failure.required} is missing a value${failure.why}`);
-  else
+  } else
     problems.add(
       position,
       path,

@@ -34,6 +34,7 @@ import {
 import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, isDrained } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
+import { withHiddenValues } from "./hidden-values.ts";
 import { Presence } from "./presence.ts";
 import type { Routing } from "./routing.ts";
 import { type AgentStream, Session, type SessionHandler } from "./session.ts";
@@ -193,8 +194,9 @@ export class Dispatcher implements SessionHandler {
 
   async report(session: Session, report: StatusReport): Promise<void> {
     if (report.updates.length === 0) return;
+    const updates = withHiddenValues(this.#replica.view(), report.updates);
     await this.#batcher.add({
-      kind: { $case: "statusBatch", value: { nodeId: session.nodeId, updates: report.updates } },
+      kind: { $case: "statusBatch", value: { nodeId: session.nodeId, updates } },
     });
   }
 

@@ -1,8 +1,10 @@
 import { DEPLOYING } from "@creel/shared/features";
 import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import { KEEPING_VALUES } from "@creel/shared/kinds/stack-env";
 import type { ManagerFeature } from "../feature.ts";
 import { cleanup } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
+import { changeStackEnv } from "./env.ts";
 import { findPaths } from "./find-paths.ts";
 import { keptImages } from "./kept-images.ts";
 import { compareVolumes } from "./node-resources.ts";
@@ -21,6 +23,7 @@ export const stacks = {
       retries: true,
     },
     storeStackValue: { propose: storeStackValue, needs: DEPLOYING },
+    changeStackEnv: { propose: changeStackEnv, needs: KEEPING_VALUES },
     forgetStack: { propose: forgetStack, needs: undefined },
   },
   firstLoops: (options) => [

@@ -12,6 +12,7 @@ import type { PlanApi } from "./plan.ts";
 import type { PluginApi } from "./plugins.ts";
 import type { SecretApi } from "./secrets.ts";
 import type { ServiceApi } from "./services.ts";
+import type { StackEnvApi } from "./stack-env.ts";
 import type { StackApi } from "./stacks.ts";
 import type { StatusApi } from "./status.ts";
 import type { SwarmApi } from "./swarm.ts";
@@ -47,6 +48,7 @@ export interface RestApi
     ServiceApi,
     StatusApi,
     StackApi,
+    StackEnvApi,
     SwarmApi,
     SystemApi,
     TaskApi,

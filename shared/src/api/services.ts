@@ -75,7 +75,8 @@ export interface ServiceApi {
     response: Service[];
   };
   "POST /services/create": {
-    query: ImageQuery;
+    /** `valuesFrom`: as `ValuesFrom` of a deployment, separated by commas. */
+    query: ImageQuery & { valuesFrom?: string };
     body: ServiceBody;
     response: ServiceNotes & { ID: string };
     status: 201;

@@ -66,6 +66,8 @@ export const DeploySchema = Type.Object({
   Services: Type.Array(StackServiceSchema),
   /** Base 64. The id of each is STACK/SHA256 of its data. */
   Values: maybe(Type.Array(Type.String())),
+  /** The stacks whose values of `creel env` replace the placeholders in `Services` and in `Data`; the first one's come first. */
+  ValuesFrom: maybe(Type.Array(Type.String({ maxLength: 63 }))),
   /** Removes the stack's other services. */
   Prune: Flag,
   /** These are only some of the stack's services. */

@@ -334,6 +334,11 @@ export const ERRORS = {
     text: "{addr} runs an older version that does not support this call: {message}",
     hint: "upgrade both to the same release; creel-engine can be restarted at any time, containers go on running",
   },
+  no_such_env_value: {
+    ...NOT_FOUND,
+    text: "the cluster keeps no value of {name} for stack {stack}",
+    hint: "see creel env ls --project {stack}",
+  },
   no_such_deployment: {
     ...NOT_FOUND,
     text: "stack {stack} has no {which}",

@@ -1,10 +1,9 @@
-import { createInterface } from "node:readline/promises";
-import { Writable } from "node:stream";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type AuthConfig, Credentials, HUB, serverName } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
+import { prompt } from "../../prompt.ts";
 import { readText } from "../../rest/client.ts";
 
 interface LoginOptions {
@@ -66,28 +65,16 @@ async function promptCredentials(server: string, o: LoginOptions, known?: AuthCo
     if (o.username === undefined) throw invalid("Must provide --username with --password-stdin");
     return { username: o.username, password: (await readText(process.stdin)).replace(/\r?\n$/, "") };
   }
-  const username = o.username ?? known?.username ?? (await prompt(`Username for ${displayName(server)}: `));
-  const password = o.password ?? (await prompt("Password: ", true));
+  const username = o.username ?? known?.username ?? (await ask(`Username for ${displayName(server)}: `));
+  const password = o.password ?? (await ask("Password: ", true));
   if (username === "" || password === "") throw invalid("a user name and a password are needed");
   return { username, password };
 }
 
 const displayName = (server: string) => (server === HUB ? "Docker Hub" : server);
 
-/** Reads an answer from the terminal; `isSecret`: without echo. */
-async function prompt(question: string, isSecret = false): Promise<string> {
+function ask(question: string, isSecret = false): Promise<string> {
   if (!process.stdin.isTTY)
     throw invalid("cannot ask for a user name and password without a terminal: use -u and --password-stdin");
-  const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const output = isSecret ? discard : process.stderr;
-  if (isSecret) process.stderr.write(question);
-  const terminal = createInterface({ input: process.stdin, output, terminal: true });
-  const interrupted = new AbortController();
-  terminal.once("SIGINT", () => interrupted.abort());
-  try {
-    return await terminal.question(isSecret ? "" : question, { signal: interrupted.signal });
-  } finally {
-    terminal.close();
-    if (isSecret || interrupted.signal.aborted) process.stderr.write("\n");
-  }
+  return prompt(question, isSecret);
 }

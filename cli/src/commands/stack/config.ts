@@ -4,6 +4,7 @@ import { withDependencies } from "../../compose/dependencies.ts";
 import type { VariableUse } from "../../compose/variables.ts";
 import type { Context } from "../../context.ts";
 import { formatList, type ListView } from "../../output/listing.ts";
+import { loadWithEnv } from "./env-values.ts";
 import { collectFiles, type FileOptions, loadFiles, projectOptions } from "./files.ts";
 
 type ConfigOptions = FileOptions & {
@@ -45,7 +46,10 @@ export function config(command: Command, bind: Bind): void {
 async function run(context: Context, named: string[], o: ConfigOptions): Promise<void> {
   const raw = Boolean(o.variables || o.skipInterpolation || !o.interpolate);
   const file = o.composeFile ? [...o.composeFile, ...(o.file ?? [])] : o.file;
-  const { model, variables } = loadFiles(context, { ...o, file }, { raw, services: named });
+  const { model, variables } =
+    context.environment && !raw
+      ? await loadWithEnv(context, o, { services: named }, { mayBeOffline: true })
+      : loadFiles(context, { ...o, file }, { raw, services: named });
   const { render, serialize } = await import("../../compose/render.ts");
   if (o.variables) {
     const sorted = [...variables].sort(([a], [b]) => (a < b ? -1 : 1));

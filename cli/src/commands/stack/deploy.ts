@@ -13,11 +13,11 @@ import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { commitOf } from "./commit.ts";
+import { loadWithEnv } from "./env-values.ts";
 import {
   collectFiles,
   ENV_NAME_LABEL,
   type FileOptions,
-  loadFiles,
   projectOptions,
   stackName,
   validStackName,
@@ -80,7 +80,7 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
     .option("--no-deps", "leave the services that the named ones depend on as they are")
     .action(
       bind(async (context: Context, services: string[], o: UpOptions) => {
-        const stack = loadFiles(context, o, { services, build: o.build });
+        const stack = await loadWithEnv(context, o, { services, build: o.build });
         await run(context, await stackName(context, stack, o.project), stack, services, o, isPlan);
       }),
     );
@@ -113,7 +113,7 @@ export function deploy(command: Command, bind: Bind): void {
     )
     .action(
       bind(async (context: Context, name: string, o: UpOptions & { composeFile: string[] }) => {
-        const stack = loadFiles(
+        const stack = await loadWithEnv(
           context,
           { file: o.composeFile, project: validStackName(name) },
           { build: o.build },

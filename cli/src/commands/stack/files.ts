@@ -52,6 +52,14 @@ export function projectOptions(command: Command, fileFlags = "-f, --file"): Comm
     );
 }
 
+let input: Buffer | undefined;
+
+/** The files are read more than once. */
+function standardInput(): Buffer {
+  input ??= readFileSync(0);
+  return input;
+}
+
 /** Reads the stack's files and prints warnings. */
 export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = {}): LoadedStack {
   if (context.environment) {
@@ -67,8 +75,7 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
   const stack = loadStack(
     paths,
     {
-      // file descriptor 0 is standard input
-      read: (path) => readFileSync(path === "-" ? 0 : path),
+      read: (path) => (path === "-" ? standardInput() : readFileSync(path)),
       env: process.env,
       folder: process.cwd(),
     },

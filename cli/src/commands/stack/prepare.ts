@@ -47,26 +47,23 @@ export interface Prepared {
 
 /** What the nodes have of a stack's paths; undefined if the managers cannot carry a deployment through. */
 export async function askForPaths(
-  { client }: Context,
+  context: Context,
   name: string,
   stack: LoadedStack,
 ): Promise<StackPaths | undefined> {
   const bound = [...boundPaths(stack).keys()];
   const Paths = (bound.length > 0 ? [...bound, stack.folder] : []).filter((path) => path.startsWith("/"));
-  try {
-    const found = await client
-      .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths } })
-      .catch(unlessOlderDaemon);
-    return found?.OutdatedManagers.length === 0 ? found : undefined;
-  } catch (error) {
-    if (
-      !(error instanceof DaemonError) ||
-      error.status !== 503 ||
-      (await client.call("GET /info")).Swarm.ControlAvailable
-    )
-      throw error;
-    throw notAManager();
-  }
+  const found = await context.client
+    .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths } })
+    .catch(unlessOlderDaemon)
+    .catch((error: unknown) => explainNoManager(context, error));
+  return found?.OutdatedManagers.length === 0 ? found : undefined;
+}
+
+/** Throws the error of a request again, or {@link notAManager} if that is its cause. */
+export async function explainNoManager({ client }: Context, error: unknown): Promise<never> {
+  const isUnavailable = error instanceof DaemonError && error.status === 503;
+  throw isUnavailable && !(await client.call("GET /info")).Swarm.ControlAvailable ? notAManager() : error;
 }
 
 /** The error for a daemon that cannot deploy. */
@@ -170,7 +167,10 @@ export async function prepare(
         : await lookups.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
     }
   await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
-  const body = deployBody(specs, services, values, keys.length < specs.services.length);
+  const body = {
+    ...deployBody(specs, services, values, keys.length < specs.services.length),
+    ValuesFrom: stack.valuesFrom,
+  };
   return { body, services, values, places: [...places.values()], memory: paths.Memory, lookups, objects };
 }
 

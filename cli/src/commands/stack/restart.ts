@@ -23,7 +23,7 @@ export function restart(command: Command, bind: Bind): void {
         const isJob = ({ Spec: { Mode } }: Service) => Mode.ReplicatedJob || Mode.GlobalJob;
         const services = names.length > 0 ? found : found.filter((each) => !isJob(each));
         if (services.length === 0) throw invalid(`stack ${stack} has only jobs: use creel job run`);
-        const dependents = o.deps && names.length > 0 ? restartedWith(context, names, o) : [];
+        const dependents = o.deps && names.length > 0 ? await restartedWith(context, names, o) : [];
         await restartServices(context, services, o);
         const others = (await findServices(context.client, stack, [])).filter((each) => !isJob(each));
         for (const key of dependents) {
@@ -36,8 +36,8 @@ export function restart(command: Command, bind: Bind): void {
 }
 
 /** The services that depend on these with `restart: true`, and those that so depend on them. `--project` alone has no files to say that. */
-function restartedWith(context: Context, names: string[], o: FileOptions): string[] {
-  const services = Object.entries(filesInUse(context, names[0] ?? "", o)?.model.services ?? {});
+async function restartedWith(context: Context, names: string[], o: FileOptions): Promise<string[]> {
+  const services = Object.entries((await filesInUse(context, names[0] ?? "", o))?.model.services ?? {});
   const found = new Set(names);
   for (const name of found)
     for (const [key, { depends_on }] of services) if (depends_on?.[name]?.restart) found.add(key);

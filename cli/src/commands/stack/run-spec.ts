@@ -2,6 +2,7 @@
 
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
+import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { factsIn } from "@creel/shared/service-facts";
@@ -13,7 +14,8 @@ import { withDependencies } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Service } from "../../compose/model.ts";
 import type { Context } from "../../context.ts";
-import { type FileOptions, loadFiles, projectOf } from "./files.ts";
+import { loadWithEnv } from "./env-values.ts";
+import { type FileOptions, projectOf } from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
@@ -24,9 +26,13 @@ import { announce, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts
 export type RunSpecOptions = FileOptions & Pick<ImageOptions, "pull"> & { build?: boolean; deps?: boolean };
 
 /** The files of the project, unless `--project` alone names a stack, which may be another than this folder's. */
-export function filesInUse(context: Context, key: string, o: FileOptions): LoadedStack | undefined {
+export async function filesInUse(
+  context: Context,
+  key: string,
+  o: FileOptions,
+): Promise<LoadedStack | undefined> {
   if (o.project !== undefined && !o.file && !o.projectDirectory) return undefined;
-  const files = loadFiles(context, o, { namesOnly: true, profiles: ["*"] });
+  const files = await loadWithEnv(context, o, { namesOnly: true, profiles: ["*"] });
   return Object.hasOwn(files.model.services, key) ? files : undefined;
 }
 
@@ -55,7 +61,9 @@ export async function specToRun(
 function warnOfVariables({ warn }: Context, { Name, TaskTemplate }: ServiceSpec, described?: Service): void {
   const others = Object.entries(described?.environment ?? {}).filter(
     ([name, value]) =>
-      value !== null && !TaskTemplate.ContainerSpec.Env?.includes(keepAsText(`${name}=${value}`)),
+      value !== null &&
+      placeholdersIn(value).length === 0 &&
+      !TaskTemplate.ContainerSpec.Env?.includes(keepAsText(`${name}=${value}`)),
   );
   if (others.length > 0)
     warn(
@@ -70,7 +78,7 @@ async function specOfFiles(
   existing: string[],
   o: RunSpecOptions,
 ): Promise<ServiceSpec> {
-  const files = loadFiles(context, o, { services: [key] });
+  const files = await loadWithEnv(context, o, { services: [key] });
   const paths = await askForPaths(context, stack, files);
   if (!paths) throw invalid("for creel stack run, all managers need release 0.3.0 or newer");
   const missing = [...(o.deps === false ? [] : withDependencies([key], files.model.services))].filter(

@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { Task } from "@creel/shared/api/tasks";
+import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { labelsFor } from "@creel/shared/service-facts";
@@ -22,6 +23,7 @@ import { collect } from "../../options/values.ts";
 import { copyOutput, exitForFailure, forwardSignals, ignoreDisconnect } from "../container/foreground.ts";
 import { followSize, forwardInput, resize } from "../container/terminal.ts";
 import { portConfigs } from "../service/spec.ts";
+import { stacksWithValues } from "./env-values.ts";
 import { type CommandOptions, commandOptions, hasTerminal } from "./exec.ts";
 import { pullOption } from "./images.ts";
 import { withMounts } from "./run-mounts.ts";
@@ -84,7 +86,7 @@ export function run(command: Command, bind: Bind): void {
 
 async function runOnce(context: Context, key: string, words: string[], o: RunOptions): Promise<void> {
   const { client } = context;
-  const files = filesInUse(context, key, o);
+  const files = await filesInUse(context, key, o);
   // a name alone can also have its value in .env
   const env = [
     ...(o.envFromFile ?? []).flatMap((path) => variablesIn(context, path, files)),
@@ -95,7 +97,12 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
     ? await withMounts(context, { stack: service.Labels?.[STACK_LABEL] ?? "", key, files }, service, o.volume)
     : service;
   const spec = oneOff(mounting, key, words, { ...o, env });
-  const { ID } = await client.call("POST /services/create", { query: { resolveImage: "never" }, body: spec });
+  const takesValues = placeholdersIn(JSON.stringify(spec)).length > 0;
+  const valuesFrom = takesValues
+    ? stacksWithValues(context, spec.Labels?.[STACK_LABEL] ?? "").join()
+    : undefined;
+  const query = { resolveImage: "never", valuesFrom } as const;
+  const { ID } = await client.call("POST /services/create", { query, body: spec });
   for (const line of openedPorts([], [spec])) context.warn(line);
   const interrupt = new AbortController();
   const stop = () => interrupt.abort();

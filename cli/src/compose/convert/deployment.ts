@@ -1,4 +1,5 @@
 import type { DeployBody, StackService } from "@creel/shared/api/stacks";
+import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { dependenciesOf } from "../dependencies.ts";
 import type { LoadedStack } from "../load.ts";
@@ -109,7 +110,13 @@ export function deployBody(
   const files = (all: FileSpec[]) =>
     all
       .filter(({ Name }) => !isPartial || usedBy(chosen, Name) || !usedBy(specs.services, Name))
-      .map(({ Data, ...spec }) => ({ ...spec, Value: values.add(Buffer.from(Data ?? "", "base64")) }));
+      .map(({ Data, ...spec }) => {
+        const data = Buffer.from(Data ?? "", "base64");
+        // a value's id is the digest of its data, which only the managers can complete
+        return placeholdersIn(data.toString()).length > 0
+          ? { ...spec, Data }
+          : { ...spec, Value: values.add(data) };
+      });
   return {
     Networks: specs.networks.filter(({ Name }) => networks.has(Name)),
     Secrets: files(specs.secrets),

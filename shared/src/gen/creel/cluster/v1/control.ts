@@ -27,6 +27,7 @@ import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
 import { OpenPreview } from "./previews.ts";
 import { DnsDomain, RenewCertificate, SetMaintenance } from "./routes.ts";
+import { ChangeStackEnv } from "./stack_env.ts";
 import { Deploy, StackValue } from "./stacks.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -61,6 +62,7 @@ export interface ControlRequest {
     | //
     /** its stack */
     { $case: "removePreview"; value: string }
+    | { $case: "changeStackEnv"; value: ChangeStackEnv }
     | { $case: "createNetwork"; value: CreateNetwork }
     | //
     /** id */
@@ -313,6 +315,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removePreview":
         writer.uint32(2090).string(message.kind.value);
         break;
+      case "changeStackEnv":
+        ChangeStackEnv.encode(message.kind.value, writer.uint32(2050).fork()).join();
+        break;
       case "createNetwork":
         CreateNetwork.encode(message.kind.value, writer.uint32(58).fork()).join();
         break;
@@ -491,6 +496,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             }
 
             message.kind = { $case: "removePreview", value: reader.string() };
+            continue;
+          }
+          case 256: {
+            if (tag !== 2050) {
+              break;
+            }
+
+            message.kind = { $case: "changeStackEnv", value: ChangeStackEnv.decode(reader, reader.uint32()) };
             continue;
           }
           case 7: {
@@ -697,6 +710,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "removePreview", value: globalThis.String(object.removePreview) }
         : isSet(object.remove_preview)
         ? { $case: "removePreview", value: globalThis.String(object.remove_preview) }
+        : isSet(object.changeStackEnv)
+        ? { $case: "changeStackEnv", value: ChangeStackEnv.fromJSON(object.changeStackEnv) }
+        : isSet(object.change_stack_env)
+        ? { $case: "changeStackEnv", value: ChangeStackEnv.fromJSON(object.change_stack_env) }
         : isSet(object.createNetwork)
         ? { $case: "createNetwork", value: CreateNetwork.fromJSON(object.createNetwork) }
         : isSet(object.create_network)
@@ -797,6 +814,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.openPreview = OpenPreview.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removePreview") {
       obj.removePreview = message.kind.value;
+    } else if (message.kind?.$case === "changeStackEnv") {
+      obj.changeStackEnv = ChangeStackEnv.toJSON(message.kind.value);
     } else if (message.kind?.$case === "createNetwork") {
       obj.createNetwork = CreateNetwork.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeNetwork") {
@@ -922,6 +941,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removePreview": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "removePreview", value: object.kind.value };
+        }
+        break;
+      }
+      case "changeStackEnv": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "changeStackEnv", value: ChangeStackEnv.fromPartial(object.kind.value) };
         }
         break;
       }

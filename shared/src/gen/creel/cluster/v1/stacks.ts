@@ -52,6 +52,8 @@ export interface StackService {
   buildInputs: string;
   /** a job that may turn out to be a server: it is waited for only for a while */
   mayKeepRunning: boolean;
+  /** the values of `creel env` in its spec, secrets and configs, which no error may show */
+  envValues: string[];
 }
 
 export interface Dependency {
@@ -438,7 +440,7 @@ export const StackFile: MessageFns<StackFile> = {
 };
 
 function createBaseStackService(): StackService {
-  return { spec: undefined, dependsOn: [], origin: "", buildInputs: "", mayKeepRunning: false };
+  return { spec: undefined, dependsOn: [], origin: "", buildInputs: "", mayKeepRunning: false, envValues: [] };
 }
 
 export const StackService: MessageFns<StackService> = {
@@ -457,6 +459,9 @@ export const StackService: MessageFns<StackService> = {
     }
     if (message.mayKeepRunning !== false) {
       writer.uint32(32).bool(message.mayKeepRunning);
+    }
+    for (const v of message.envValues) {
+      writer.uint32(450).string(v!);
     }
     return writer;
   },
@@ -514,6 +519,14 @@ export const StackService: MessageFns<StackService> = {
             message.mayKeepRunning = reader.bool();
             continue;
           }
+          case 56: {
+            if (tag !== 450) {
+              break;
+            }
+
+            message.envValues.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -545,6 +558,11 @@ export const StackService: MessageFns<StackService> = {
         : isSet(object.may_keep_running)
         ? globalThis.Boolean(object.may_keep_running)
         : false,
+      envValues: globalThis.Array.isArray(object?.envValues)
+        ? object.envValues.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.env_values)
+        ? object.env_values.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -565,6 +583,9 @@ export const StackService: MessageFns<StackService> = {
     if (message.mayKeepRunning !== false) {
       obj.mayKeepRunning = message.mayKeepRunning;
     }
+    if (message.envValues?.length) {
+      obj.envValues = message.envValues;
+    }
     return obj;
   },
 
@@ -580,6 +601,7 @@ export const StackService: MessageFns<StackService> = {
     message.origin = object.origin ?? "";
     message.buildInputs = object.buildInputs ?? "";
     message.mayKeepRunning = object.mayKeepRunning ?? false;
+    message.envValues = object.envValues?.map((e) => e) || [];
     return message;
   },
 };

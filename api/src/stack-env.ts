@@ -1,0 +1,135 @@
+// Puts the values of `creel env` in place of their placeholders, before a deployment or a one-off task is checked and stored.
+import { CreelError, invalid, isCreelError } from "@creel/shared";
+import type { ServiceBody } from "@creel/shared/api/service-spec";
+import type { DeployBody } from "@creel/shared/api/stacks";
+import type { Hook } from "@creel/shared/api/task-options";
+import { placeholdersIn, replacePlaceholders } from "@creel/shared/env-placeholders";
+import { envOf, hiding } from "@creel/shared/kinds/stack-env";
+import type { Caller } from "./access.ts";
+import type { ClusterView } from "./backend.ts";
+import { checkStack } from "./roles/deployments.ts";
+import { Scope } from "./roles/scope.ts";
+
+/** What the values may add to one request: a short one could else fill the memory. */
+const MAX_INSERTED = 16 << 20;
+const MAX_STACKS = 8;
+
+type Files = DeployBody["Secrets"];
+type Fill = (text: string) => string;
+
+/** The values that one request takes. */
+export class EnvValues {
+  readonly #stacks: string[];
+  readonly #values: Map<string, string>;
+  /** The names of the variables that each object has taken: by `service NAME`, `secret NAME` and `config NAME`. */
+  readonly #taken = new Map<string, Set<string>>();
+  #room = MAX_INSERTED;
+
+  /** `stacks`: whose values count, the first one's before the others. Throws unless they are the caller's. */
+  constructor(view: ClusterView, caller: Caller, stacks: string[]) {
+    if (stacks.length > MAX_STACKS) throw invalid(`values can come from at most ${MAX_STACKS} stacks`);
+    if (caller.role !== "admin") for (const stack of stacks) checkStack(new Scope(caller, view), stack);
+    const all = stacks.toReversed().flatMap((stack) => envOf(view, stack));
+    this.#stacks = stacks;
+    this.#values = new Map(all.map(({ name, value }) => [name, value]));
+  }
+
+  /** Puts the values into the services, secrets and configs of a deployment. */
+  fillStack({ Services, Secrets, Configs }: DeployBody): void {
+    this.#fillFiles("secret", Secrets);
+    this.#fillFiles("config", Configs);
+    for (const { Spec } of Services) this.fillService(Spec);
+  }
+
+  /** Puts the values into the fields of a service that only its own stack's users see. Throws if another field asks for one. */
+  fillService(spec: ServiceBody): void {
+    const container = spec.TaskTemplate?.ContainerSpec;
+    if (this.#stacks.length === 0 || !container) return;
+    const object = `service ${spec.Name}`;
+    const plain: Fill = (text) => replacePlaceholders(text, (name) => this.#take(object, name));
+    const fillHook = (hook: Hook): void => {
+      hook.Command = hook.Command.map(plain);
+      hook.Env &&= hook.Env.map(afterName(plain));
+    };
+    const { Healthcheck: check, RunOptions: options } = container;
+    container.Env &&= container.Env.map(afterName((text) => this.#fillTemplate(object, text)));
+    container.Command &&= container.Command.map(plain);
+    container.Args &&= container.Args.map(plain);
+    if (check?.Test) check.Test = check.Test.map(plain);
+    for (const hook of [...(options?.PostStart ?? []), ...(options?.PreStop ?? [])]) fillHook(hook);
+    const [left] = placeholdersIn(JSON.stringify(spec));
+    if (left !== undefined)
+      throw invalid(`${object} has the cluster's value of ${left} in a field that others can read`);
+  }
+
+  /** The values that a service has got: itself, and by its secrets and configs. */
+  takenBy({ Name, TaskTemplate }: ServiceBody): string[] {
+    const { Secrets, Configs } = TaskTemplate?.ContainerSpec ?? {};
+    const objects = [
+      `service ${Name}`,
+      ...(Secrets ?? []).map(({ SecretName }) => `secret ${SecretName}`),
+      ...(Configs ?? []).map(({ ConfigName }) => `config ${ConfigName}`),
+    ];
+    const names = new Set(objects.flatMap((object) => [...(this.#taken.get(object) ?? [])]));
+    return [...names].sort().flatMap((name) => this.#values.get(name) ?? []);
+  }
+
+  /** Does something with what was filled. Its error, which may quote that, has no value. */
+  async hideInErrors<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (error) {
+      if (!isCreelError(error)) throw error;
+      const text = hiding([...this.#values.values()])(error.message);
+      throw text === error.message ? error : CreelError.withText(error.code, text);
+    }
+  }
+
+  #fillFiles(kind: "secret" | "config", files: Files): void {
+    if (this.#stacks.length === 0) return;
+    for (const file of files ?? []) {
+      const object = `${kind} ${file.Name}`;
+      const text = Buffer.from(file.Data ?? "", "base64").toString();
+      if (placeholdersIn(text).length === 0) continue;
+      const filled = file.Templating
+        ? this.#fillTemplate(object, text)
+        : replacePlaceholders(text, (name) => this.#take(object, name));
+      file.Data = Buffer.from(filled).toString("base64");
+    }
+  }
+
+  /** For a text that nodes expand: the braces of a value stay text. */
+  #fillTemplate(object: string, text: string): string {
+    return text.includes("{{")
+      ? replacePlaceholders(text, (name) => this.#take(object, name).replaceAll("{", '{{"{"}}'))
+      : replacePlaceholders(text, (name) => this.#take(object, name)).replaceAll("{{", '{{"{{"}}');
+  }
+
+  #take(object: string, name: string): string {
+    const value = this.#values.get(name);
+    if (value === undefined)
+      throw new CreelError("no_such_env_value", { stack: this.#stacks[0] ?? "", name });
+    this.#room -= value.length;
+    if (this.#room < 0)
+      throw invalid(`the cluster's values may add at most ${MAX_INSERTED >> 20} MiB to a stack`);
+    this.#taken.getOrInsertComputed(object, () => new Set()).add(name);
+    return value;
+  }
+}
+
+/** A warning for a client of an earlier release, which fills the variables by itself. */
+export function ignoredValues(view: ClusterView, stack: string, { ValuesFrom }: DeployBody): string[] {
+  return ValuesFrom || envOf(view, stack).length === 0
+    ? []
+    : [
+        `WARNING: this deployment does not take the values of creel env: that needs a client of release 0.4.0`,
+      ];
+}
+
+/** The name in `NAME=value` is shown in plans and to viewers, so it takes none. */
+function afterName(fill: Fill): Fill {
+  return (entry) => {
+    const start = entry.indexOf("=") + 1;
+    return start === 0 ? entry : entry.slice(0, start) + fill(entry.slice(start));
+  };
+}

@@ -1,0 +1,110 @@
+import type { EnvVariable } from "@creel/shared/api/stack-env";
+import { ENV_NAME } from "@creel/shared/env-placeholders";
+import { invalid } from "@creel/shared/errors";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { environmentOption } from "../../environments/option.ts";
+import { readTextFile } from "../../options/text-files.ts";
+import { ago } from "../../output/format.ts";
+import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
+import { prompt } from "../../prompt.ts";
+import { projectOf } from "../stack/files.ts";
+import { author } from "../stack/prepare.ts";
+import { valueOfStream, valuesOfFile } from "./input.ts";
+
+interface StackOptions {
+  project?: string;
+}
+
+function stackOptions(command: Command): Command {
+  return environmentOption(command).option(
+    "-p, --project <name>",
+    "name of the stack (default: that of the compose file in this folder)",
+  );
+}
+
+/** `creel env set` */
+export function set(command: Command, bind: Bind): void {
+  stackOptions(
+    command.argument("[name...]", "the variable; its value is asked for, or read from standard input"),
+  )
+    .option("--from-file <path>", "take the values from a file such as .env: the named ones, or all")
+    .action(
+      bind(async (context: Context, names: string[], o: StackOptions & { fromFile?: string }) => {
+        checkNames(names, o.fromFile);
+        const stack = await projectOf(context, o);
+        const [name = ""] = names;
+        const values =
+          o.fromFile === undefined
+            ? new Map([[name, await readValue(name, stack)]])
+            : valuesOfFile(o.fromFile, readTextFile(o.fromFile), names);
+        const body = { Set: [...values].map(([Name, Value]) => ({ Name, Value })), Author: author() };
+        await context.client.call("POST /creel/stacks/:name/env", { params: { name: stack }, body });
+        context.print(
+          `Set ${[...values.keys()].join(", ")} for stack ${stack}: the next creel up deploys that`,
+        );
+        for (const each of Object.keys(context.environment?.variables ?? {}).filter((key) => values.has(key)))
+          context.warn(`WARNING: ${each} is under variables in creel.yaml too, which comes first`);
+      }),
+    );
+  examples(
+    command,
+    "creel env set -e production DATABASE_PASSWORD",
+    "openssl rand -hex 32 | creel env set -e staging SESSION_KEY",
+    "creel env set -e production --from-file production.env",
+  );
+}
+
+/** What is not a name may be a value, so it is not repeated. */
+function checkNames(names: string[], file: string | undefined): void {
+  if (names.some((name) => name.includes("=")) || (file === undefined && names.length !== 1))
+    throw invalid(
+      "name one variable, without its value: creel asks for that or reads standard input, so that it is not in your shell's history",
+    );
+  if (!names.every((name) => ENV_NAME.test(name)))
+    throw invalid("a variable's name has up to 128 letters, digits and underscores, and no digit first");
+}
+
+function readValue(name: string, stack: string): Promise<string> {
+  return process.stdin.isTTY
+    ? prompt(`Value of ${name} for stack ${stack}: `, true)
+    : valueOfStream(name, process.stdin);
+}
+
+/** `creel env ls` */
+export function ls(command: Command, bind: Bind): void {
+  listOptions(stackOptions(command), { quiet: "print only the names" })
+    .option("-a, --all", "those of all stacks, also of stacks that were removed")
+    .action(
+      bind(async (context: Context, o: StackOptions & ListOptions & { all?: boolean }) => {
+        const query = o.all ? {} : { stack: await projectOf(context, o) };
+        const found = await context.client.call("GET /creel/env", { query });
+        const view = {
+          fields: {
+            Stack: ({ Stack }: EnvVariable) => Stack,
+            Name: ({ Name }: EnvVariable) => Name,
+            Updated: ({ UpdatedAt }: EnvVariable) => ago(UpdatedAt),
+            UpdatedAt: ({ UpdatedAt }: EnvVariable) => UpdatedAt,
+            Author: ({ Author }: EnvVariable) => Author,
+          },
+          columns: [...(o.all ? ["Stack"] : []), "Name", "Updated", "Author"],
+          quiet: "Name",
+        };
+        for (const line of await formatList(found, view, o)) context.print(line);
+      }),
+    );
+  examples(command, "creel env ls -e production", "creel env ls --all");
+}
+
+/** `creel env rm` */
+export function rm(command: Command, bind: Bind): void {
+  stackOptions(command.argument("<name...>")).action(
+    bind(async (context: Context, names: string[], o: StackOptions) => {
+      const params = { name: await projectOf(context, o) };
+      await context.client.call("POST /creel/stacks/:name/env", { params, body: { Remove: names } });
+      for (const name of names) context.print(name);
+    }),
+  );
+  examples(command, "creel env rm -e production DATABASE_PASSWORD");
+}

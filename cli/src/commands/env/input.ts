@@ -1,0 +1,45 @@
+// Where `creel env set` gets its values from. No error quotes one.
+import type { Readable } from "node:stream";
+import { MAX_ENV_VALUE_BYTES } from "@creel/shared/env-placeholders";
+import { invalid } from "@creel/shared/errors";
+import { readText } from "@creel/shared/text";
+import { parseEnvFile } from "../../compose/env-file.ts";
+import { Problems } from "../../compose/problems.ts";
+
+/** All of a stream. A single line loses its line break, as `echo` adds one; a key of several lines keeps it. */
+export async function valueOfStream(name: string, input: Readable): Promise<string> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of input) {
+    size += chunk.length;
+    // UTF-16 takes twice the room
+    if (size > 2 * MAX_ENV_VALUE_BYTES + 8)
+      throw invalid(`the value of ${name} has more than ${MAX_ENV_VALUE_BYTES >> 10} KiB: use a secret`);
+    chunks.push(chunk);
+  }
+  const found = readText(Buffer.concat(chunks));
+  if (!("text" in found)) throw invalid(`the value of ${name} is no text: encode it, such as in base 64`);
+  return /^([^\n]*?)\r?\n$/.exec(found.text)?.[1] ?? found.text;
+}
+
+/** The values in a file such as `.env`: those of `names`, or else all that are not empty. */
+export function valuesOfFile(path: string, text: string, names: string[]): Map<string, string> {
+  const problems = new Problems();
+  const found = parseEnvFile(path, text, () => undefined, problems);
+  const lineOf = (message = ""): string => /^:\d+/.exec(message.slice(path.length))?.[0] ?? "";
+  if (problems.any) throw invalid(`${path}${lineOf(problems.lines[0])}: this is not NAME=value`);
+  const [unset] = problems.warnings;
+  if (unset !== undefined)
+    throw invalid(
+      `${path}${lineOf(unset)}: the value has a variable that the file does not set; for a plain $, put it in single quotes`,
+    );
+  const wanted = names.length > 0 ? names : [...found.keys()].filter((name) => found.get(name));
+  if (wanted.length === 0) throw invalid(`${path} has no values`);
+  return new Map(
+    wanted.map((name) => {
+      const value = found.get(name);
+      if (!value) throw invalid(`${path} has no value for ${name}`);
+      return [name, value];
+    }),
+  );
+}
