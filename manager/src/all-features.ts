@@ -5,6 +5,7 @@ import { jobs } from "./jobs/feature.ts";
 import { paths } from "./paths/feature.ts";
 import { plugins } from "./plugins/feature.ts";
 import { scaling } from "./scaling/feature.ts";
+import { sleep } from "./scaling/sleep/feature.ts";
 import { sites } from "./sites/feature.ts";
 import { stacks } from "./stacks/feature.ts";
 import type { ManagerDependencies } from "./startup/dependencies.ts";
@@ -14,7 +15,7 @@ import { volumes } from "./volumes/feature.ts";
 export { RoutingTable } from "./sites/table.ts";
 
 /** Their loops, problems and warnings come in this order. */
-const BY_NAME = { paths, stacks, jobs, users, sites, scaling, volumes, backups, alerts, plugins };
+const BY_NAME = { paths, stacks, jobs, users, sites, scaling, sleep, volumes, backups, alerts, plugins };
 
 /** All features. */
 export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);

@@ -19,7 +19,7 @@ export function failureText(err: string): string {
 
 /** Why the managers stopped a task; empty if it ended by itself. */
 export function stopText(view: StoreView, cause: Cause): string {
-  if (cause.kind === CauseKind.CAUSE_MODE) return "the service needs fewer tasks";
+  if (cause.kind === CauseKind.CAUSE_MODE) return cause.detail || "the service needs fewer tasks";
   return changeText(view, cause);
 }
 

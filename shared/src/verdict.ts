@@ -34,6 +34,7 @@ export type VerdictCode =
   | "keeps-ending"
   | "ended"
   | "update-failed"
+  | "wake-failed"
   | "node-down"
   | "restart-delay"
   | "turn"

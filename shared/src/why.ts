@@ -24,6 +24,8 @@ export type WhyCode =
   | "at-maximum"
   | "load-unknown"
   | "deployment"
+  | "sleep"
+  | "wake-failed"
   | "job-failed"
   | "backup-failed"
   | "volume-operation"

@@ -5,6 +5,7 @@ import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
+import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -71,7 +72,10 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
       .map((service) => ({
         ...toService(service, (id) => view.network(id), flag(query, "insertDefaults")),
         ServiceStatus: status
-          ? toServiceStatus(service, view.tasksOfService(service.id), isReady)
+          ? {
+              ...toServiceStatus(service, view.tasksOfService(service.id), isReady),
+              ...(sleepsSoundly(view, service) && { DesiredTasks: 0, Asleep: true }),
+            }
           : undefined,
       }));
   });

@@ -16,6 +16,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Clock, CreelError, sleep } from "@creel/shared";
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { ActivityReport, Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { livePid } from "../pidfile.ts";
 
 const START_TIMEOUT_MS = 30_000;
@@ -41,6 +42,7 @@ export interface ProcessStatus {
   retired: boolean;
   /** Absent in earlier releases. */
   hasBalancer?: boolean;
+  countsActivity?: boolean;
   ports: { port: number; error: string }[];
   routes: RouteMetrics[];
   /** Tasks and nodes that accept no connections. */
@@ -59,6 +61,11 @@ export class ProxyProcess {
   /** It needs a successor: it has got SIGTERM, or is of another release. */
   isLeaving = false;
   closed = false;
+  /** One of an earlier release does not. */
+  countsActivity = false;
+  /** The sleeps during which it has got a request. */
+  demand: Demand["sleeps"] = {};
+  onDemand: () => void = () => {};
   /** Called when it has got SIGTERM, and when it has ended. */
   onChange: () => void = () => {};
   readonly #socket: Socket;
@@ -164,7 +171,13 @@ export class ProxyProcess {
     const status = await this.#call<ProcessStatus>({ status: {} });
     this.ports = status.ports;
     this.retired ||= status.retired;
+    this.countsActivity = status.countsActivity === true;
     return status;
+  }
+
+  /** Only if it {@link countsActivity}: another one hangs up. */
+  activity(services: string[]): Promise<ActivityReport["services"]> {
+    return this.#call({ activity: { services } });
   }
 
   /** Resolves when a task that is no longer among its entries has no requests, or after `ms`. */
@@ -209,10 +222,13 @@ export class ProxyProcess {
 
   #receive(line: string): void {
     try {
-      const { id, result, terminated } = JSON.parse(line);
+      const { id, result, terminated, demand } = JSON.parse(line);
       this.#pending.get(id)?.(result);
       this.isLeaving ||= terminated === true;
       if (terminated) this.onChange();
+      if (!demand) return;
+      this.demand = demand;
+      this.onDemand();
     } catch {
       // a proxy that sends anything else is not trusted
       this.kill();

@@ -2,6 +2,7 @@ import { mkdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { basename, join } from "node:path";
 import { Backoff, type Clock, type Logger, messageOf, sleep, type Timer } from "@creel/shared";
+import { NodeActivity } from "./activity.ts";
 import { basesIn, killProxy, type Ports, type ProxyPaths, ProxyProcess, removeFiles } from "./process.ts";
 
 const MIN_RETRY_MS = 100;
@@ -19,6 +20,7 @@ const FREE_LOOKS = 3;
 export class ProxyProcesses {
   /** Why no proxy could be started; empty if one runs, or none is needed. */
   error = "";
+  readonly activity: NodeActivity;
   readonly #paths: ProxyPaths;
   readonly #entries: ReadonlyMap<string, string>;
   readonly #clock: Clock;
@@ -38,6 +40,7 @@ export class ProxyProcesses {
     this.#entries = entries;
     this.#clock = clock;
     this.#logger = logger;
+    this.activity = new NodeActivity(() => this.#all, clock);
   }
 
   get current(): ProxyProcess | undefined {
@@ -92,6 +95,8 @@ export class ProxyProcesses {
 
   #add(added: ProxyProcess): void {
     this.#all.push(added);
+    added.onDemand = () => this.activity.changed();
+    added.onDemand();
     added.onChange = () => {
       if (added.closed) {
         if (!added.retired && this.#ports) this.#logger.error({}, "creel-proxy has exited; restarting it");

@@ -2,6 +2,7 @@ import { toGrpc } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type NodeChecksServer, NodeChecksService } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { type NodeActivityServer, NodeActivityService } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { NodeServer } from "@creel/shared/tls";
 import type { ProxySupervisor } from "./supervisor.ts";
 
@@ -39,4 +40,14 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor): void {
       ),
   };
   server.add(NodeChecksService, checks, { ask: managers, reach: managers, countVisits: managers });
+  const activity: NodeActivityServer = {
+    report: ({ request }, done) =>
+      proxy.activity.report(request.serviceIds).then(
+        (report) => done(null, report),
+        (error: unknown) => done(toGrpc(error)),
+      ),
+    awaitDemand: ({ request }, done) =>
+      proxy.activity.awaitDemand(request.known, request.wait).then((demand) => done(null, demand)),
+  };
+  server.add(NodeActivityService, activity, { report: managers, awaitDemand: managers });
 }

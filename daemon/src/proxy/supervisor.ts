@@ -15,6 +15,7 @@ import type {
 import { proxyPort } from "@creel/shared/kinds/routes";
 import type { EngineClient, HttpProxy, Obstacle } from "@creel/worker";
 import { lastRequests } from "./access-log.ts";
+import type { NodeActivity } from "./activity.ts";
 import { findTask, type LocalTask, lostPortText, refusalText } from "./local-tasks.ts";
 import { basesIn, killProxy, type ProxyPaths } from "./process.ts";
 import { ProxyProcesses } from "./processes.ts";
@@ -53,6 +54,7 @@ export function killProxies(roots: Roots): void {
  */
 export class ProxySupervisor implements HttpProxy {
   readonly checks: TaskChecks;
+  readonly activity: NodeActivity;
   readonly #paths: ProxyPaths;
   readonly #tools: { engine: EngineClient; clock: Clock; logger: Logger };
   readonly #entries = new Map<string, Entry>();
@@ -71,6 +73,7 @@ export class ProxySupervisor implements HttpProxy {
     this.#paths = pathsOf(roots);
     this.#tools = { engine, clock, logger: logger.child({ part: "proxy" }) };
     this.#processes = new ProxyProcesses(this.#paths, this.#texts, clock, this.#tools.logger);
+    this.activity = this.#processes.activity;
     this.checks = new TaskChecks(this.#tools, (serviceId) => this.#routesOf(serviceId));
   }
 

@@ -81,7 +81,7 @@ const TONES: Record<string, string[]> = {
     "expired",
   ],
   warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "replaced"],
-  idle: ["stopped", "shutdown", "stopping", "never run", "scheduled"],
+  idle: ["stopped", "asleep", "shutdown", "stopping", "never run", "scheduled"],
 };
 const RANKS = ["bad", "warn", "busy", "good", "idle"];
 

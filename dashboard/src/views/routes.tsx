@@ -9,8 +9,9 @@ import { useRead } from "../use-read.ts";
 
 const ISSUERS = { acme: "authority", secret: "secret", cluster: "cluster's own" };
 
-function stateOf({ Error: error, Failure, Redirect, Tasks, Certificate }: HttpRoute): string {
+function stateOf({ Error: error, Failure, Redirect, Tasks, Asleep, Certificate }: HttpRoute): string {
   if (error || Failure === "errors") return "failed";
+  if (!Redirect && Asleep) return "asleep";
   if (!Redirect && Tasks.Serving === 0) return Tasks.Desired === 0 ? "stopped" : "down";
   if (Certificate && Date.parse(Certificate.NotAfter) < cluster.now) return "expired";
   return Certificate?.Failure ? "degraded" : "serving";

@@ -5,6 +5,7 @@ import { byAge, type SlotKey } from "../loops/slots.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 import {
   acceptsTasks,
+  expectedReplicas,
   isDown,
   isJob,
   isLive,
@@ -98,9 +99,9 @@ export function isTaskReady(task: TaskRecord): boolean {
   return isLive(task) && task.state === TaskState.TASK_STATE_RUNNING && task.err === "";
 }
 
-function wantedCount(view: StoreView, { spec }: Service): number {
-  const { mode, task } = spec ?? {};
-  if (mode?.$case === "replicated") return mode.value.replicas;
+function wantedCount(view: StoreView, service: Service): number {
+  const { mode, task } = service.spec;
+  if (mode?.$case === "replicated") return expectedReplicas(view, service);
   if (mode?.$case === "replicatedJob") return mode.value.totalCompletions;
   return view.nodes().filter((node) => acceptsTasks(node) && task && fitsSpec(task, node)).length;
 }

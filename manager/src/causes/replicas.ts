@@ -1,9 +1,11 @@
 import type { Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { endedByItself, endedWithin, STARTUP_PERIOD } from "../loops/restart-policy.ts";
 import { slotsOf } from "../loops/slots.ts";
 import {
   errorCodeOf,
+  expectedReplicas,
   hasFailed,
   isFinished,
   isJob,
@@ -65,10 +67,17 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
   const mode = service.spec?.mode;
   if (mode?.$case === "replicatedJob") replicas.desired = mode.value.totalCompletions;
   if (mode?.$case !== "replicated") return replicas;
+  const expected = expectedReplicas(view, service);
+  const sleep = view.of(SLEEPS).get(service.id);
   // slots for which the leader has not created a task yet
-  if (replicas.desired < mode.value.replicas)
-    replicas.missing.push({ since: service.meta?.updatedAt ?? now, isStarting: true, lostNodeId: "" });
-  replicas.desired = mode.value.replicas;
+  if (replicas.desired < expected) {
+    const since = Math.max(service.meta?.updatedAt ?? now, sleep?.since ?? 0);
+    replicas.missing.push({ since, isStarting: true, lostNodeId: "" });
+  }
+  // a failed wake is one problem, through all further attempts
+  for (const missing of replicas.missing)
+    if (sleep?.failure) Object.assign(missing, { since: sleep.failure.since, isStarting: false });
+  replicas.desired = expected;
   // and those whose tasks it has not stopped yet
   replicas.running = Math.min(replicas.running, replicas.desired);
   return replicas;

@@ -1,5 +1,6 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasChangedIn, SLEEPS } from "@creel/shared/kinds/sleep";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
 import { endedByItself, mayRestart } from "../loops/restart-policy.ts";
@@ -104,15 +105,23 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
 
   const isDone = hasConverged(service, progress, isReplaced, now, expected);
   if (expected && isDone) return verdict("converged");
-  const stuck = expected
-    ? changeStuck(view, service, progress, now, expected)
-    : stuckCause(view, service, now);
+  const stuck =
+    wakeCause(view, service, expected?.since ?? 0) ??
+    (expected ? changeStuck(view, service, progress, now, expected) : stuckCause(view, service, now));
   if (stuck) return verdict("stuck", stuck);
   if (isDone) return verdict("converged");
 
   const waiting = waitingCause(view, service, progress);
   if (now < deadline) return verdict("converging", waiting);
   return verdict("timed-out", timeoutCause(view, progress, waiting, now - progressedAt));
+}
+
+/** A wake that was given up after `since`, and has left no tasks to judge by. */
+function wakeCause(view: StoreView, service: Service, since: Millis): VerdictCause | undefined {
+  const sleep = view.of(SLEEPS).get(service.id);
+  if (!sleep?.failure || sleep.since < since || hasChangedIn(sleep, service)) return undefined;
+  const isGivenUp = sleep.phase === "failed" || sleep.phase === "asleep";
+  return isGivenUp ? { code: "wake-failed", text: sleep.failure.text } : undefined;
 }
 
 const awaitsPort = ({ spec }: Service): boolean =>

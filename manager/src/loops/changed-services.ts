@@ -1,5 +1,13 @@
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Change, type ChangeSet, isFinished, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import {
+  type Change,
+  type ChangeSet,
+  changesOf,
+  isFinished,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
 
 /** Ids of the services that changed, or that have a changed task. */
 export function changedServices(view: StoreView, changed: ChangeSet): Set<string> {
@@ -18,6 +26,7 @@ function serviceIds(
 ): Set<string> {
   if (changed.full) return new Set(view.services().map((s) => s.id));
   const ids = new Set(changed.services.keys());
+  for (const { before, after } of changesOf(SLEEPS, changed)) ids.add((after ?? before).id);
   for (const change of changed.tasks.values()) {
     if (matters(change)) ids.add((change.after ?? change.before).serviceId);
   }

@@ -24,6 +24,7 @@ import { placeTasks } from "./placement.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
 import { Usage } from "./usage.ts";
 import { VolumePlacement } from "./volumes.ts";
+import { assignWoken } from "./woken.ts";
 
 /** Most assignments in one round, which then takes about 20 ms and leaves time for the leader's other work. */
 const MAX_ASSIGNMENTS = 10_000;
@@ -117,7 +118,18 @@ function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: numb
     round.volumes.isJoined(first) ||
     round.volumes.hasNodePaths(first)
     ? assignToVolumes(round, requirements, tasks, limit)
-    : assignToBestNodes(round, requirements, tasks, limit);
+    : assignFreely(round, requirements, tasks, limit);
+}
+
+function assignFreely(
+  round: Round,
+  requirements: Requirements,
+  tasks: PendingTasks,
+  limit: number,
+): AssignmentBatch {
+  const woken = assignWoken(round, requirements, oldest(tasks));
+  if (woken) return { assignments: [woken], complete: tasks.size === 1 };
+  return assignToBestNodes(round, requirements, tasks, limit);
 }
 
 /** `place` returns a task's assignment, or the reason why there is none. */

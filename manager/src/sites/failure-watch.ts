@@ -7,6 +7,7 @@ import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_f
 import { write } from "@creel/shared/kind";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../causes/format.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
@@ -52,7 +53,9 @@ export class FailureWatch implements Controller {
   }
 
   concerns(changes: ChangeSet): boolean {
-    return this.#watched.size === 0 && changes.services.size + changesOf(MAINTENANCES, changes).length > 0;
+    if (this.#watched.size > 0) return false;
+    const hasWoken = changesOf(SLEEPS, changes).some(({ after }) => !after);
+    return hasWoken || changes.services.size + changesOf(MAINTENANCES, changes).length > 0;
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
@@ -152,7 +155,9 @@ export function currentFailure(view: StoreView, { route, service }: Claim): Site
 }
 
 const watchedClaims = (view: StoreView): Claim[] =>
-  [...claimsOf(view).served.values()].filter((claim) => !claim.route.redirect && !maintenanceOf(view, claim));
+  [...claimsOf(view).served.values()].filter(
+    (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && !view.of(SLEEPS).get(claim.service.id),
+  );
 
 const keyOf = (node: Node): string => `${node.id} ${nodeAddress(node)}`;
 

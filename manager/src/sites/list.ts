@@ -1,7 +1,15 @@
 import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { acceptsTraffic, isWanted, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import { sleepsSoundly } from "@creel/shared/kinds/sleep";
+import {
+  acceptsTraffic,
+  expectedReplicas,
+  isWanted,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { certificateOf, orderedAs, wantsAcme } from "./certificates.ts";
 import {
@@ -70,8 +78,11 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
           ? 0
           : new Set(tasks.filter(acceptsTraffic).map(slotOf)).size,
       Desired:
-        mode?.$case === "replicated" ? mode.value.replicas : new Set(tasks.filter(isWanted).map(slotOf)).size,
+        mode?.$case === "replicated"
+          ? expectedReplicas(view, service)
+          : new Set(tasks.filter(isWanted).map(slotOf)).size,
     },
+    Asleep: sleepsSoundly(view, service) || undefined,
     Certificate: route.https === "off" ? undefined : toCertificate(view, route.host),
     Error: error || undefined,
     Failure: fault === undefined ? undefined : FAILURES[fault],

@@ -11,6 +11,7 @@ import {
   NODE_PAUSES,
   proxyPort,
 } from "@creel/shared/kinds/routes";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
 import {
@@ -55,6 +56,7 @@ export class RoutingTable {
     const services = new Set<string>();
     for (const { before, after } of changes.tasks.values()) services.add((after ?? before).serviceId);
     for (const { before, after } of changesOf(PROBATIONS, changes)) services.add((after ?? before)?.id ?? "");
+    for (const { before, after } of changesOf(SLEEPS, changes)) services.add((after ?? before).id);
     for (const id of services) {
       const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
       if (service) this.#set(`backends/${id}`, { $case: "backends", value: backendsOf(service, view) });
@@ -127,7 +129,8 @@ function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boole
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
-  const serving = servingTasks(view, service);
+  const sleep = view.of(SLEEPS).get(service.id);
+  const serving = sleep && sleep.phase !== "starting" ? [] : servingTasks(view, service);
   const probation = probationOf(view, service);
   const watched = probation?.passed ? undefined : probation;
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
@@ -146,6 +149,11 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
     // the versions are compared from the moment at which both serve
     probation: watched ? (watched.meta?.createdAt ?? 0) + Number(serving.some(isNew)) : 0,
     holdSeconds: awaited ? holdSeconds(service) : 0,
+    ...(sleep && {
+      sleep: sleep.number,
+      holdSeconds: Math.ceil(sleep.wait / 1000),
+      wakeFailure: sleep.phase === "failed" ? sleep.failure?.code : undefined,
+    }),
   };
 }
 

@@ -59,10 +59,12 @@ export function whyRoute(view: StoreView, host: string, findings: Findings, now:
   };
 }
 
-function routeText({ ID, Redirect, Maintenance, HostsInMaintenance, ServiceName, Tasks }: HttpRoute): string {
+function routeText(route: HttpRoute): string {
+  const { ID, Redirect, Maintenance, HostsInMaintenance, ServiceName, Tasks, Asleep } = route;
   if (Maintenance) return `${ID} is in maintenance, until you run \`creel route maintenance off ${ID}\``;
   const but = HostsInMaintenance ? `, but is in maintenance for ${HostsInMaintenance.join(", ")}` : "";
   if (Redirect) return `${ID} redirects to ${Redirect}${but}`;
+  if (Asleep) return `${ID} leads to ${ServiceName}, which sleeps until the next request${but}`;
   return `${ID} leads to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}${but}`;
 }
 
@@ -93,10 +95,15 @@ function failureCauses(view: StoreView, host: string, now: Millis): WhyCause[] {
 }
 
 function taskCauses(
-  { Redirect, ServiceID, ServiceName, Tasks, Failure }: HttpRoute,
+  { Redirect, ServiceID, ServiceName, Tasks, Failure, Asleep }: HttpRoute,
   findings: Findings,
 ): WhyCause[] {
-  if (Redirect || Failure === "unreachable" || (Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired))
+  if (
+    Redirect ||
+    Asleep ||
+    Failure === "unreachable" ||
+    (Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired)
+  )
     return [];
   const { causes } = findings.whyService(ServiceID);
   const lack = Tasks.Desired === 0 ? "is scaled to 0" : "has no healthy task";

@@ -3,6 +3,7 @@ import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Risk } from "@creel/shared/api/status";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { type CauseSource, causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
 import type { Replicas } from "../causes/replicas.ts";
@@ -55,7 +56,10 @@ export function serviceHealth(facts: StatusFacts, service: Service, isOnHold: bo
   const findings = [own, updateFinding(facts, service, verdict)].filter((each) => each !== undefined);
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
-  return { service, replicas, findings, state: (judged?.state ?? stateOf)(service, replicas, own) };
+  const state = sleepsSoundly(facts.view, service)
+    ? "asleep"
+    : (judged?.state ?? stateOf)(service, replicas, own);
+  return { service, replicas, findings, state };
 }
 
 function stateOf(service: Service, { running }: Replicas, own?: Finding): ServiceState {

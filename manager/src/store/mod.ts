@@ -40,7 +40,7 @@ export {
   isUpdating,
   stackOf,
 } from "./service-state.ts";
-export { isAsleep, wantedReplicas } from "./sleep-state.ts";
+export { expectedReplicas, isAsleep, sleepsEndedBy, wantedReplicas } from "./sleep-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSubnet, gatewayOf, takenSubnets } from "./subnets.ts";

@@ -1,5 +1,8 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
+import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf } from "@creel/shared/kinds/deployment";
+import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import type { StoreView } from "./view.ts";
 
 /** Whether the service is to have no tasks until it is woken. Its spec keeps its number of replicas. */
@@ -12,4 +15,26 @@ export function isAsleep(view: StoreView, { id }: Pick<Service, "id">): boolean 
 export function wantedReplicas(view: StoreView, service: Service): number {
   const { mode } = service.spec;
   return mode?.$case === "replicated" && !isAsleep(view, service) ? mode.value.replicas : 0;
+}
+
+/** The number of replicas by which the service is judged. One that is yet to wake, or has failed to, lacks them. */
+export function expectedReplicas(view: StoreView, service: Service): number {
+  const { mode } = service.spec;
+  return mode?.$case === "replicated" && !sleepsSoundly(view, service) ? mode.value.replicas : 0;
+}
+
+/** The sleeps that a deployment ends: of the services that it changes, of what those depend on, and of those that have failed to wake. */
+export function sleepsEndedBy(view: StoreView, { steps, content }: Deployment): Sleep[] {
+  const sleeps = view.of(SLEEPS);
+  if (sleeps.size === 0) return [];
+  const changed = new Set(steps.filter(({ changes }) => changes).map(({ service }) => service));
+  const needed = new Set(
+    contentOf(view, content)
+      .services.filter(({ spec }) => changed.has(spec.name))
+      .flatMap(({ dependsOn }) => dependsOn.map(({ service }) => service)),
+  );
+  return steps.flatMap(({ service: name }) => {
+    const sleep = sleeps.get(view.serviceByName(name)?.id ?? "");
+    return sleep && (changed.has(name) || needed.has(name) || sleep.failure) ? [sleep] : [];
+  });
 }

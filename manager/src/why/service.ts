@@ -1,6 +1,7 @@
 import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
@@ -149,6 +150,7 @@ function summary(view: StoreView, service: Service, { replicas }: Verdict): stri
   const { desired: wanted, running, completed } = replicas;
   if (isJob(service))
     return `${name}: ${plural(completed, "task")} completed, ${running} ${running === 1 ? "runs" : "run"}`;
+  if (sleepsSoundly(view, service)) return `${name}: asleep`;
   const text = `${name}: ${running} of ${plural(wanted, "task")} ${wanted === 1 ? "runs" : "run"}`;
   return view.service(service.id) ? text : `${text}; it was removed`;
 }

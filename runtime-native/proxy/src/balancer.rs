@@ -2,6 +2,7 @@
 
 use crate::lock;
 use crate::proxy::Proxy;
+use crate::sleep::Unwoken;
 use crate::table::{Route, Target};
 use crate::upstream::Lease;
 use hyper::header::HeaderValue;
@@ -49,6 +50,7 @@ pub struct Wish {
     pub needs_proven_task: bool,
     /// The number of proxies that the request has passed.
     pub hops: u32,
+    /// Or when the service has woken for it.
     pub arrived: Instant,
 }
 
@@ -70,18 +72,32 @@ pub struct Choice {
     pub on_probation: bool,
 }
 
-/// None if no task has come in time.
-pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &Wish) -> Option<Choice> {
+/// Why a request gets no task.
+pub enum Shortage {
+    /// None has come in time.
+    NoTask,
+    Asleep(Unwoken),
+}
+
+pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &mut Wish) -> Result<Choice, Shortage> {
     if let Some(choice) = pick(route, wish, wish.hops == 0) {
-        return Some(choice);
+        return Ok(choice);
     }
     let pass_on_at = wish.arrived + PAUSE_OF_HOP * wish.hops.pow(2);
     loop {
         let changed = proxy.changed.notified();
-        let route = proxy.table().routes.get(route.id.to_str().ok()?)?.clone();
+        let route = current(proxy, route).ok_or(Shortage::NoTask)?;
+        if is_asleep(&route) {
+            let end = wish.arrived + route.hold;
+            Box::pin(await_wake(proxy, route, end))
+                .await
+                .map_err(Shortage::Asleep)?;
+            wish.arrived = Instant::now();
+            continue;
+        }
         let now = Instant::now();
         if let Some(choice) = pick(&route, wish, now >= pass_on_at && wish.hops < MAX_HOPS) {
-            return Some(choice);
+            return Ok(choice);
         }
         let may_pass_on = now < pass_on_at && route.targets.iter().any(|target| target.upstream.is_usable());
         let end = if may_pass_on {
@@ -97,10 +113,34 @@ pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &Wish) -> Option<Ch
         // The other proxy may know of a task before this one does.
         let end = if route.hold.is_zero() { pass_on_at } else { end };
         if now >= end {
-            return None;
+            return Err(Shortage::NoTask);
         }
         drop(route);
         let _ = timeout_at(end, changed).await;
+    }
+}
+
+fn current(proxy: &Proxy, route: &Route) -> Option<Arc<Route>> {
+    proxy.table().routes.get(route.id.to_str().ok()?).cloned()
+}
+
+fn is_asleep(route: &Route) -> bool {
+    route.service.sleep != 0 && route.targets.is_empty()
+}
+
+/// Asks for the end of the service's sleep, and waits for it until `end`.
+async fn await_wake(proxy: &Proxy, route: Arc<Route>, end: Instant) -> Result<(), Unwoken> {
+    let _place = route.service.enqueue()?;
+    loop {
+        let changed = proxy.changed.notified();
+        let Some(route) = current(proxy, &route).filter(|route| is_asleep(route)) else {
+            return Ok(());
+        };
+        if let Some(failure) = route.service.wake_failure {
+            return Err(failure);
+        }
+        proxy.demand.add(&route.config.service_id, route.service.sleep);
+        timeout_at(end, changed).await.map_err(|_| Unwoken::Timeout)?;
     }
 }
 

@@ -1,5 +1,6 @@
 //! Bodies, which pass through in both directions as they come.
 
+use crate::activity::OpenRequest;
 use crate::compress::Compressor;
 use crate::config::Route;
 use crate::connections::Exchange;
@@ -196,6 +197,7 @@ struct Source {
     body: Incoming,
     has_ended: bool,
     lease: Lease,
+    _open: OpenRequest,
     /// One of HTTP/1.1 goes back to the pool if the body is read to its end.
     sender: Option<Sender>,
 }
@@ -208,11 +210,12 @@ impl Download {
         }
     }
 
-    pub fn forwarded(body: Incoming, lease: Lease, sender: Sender) -> Self {
+    pub fn forwarded(body: Incoming, lease: Lease, open: OpenRequest, sender: Sender) -> Self {
         let source = Source {
             body,
             has_ended: false,
             lease,
+            _open: open,
             sender: Some(sender),
         };
         Self {

@@ -1,6 +1,7 @@
 //! What creeld sends: entries by key. Those of the managers are described in proto/creel/cluster/v1/routes.proto.
 
 use crate::rules::Rules;
+use crate::sleep::Unwoken;
 use crate::tls::Certificate;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
@@ -105,6 +106,9 @@ pub struct Backends {
     pub hold_seconds: u16,
     #[serde(default)]
     pub probation: u64,
+    #[serde(default)]
+    pub sleep: u64,
+    pub wake_failure: Option<Unwoken>,
 }
 
 #[derive(Deserialize)]

@@ -1,4 +1,4 @@
-//! The socket on which creeld gives its orders: lines of JSON, each answered by a line with the same `id`.
+//! The socket on which creeld gives its orders: lines of JSON, each answered by a line with the same `id`. Lines without one are news.
 
 use crate::proxy::Proxy;
 use crate::sockets::HANDOVER;
@@ -40,6 +40,9 @@ enum Call {
     },
     Dump {},
     Status {},
+    Activity {
+        services: Vec<String>,
+    },
     Drain {
         task: String,
         ms: u64,
@@ -84,6 +87,10 @@ async fn converse(proxy: &'static Proxy, stream: UnixStream) -> io::Result<()> {
     let (answers, mut answered) = mpsc::channel(64);
     let mut lines = reader.lines();
     let mut terminated = std::pin::pin!(TERMINATED.notified());
+    let mut demand = proxy.demand.0.subscribe();
+    if !demand.borrow().is_empty() {
+        demand.mark_changed();
+    }
     loop {
         let message = tokio::select! {
             line = lines.next_line() => {
@@ -100,6 +107,7 @@ async fn converse(proxy: &'static Proxy, stream: UnixStream) -> io::Result<()> {
                 json!({ "id": id, "result": carry_out(proxy, call) })
             }
             Some(answer) = answered.recv() => answer,
+            Ok(()) = demand.changed() => json!({ "demand": *demand.borrow_and_update() }),
             () = &mut terminated => {
                 terminated.set(TERMINATED.notified());
                 json!({ "terminated": true })
@@ -118,6 +126,7 @@ fn carry_out(proxy: &'static Proxy, call: Call) -> Value {
         }
         Call::Dump {} => proxy.dump(),
         Call::Status {} => status(proxy),
+        Call::Activity { services } => proxy.demand.report(&proxy.table(), services),
         Call::Drain { .. } => Value::Null,
         Call::Retire {} => json!(proxy.retire()),
     }
@@ -135,6 +144,7 @@ fn status(proxy: &Proxy) -> Value {
     let visits = table.upstreams.values().filter_map(|upstream| upstream.visits());
     json!({
         "retired": *proxy.retired.borrow(),
+        "countsActivity": true,
         "hasBalancer": proxy.readiness.has_balancer(),
         "ports": lock(&proxy.sockets).ports,
         "routes": routes.collect::<Vec<_>>(),

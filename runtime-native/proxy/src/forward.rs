@@ -1,7 +1,8 @@
 //! Sends a request to a task, or to the proxy of its node, and to another one if that is safe.
 
+use crate::activity::OpenRequest;
 use crate::answers::{self, Answer, Cause};
-use crate::balancer::{self, Choice, Wish};
+use crate::balancer::{self, Choice, Shortage, Wish};
 use crate::body::{Download, Progress, Upload};
 use crate::connections::Connection;
 use crate::headers;
@@ -66,18 +67,20 @@ pub async fn forward(
         .sticky
         .then(|| headers::Session::of(route, request.headers()));
     wish.task = wish.task.or_else(|| session.as_ref()?.task.clone());
+    let open = route.service.activity.begin(wish.hops > 0);
     let mut sends = 0;
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
             route.state.metrics.count_retry();
         }
-        let Some(Choice {
+        let Choice {
             task,
             lease,
             on_probation,
-        }) = balancer::choose(proxy, route, &wish).await
-        else {
-            break;
+        } = match balancer::choose(proxy, route, &mut wish).await {
+            Ok(choice) => choice,
+            Err(Shortage::NoTask) => break,
+            Err(Shortage::Asleep(why)) => return why.answer(),
         };
         let upstream = &lease.0;
         // After a failure, the other unused connections may be as dead.
@@ -140,7 +143,7 @@ pub async fn forward(
                 let cookie = session
                     .filter(|_| upstream.is_local())
                     .and_then(|it| it.cookie_for(&task));
-                let mut answer = pass_on(response, &task, lease, sender, upgrade);
+                let mut answer = pass_on(response, &task, lease, open, sender, upgrade);
                 if let Some(cookie) = cookie {
                     answer.headers_mut().append(SET_COOKIE, cookie);
                 }
@@ -307,20 +310,21 @@ fn pass_on(
     mut response: Response<Incoming>,
     task: &HeaderValue,
     lease: Lease,
+    open: OpenRequest,
     sender: Sender,
     upgrade: Option<(OnUpgrade, Arc<Connection>)>,
 ) -> Answer {
     *response.version_mut() = Version::HTTP_11;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         headers::remove_hop_by_hop(response.headers_mut());
-        return response.map(|body| Download::forwarded(body, lease, sender));
+        return response.map(|body| Download::forwarded(body, lease, open, sender));
     }
     let Some((client, connection)) = upgrade.filter(|_| response.headers().contains_key(UPGRADE)) else {
         return answer_for(&Failure::Unanswered, None, Some(task));
     };
     let task = hyper::upgrade::on(&mut response);
     tokio::spawn(async move {
-        let _counted = (lease, connection);
+        let _counted = (lease, open, connection);
         if let (Ok(client), Ok(task)) = tokio::join!(client, task) {
             // an error means that one side has gone, which ends the connection
             let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(task)).await;

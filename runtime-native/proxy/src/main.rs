@@ -1,6 +1,7 @@
 //! `creel-proxy`: serves the cluster's routes on this node. creeld starts it and tells it what to serve (README.md).
 
 mod access_log;
+mod activity;
 mod answers;
 mod auth;
 mod balancer;
@@ -33,6 +34,7 @@ mod request;
 mod rules;
 mod sandbox;
 mod server;
+mod sleep;
 mod sockets;
 mod table;
 mod task_tls;

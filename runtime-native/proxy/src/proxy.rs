@@ -6,6 +6,7 @@ use crate::config::Entries;
 use crate::connections::Connections;
 use crate::lock;
 use crate::readiness::Readiness;
+use crate::sleep::Demand;
 use crate::sockets::Sockets;
 use crate::table::Table;
 use crate::upstream::Upstream;
@@ -33,6 +34,7 @@ pub struct Proxy {
     pub workers: Workers,
     pub passwords: Passwords,
     pub readiness: Readiness,
+    pub demand: Demand,
     pub access_log: Arc<AccessLog>,
 }
 
@@ -49,6 +51,7 @@ impl Proxy {
             workers: Workers::start(threads)?,
             passwords: Passwords::default(),
             readiness: Readiness::default(),
+            demand: Demand::default(),
             access_log: AccessLog::start()?,
         })
     }
@@ -90,6 +93,7 @@ impl Proxy {
                 withdrawn.push(Arc::downgrade(upstream));
             }
         }
+        self.demand.prune(&table);
         self.changed.notify_waiters();
         errors
     }

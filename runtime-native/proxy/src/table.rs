@@ -6,6 +6,7 @@ use crate::config::{self, Entries, Entry, Https, Shared, Subnets};
 use crate::metrics::Metrics;
 use crate::peer_tls::{self, PeerIdentity};
 use crate::readiness::Standing;
+use crate::sleep::Service;
 use crate::tls::Certificate;
 use crate::upstream::{Place, Upstream};
 use hyper::header::HeaderValue;
@@ -24,6 +25,8 @@ pub struct Table {
     hosts: HashMap<String, Vec<Arc<Route>>>,
     /// Also those of the proxy's own requests, which have no host.
     pub routes: HashMap<String, Arc<Route>>,
+    /// Those of the routes, by their ids.
+    pub services: HashMap<String, Service>,
     certificates: HashMap<String, Arc<Certificate>>,
     pub challenges: HashMap<String, String>,
     pub trusted_proxies: Subnets,
@@ -43,6 +46,7 @@ pub struct Route {
     pub hold: Duration,
     /// Whether its service is on probation, so that the answers of tasks are counted.
     pub is_watched: bool,
+    pub service: Service,
     pub state: Arc<RouteState>,
 }
 
@@ -175,12 +179,21 @@ impl Table {
         }) {
             state.balancer.end_shortage();
         }
+        let service = self
+            .services
+            .entry(config.service_id.clone())
+            .or_insert_with_key(|id| Service::new(backends.copied(), before.services.get(id)))
+            .clone();
+        if service.sleep != 0 {
+            state.balancer.end_shortage();
+        }
         let route = Arc::new(Route {
             id,
             config: config.clone(),
             targets,
             hold: Duration::from_secs(backends.map_or(0, |backends| backends.hold_seconds.into())),
             is_watched: probation != 0,
+            service,
             state,
         });
         self.routes.insert(name, route.clone());

@@ -19,6 +19,8 @@ export interface HttpRoute {
   HostsInMaintenance?: string[];
   /** The tasks that get requests, and the number that the service should have. */
   Tasks: { Serving: number; Desired: number };
+  /** Its service sleeps, and the next request wakes it. */
+  Asleep?: boolean;
   /** Absent if the host has no HTTPS, and in the first moments of a route. */
   Certificate?: HostCertificate;
   /** Why the route is not served as its labels say. */
@@ -101,7 +103,11 @@ export interface AccessLogEntry {
     | "timeout"
     | "overloaded"
     | "forward-auth"
-    | "maintenance";
+    | "maintenance"
+    | "wake-crashed"
+    | "wake-timeout"
+    | "wake-dependency"
+    | "wake-queue-full";
   /** The id of the task that the cause is about. */
   Task?: string;
 }

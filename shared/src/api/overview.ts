@@ -27,6 +27,7 @@ export type ServiceState =
   | "degraded"
   | "down"
   | "stopped"
+  | "asleep"
   | "scheduled"
   | "completed"
   | "failed";

@@ -51,7 +51,13 @@ export interface Service extends Stored {
   UpdateStatus?: { State: string; Message: string; StartedAt?: string; CompletedAt?: string };
   JobStatus?: { JobIteration: { Index: number }; LastExecution: string };
   /** Only in a list with `status`. */
-  ServiceStatus?: { RunningTasks: number; DesiredTasks: number; CompletedTasks: number };
+  ServiceStatus?: {
+    RunningTasks: number;
+    DesiredTasks: number;
+    CompletedTasks: number;
+    /** Creel's own: it sleeps, and no tasks are desired until it wakes. */
+    Asleep?: boolean;
+  };
 }
 
 /** What the daemon says about a change of a service. */

@@ -20,8 +20,8 @@ const view: ListView<HttpRoute> = {
   quiet: "Route",
 };
 
-function tasksText({ Redirect, Maintenance, HostsInMaintenance, Tasks }: HttpRoute): string {
-  const tasks = Redirect ? "redirect" : `${Tasks.Serving}/${Tasks.Desired}`;
+function tasksText({ Redirect, Maintenance, HostsInMaintenance, Tasks, Asleep }: HttpRoute): string {
+  const tasks = Redirect ? "redirect" : Asleep ? "asleep" : `${Tasks.Serving}/${Tasks.Desired}`;
   if (Maintenance) return `${tasks}, in maintenance`;
   return HostsInMaintenance ? `${tasks}, in maintenance for ${HostsInMaintenance.join(", ")}` : tasks;
 }

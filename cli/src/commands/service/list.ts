@@ -66,6 +66,7 @@ function replicas(service: Service): string {
     DesiredTasks: desired = 0,
     CompletedTasks: done = 0,
   } = service.ServiceStatus ?? {};
+  if (service.ServiceStatus?.Asleep) return `${running}/${desired} (asleep)`;
   const job = service.Spec.Mode.ReplicatedJob;
   if (job) return `${running}/${desired} (${done}/${job.TotalCompletions ?? desired} completed)`;
   return `${running}/${desired}`;

@@ -26,7 +26,7 @@ export const HEADINGS: Record<Kind, [name: string, ...details: [string, string]]
   task: ["TASK", "NODE", "RESTARTS"],
 };
 
-const WELL = new Set(["ready", "running", "completed", "complete", "stopped", "scheduled"]);
+const WELL = new Set(["ready", "running", "completed", "complete", "stopped", "asleep", "scheduled"]);
 const IN_TROUBLE = new Set(["down", "failed", "rejected", "unhealthy", "degraded"]);
 
 function troubleOf(state: string): number {

@@ -1,7 +1,15 @@
 import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isReplicated, isUnavailable, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
+import {
+  isAsleep,
+  isReplicated,
+  isUnavailable,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+  wantedReplicas,
+} from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";
 import { fillSlots, maxWaitingTasks, roomForTasks } from "../fill-slots.ts";
@@ -32,8 +40,7 @@ export function replicated(): Loop {
 }
 
 function reconcile(view: StoreView, service: Service, context: LoopContext, heldBack: Set<string>): Action[] {
-  const mode = service.spec.mode!;
-  const replicas = mode.$case === "replicated" ? mode.value.replicas : 0;
+  const replicas = wantedReplicas(view, service);
   const filled = new Map<number, TaskRecord[]>();
   const empty = new Map<number, TaskRecord[]>();
   for (const [slot, tasks] of slotsOf(view, service)) {
@@ -54,9 +61,10 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
   const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
     .filter((t) => t.desiredState < TaskState.TASK_STATE_REMOVE)
     .map((t) => t.id);
+  const detail = isAsleep(view, service) ? "the service sleeps" : "";
   for (const slot of surplus) filled.delete(slot);
   return [
-    ...setDesiredState(remove, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE)),
+    ...setDesiredState(remove, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE, { detail })),
     ...setDesiredState(
       duplicates(view, filled),
       TaskState.TASK_STATE_SHUTDOWN,

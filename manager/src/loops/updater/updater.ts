@@ -8,6 +8,7 @@ import {
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import {
   baselineTasks,
   isGlobal,
@@ -17,6 +18,7 @@ import {
   type StoreView,
   servingTasks,
   startsBeside,
+  type TaskRecord,
 } from "../../store/mod.ts";
 import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
@@ -60,6 +62,11 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const unaffected = findUnaffectedTasks(view, service);
   if (unaffected.length > 0) return { actions: adoptTasks(service.id, unaffected) };
   const updating = isUpdating(service);
+  // The first tasks of a sleeping service's new version replace none, and are watched all the same.
+  const sleep = view.of(SLEEPS).get(service.id);
+  if (sleep && !updating && sleep.specVersion !== service.specVersion)
+    return { actions: [start(service, context.now)] };
+  if (sleep && updating && view.recordsOfService(service.id).every(isRemoved)) return { actions: [] };
   const since = updating ? status!.startedAt : context.now;
   const probation = probationOf(view, service);
   const settings = updateSettings(service, probation);
@@ -96,6 +103,8 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
     return { actions: [] };
   return updateSlots(service, settings, slots, outdated, context);
 }
+
+const isRemoved = ({ desiredState }: TaskRecord): boolean => desiredState === TaskState.TASK_STATE_REMOVE;
 
 /** The first failure of a new task, if more slots have one than the settings allow. */
 function failureOfSlots(

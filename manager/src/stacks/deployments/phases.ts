@@ -12,10 +12,11 @@ import { keptWarnings, removeObsolete } from "./removals.ts";
 import { type Round, serviceIn } from "./round.ts";
 import { mustStop, rollOut } from "./steps.ts";
 import { undo } from "./undo.ts";
+import { awaitWakes } from "./wakes.ts";
 
 /** Each runs in every round of the loop in which those before it are over, and returns whether it is. */
 const STEPS: Step<Comparison, [Round], boolean, StackChange>[] = [
-  { describe: objectChanges, run: prepare },
+  { describe: objectChanges, run: (round) => prepare(round) && awaitWakes(round) },
   { describe: serviceChanges, run: rollOut },
   {
     describe: removals,

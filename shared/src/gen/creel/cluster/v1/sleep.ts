@@ -40,14 +40,18 @@ export interface Sleep {
   since: number;
   /** by which the proxies ask for the end of this sleep; a failed wake begins another */
   number: number;
-  /** what has happened to the service after this wakes it */
-  beganAt: number;
-  /** the service's at that time */
+  /** where its first task ran, and so its image is */
+  nodeId: string;
+  /** the service's; another one wakes it */
   specVersion: number;
   /** for people: why it fell asleep, or why it wakes */
   reason: string;
   /** of the latest wake */
-  failure: WakeFailure | undefined;
+  failure:
+    | WakeFailure
+    | undefined;
+  /** ms for which a request waits */
+  wait: number;
 }
 
 export interface WakeFailure {
@@ -118,10 +122,11 @@ function createBaseSleep(): Sleep {
     phase: "",
     since: 0,
     number: 0,
-    beganAt: 0,
+    nodeId: "",
     specVersion: 0,
     reason: "",
     failure: undefined,
+    wait: 0,
   };
 }
 
@@ -142,8 +147,8 @@ export const Sleep: MessageFns<Sleep> = {
     if (message.number !== 0) {
       writer.uint32(40).int64(message.number);
     }
-    if (message.beganAt !== 0) {
-      writer.uint32(48).int64(message.beganAt);
+    if (message.nodeId !== "") {
+      writer.uint32(50).string(message.nodeId);
     }
     if (message.specVersion !== 0) {
       writer.uint32(56).uint64(message.specVersion);
@@ -153,6 +158,9 @@ export const Sleep: MessageFns<Sleep> = {
     }
     if (message.failure !== undefined) {
       WakeFailure.encode(message.failure, writer.uint32(74).fork()).join();
+    }
+    if (message.wait !== 0) {
+      writer.uint32(80).int64(message.wait);
     }
     return writer;
   },
@@ -211,11 +219,11 @@ export const Sleep: MessageFns<Sleep> = {
             continue;
           }
           case 6: {
-            if (tag !== 48) {
+            if (tag !== 50) {
               break;
             }
 
-            message.beganAt = longToNumber(reader.int64());
+            message.nodeId = reader.string();
             continue;
           }
           case 7: {
@@ -242,6 +250,14 @@ export const Sleep: MessageFns<Sleep> = {
             message.failure = WakeFailure.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.wait = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -261,11 +277,11 @@ export const Sleep: MessageFns<Sleep> = {
       phase: isSet(object.phase) ? globalThis.String(object.phase) : "",
       since: isSet(object.since) ? globalThis.Number(object.since) : 0,
       number: isSet(object.number) ? globalThis.Number(object.number) : 0,
-      beganAt: isSet(object.beganAt)
-        ? globalThis.Number(object.beganAt)
-        : isSet(object.began_at)
-        ? globalThis.Number(object.began_at)
-        : 0,
+      nodeId: isSet(object.nodeId)
+        ? globalThis.String(object.nodeId)
+        : isSet(object.node_id)
+        ? globalThis.String(object.node_id)
+        : "",
       specVersion: isSet(object.specVersion)
         ? globalThis.Number(object.specVersion)
         : isSet(object.spec_version)
@@ -273,6 +289,7 @@ export const Sleep: MessageFns<Sleep> = {
         : 0,
       reason: isSet(object.reason) ? globalThis.String(object.reason) : "",
       failure: isSet(object.failure) ? WakeFailure.fromJSON(object.failure) : undefined,
+      wait: isSet(object.wait) ? globalThis.Number(object.wait) : 0,
     };
   },
 
@@ -293,8 +310,8 @@ export const Sleep: MessageFns<Sleep> = {
     if (message.number !== 0) {
       obj.number = Math.round(message.number);
     }
-    if (message.beganAt !== 0) {
-      obj.beganAt = Math.round(message.beganAt);
+    if (message.nodeId !== "") {
+      obj.nodeId = message.nodeId;
     }
     if (message.specVersion !== 0) {
       obj.specVersion = Math.round(message.specVersion);
@@ -304,6 +321,9 @@ export const Sleep: MessageFns<Sleep> = {
     }
     if (message.failure !== undefined) {
       obj.failure = WakeFailure.toJSON(message.failure);
+    }
+    if (message.wait !== 0) {
+      obj.wait = Math.round(message.wait);
     }
     return obj;
   },
@@ -318,12 +338,13 @@ export const Sleep: MessageFns<Sleep> = {
     message.phase = object.phase ?? "";
     message.since = object.since ?? 0;
     message.number = object.number ?? 0;
-    message.beganAt = object.beganAt ?? 0;
+    message.nodeId = object.nodeId ?? "";
     message.specVersion = object.specVersion ?? 0;
     message.reason = object.reason ?? "";
     message.failure = (object.failure !== undefined && object.failure !== null)
       ? WakeFailure.fromPartial(object.failure)
       : undefined;
+    message.wait = object.wait ?? 0;
     return message;
   },
 };

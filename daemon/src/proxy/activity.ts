@@ -1,0 +1,70 @@
+import type { Clock } from "@creel/shared";
+import type { ActivityReport, Demand, ServiceActivity } from "@creel/shared/gen/cluster/v1/sleep.ts";
+import type { ProxyProcess } from "./process.ts";
+
+const MAX_WAIT_MS = 60_000;
+
+type Process = Pick<ProxyProcess, "activity" | "countsActivity" | "demand">;
+
+/** Tells the leader about the requests of services. Retired proxies count too: they have the oldest WebSockets. */
+export class NodeActivity {
+  readonly #processes: () => readonly Process[];
+  readonly #clock: Clock;
+  readonly #listeners = new Set<() => void>();
+
+  constructor(processes: () => readonly Process[], clock: Clock) {
+    this.#processes = processes;
+    this.#clock = clock;
+  }
+
+  async report(serviceIds: string[]): Promise<ActivityReport> {
+    const all = this.#processes();
+    const counting = all.filter(({ countsActivity }) => countsActivity);
+    const services: ActivityReport["services"] = {};
+    for (const report of await Promise.all(counting.map((each) => each.activity(serviceIds))))
+      for (const [id, activity] of Object.entries(report)) services[id] = sum(activity, services[id]);
+    return { services, isComplete: counting.length === all.length };
+  }
+
+  /** To be called when the demand of a process has changed. */
+  changed(): void {
+    for (const listener of this.#listeners) listener();
+  }
+
+  /** Resolves when a request has come during a sleep that is not in `known`, or after `waitMs`. */
+  awaitDemand(known: Demand | undefined, waitMs: number): Promise<Demand> {
+    return new Promise((resolve) => {
+      const answer = (): void => {
+        timer.cancel();
+        this.#listeners.delete(look);
+        resolve(this.#demand());
+      };
+      const look = (): void => {
+        if (Object.entries(this.#demand().sleeps).some(([id, sleep]) => known?.sleeps[id] !== sleep))
+          answer();
+      };
+      const timer = this.#clock.after(Math.min(waitMs, MAX_WAIT_MS), answer);
+      this.#listeners.add(look);
+      look();
+    });
+  }
+
+  #demand(): Demand {
+    const sleeps: Demand["sleeps"] = {};
+    for (const { demand } of this.#processes())
+      for (const [id, sleep] of Object.entries(demand)) sleeps[id] = Math.max(sleep, sleeps[id] ?? 0);
+    return { sleeps };
+  }
+}
+
+function sum(one: ServiceActivity, other: ServiceActivity | undefined): ServiceActivity {
+  if (!other) return one;
+  return {
+    inFlight: one.inFlight + other.inFlight,
+    relayed: one.relayed + other.relayed,
+    busy: one.busy + other.busy,
+    idle: Math.min(one.idle, other.idle),
+    sleep: one.sleep === other.sleep ? one.sleep : 0,
+    isDemanded: one.isDemanded || other.isDemanded,
+  };
+}

@@ -1,0 +1,111 @@
+import { isCreelError, type Millis, minOf } from "@creel/shared";
+import { humanDuration } from "@creel/shared/duration";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import type { Controller, ControllerContext } from "../../controllers/controller.ts";
+import { type ChangeSet, changesOf, type StoreView } from "../../store/mod.ts";
+import type { Activity, ProxyActivity } from "../activity.ts";
+import { DOZE_MS } from "./loop.ts";
+import { Needs } from "./needs.ts";
+import { change, fallAsleep } from "./phases.ts";
+import { type Sleeper, sleepersOf } from "./sleepers.ts";
+
+/** How often the proxies are asked whether they know of a doze. */
+const CONFIRM_MS = 50;
+/** After numbers that were missing. */
+const RETRY_MS = 5_000;
+/** After a doze that was not confirmed, which has held requests up. */
+const AFTER_DOZE_MS = 6 * DOZE_MS;
+
+/**
+ * Lets services fall asleep that have had no request for their idle time. It asks the proxies only when that time may be over, and
+ * acts only on numbers of all nodes that it has just got.
+ */
+export class IdleWatch implements Controller {
+  readonly #activity: Pick<ProxyActivity, "read">;
+  /** The time before which a service cannot be idle, by what the proxies have said last. */
+  #notBefore = new Map<string, { at: Millis; idleMs: number }>();
+  #hasSleepers = false;
+
+  constructor(activity: Pick<ProxyActivity, "read">) {
+    this.#activity = activity;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    if (changes.services.size + changes.nodes.size > 0) return true;
+    if (!this.#hasSleepers) return false;
+    const others = [
+      changesOf(SLEEPS, changes),
+      changesOf(DEPLOYMENTS, changes),
+      changesOf(OPERATIONS, changes),
+    ];
+    return changes.tasks.size > 0 || others.some(({ length }) => length > 0);
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    const { clock } = context;
+    const asked = [...this.#dueTimes(context.view(), clock.now())].flatMap(([id, at]) =>
+      at <= clock.now() ? [id] : [],
+    );
+    if (asked.length > 0) {
+      const { services } = await this.#activity.read(context, asked);
+      const [view, now] = [context.view(), clock.now()];
+      const due = this.#dueTimes(view, now);
+      const writes = asked.flatMap((id) => {
+        const sleeper = (due.get(id) ?? Infinity) <= now ? sleepersOf(view).get(id) : undefined;
+        return (sleeper && this.#judge(view, sleeper, services.get(id), now)) ?? [];
+      });
+      await context.propose(writes.map((each) => write([each]))).catch((error: unknown) => {
+        // a request has come first
+        if (!isCreelError(error, "out_of_sequence")) throw error;
+      });
+    }
+    const next = minOf([...this.#dueTimes(context.view(), clock.now()).values()]);
+    return Number.isFinite(next) ? Math.max(next, clock.now() + CONFIRM_MS) : undefined;
+  }
+
+  /** When to ask about each service that is awake or dozes. */
+  #dueTimes(view: StoreView, now: Millis): Map<string, Millis> {
+    const sleepers = sleepersOf(view);
+    const times = new Map<string, Millis>();
+    this.#hasSleepers = sleepers.size > 0;
+    for (const id of this.#notBefore.keys()) if (!sleepers.has(id)) this.#notBefore.delete(id);
+    if (!this.#hasSleepers) return times;
+    const needs = new Needs(view);
+    for (const [id, sleeper] of sleepers) {
+      const { idleMs } = sleeper;
+      const phase = view.of(SLEEPS).get(id)?.phase;
+      if (phase === "dozing") times.set(id, now);
+      else if (phase) this.#notBefore.delete(id);
+      const calmSince = phase || idleMs === undefined ? undefined : needs.calmSince(sleeper);
+      if (calmSince === undefined || idleMs === undefined) continue;
+      const known = this.#notBefore.get(id);
+      times.set(id, Math.max(calmSince + idleMs, known?.idleMs === idleMs ? known.at : 0));
+    }
+    return times;
+  }
+
+  #judge(
+    view: StoreView,
+    sleeper: Sleeper,
+    activity: Activity | undefined,
+    now: Millis,
+  ): ObjectWrite | undefined {
+    const { service, idleMs = 0 } = sleeper;
+    const sleep = view.of(SLEEPS).get(service.id);
+    if (sleep) {
+      if (now - sleep.since > DOZE_MS / 2)
+        this.#notBefore.set(service.id, { at: now + AFTER_DOZE_MS, idleMs });
+      return activity?.quietSleep === sleep.number
+        ? change(sleep, { phase: "asleep", since: now })
+        : undefined;
+    }
+    const pause = activity?.isComplete ? Math.ceil(idleMs - activity.idleMs) : RETRY_MS;
+    this.#notBefore.set(service.id, { at: now + pause, idleMs });
+    if (pause > 0) return undefined;
+    return fallAsleep(view, sleeper, `it had no request for ${humanDuration(idleMs).toLowerCase()}`, now);
+  }
+}

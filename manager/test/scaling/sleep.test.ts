@@ -1,0 +1,358 @@
+import assert from "node:assert/strict";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasEnded } from "@creel/shared/kinds/deployment";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import { verdictOf } from "../../src/causes/verdict.ts";
+import { DryRun } from "../../src/plan/dry-run.ts";
+import { sleepCauses } from "../../src/scaling/sleep/why.ts";
+import { servingTasks } from "../../src/store/mod.ts";
+import { service } from "../stacks/cluster.ts";
+import { HandClock } from "../support/hand-clock.ts";
+import { SleepingCluster } from "./sleeping-cluster.ts";
+
+type Options = NonNullable<Parameters<typeof service>[2]>;
+type Labels = Record<string, string>;
+const IDLE_MS = 60_000;
+const labelled = (labels: Labels): Options => ({ labels: { "com.docker.stack.namespace": "s", ...labels } });
+const site = (key: string, image = `${key}:1`, labels: Labels = {}, more: Options = {}) =>
+  service(key, image, {
+    ...labelled({
+      "creel.http.hosts": `${key}.internal`,
+      "creel.scale.min": "0",
+      "creel.scale.idle": "1m",
+      ...labels,
+    }),
+    ...more,
+  });
+const follower = (key: string, names: string, image = `${key}:1`) =>
+  service(key, image, labelled({ "creel.scale.with": names }));
+
+async function deploy(sim: SleepingCluster, ...services: ReturnType<typeof service>[]): Promise<string> {
+  sim.start(services);
+  await sim.until("the deployment ends", () => {
+    // nothing here asks tasks, so their probation is left to time and to their ends
+    sim.admitAll();
+    return sim.history.every(hasEnded);
+  });
+  return sim.history.at(-1)?.state ?? "";
+}
+
+async function deployed(...services: ReturnType<typeof service>[]): Promise<SleepingCluster> {
+  const sim = new SleepingCluster();
+  assert.equal(await deploy(sim, ...services), "completed");
+  return sim;
+}
+
+async function sleeping(...services: ReturnType<typeof service>[]): Promise<SleepingCluster> {
+  const sim = await deployed(...services);
+  await sim.asleep(...services.map(({ spec }) => spec.name.slice(2)));
+  sim.log.length = 0;
+  return sim;
+}
+
+function update(
+  sim: SleepingCluster,
+  key: string,
+  { spec }: ReturnType<typeof service>,
+  replicas?: "set",
+): void {
+  const id = sim.id(key);
+  sim.request("updateService", { id, version: sim.view.service(id)?.meta?.version, spec, replicas });
+}
+
+const served = (sim: SleepingCluster, key = "web") =>
+  sim.until("it is served", () => sim.visit(key) === "served");
+const starts = (sim: SleepingCluster) => sim.log.filter((line) => line === "web starts").length;
+
+describe("a service with a minimum of 0", function () {
+  this.timeout(120_000);
+
+  it("falls asleep its idle time after its deployment, is no problem, and costs no questions", async () => {
+    const sim = await deployed(site("web"));
+    const took = await sim.asleep("web");
+    assert.ok(took >= IDLE_MS - 500 && took < IDLE_MS + 3_000, `after ${took} ms`);
+    assert.equal(sim.status("web"), "asleep");
+    const [asked, sleeps] = [sim.proxies.a.asked, sim.view.of(SLEEPS).list()];
+    await sim.pass(600_000);
+    assert.deepEqual([sim.proxies.a.asked, sim.view.of(SLEEPS).list()], [asked, sleeps]);
+  });
+
+  it("stays awake for requests to any node, and for one that stays open", async () => {
+    const sim = await deployed(site("web"));
+    for (const proxy of Object.values(sim.proxies)) {
+      await sim.pass(IDLE_MS - 5_000);
+      assert.equal(sim.visit("web", proxy), "served");
+    }
+    sim.proxies.c.open.set(sim.id("web"), 1);
+    await sim.pass(5 * IDLE_MS);
+    assert.equal(sim.phase("web"), "awake");
+    sim.proxies.c.open.clear();
+    sim.visit("web", sim.proxies.c);
+    assert.ok((await sim.asleep("web")) >= IDLE_MS);
+  });
+
+  it("wakes on the node that has its image, also for a request from before a change of leader, and is no problem meanwhile", async () => {
+    const sim = await deployed(site("web"), site("other"));
+    const nodes = ["web", "other"].map((key) => sim.running(key)[0]?.nodeId);
+    await sim.asleep("web", "other");
+    await sim.pass(600_000);
+    for (const [i, key] of ["web", "other"].entries()) {
+      assert.equal(sim.visit(key, sim.proxies.b), "held");
+      sim.elect();
+      await sim.until("it wakes", () => {
+        assert.match(sim.status(key), /^(asleep|starting|running)$/);
+        return sim.phase(key) === "awake";
+      });
+      assert.equal(sim.running(key)[0]?.nodeId, nodes[i]);
+      await sim.asleep(key);
+    }
+  });
+
+  it("does not sleep while a node is silent, but does once that is down", async () => {
+    const sim = await deployed(site("web"));
+    const silent = sim.running("web")[0]?.nodeId === "a" ? "b" : "a";
+    sim.proxies[silent].isSilent = true;
+    await sim.pass(5 * IDLE_MS);
+    assert.deepEqual([sim.phase("web"), sim.log.includes("web stops")], ["awake", false]);
+    sim.kill(silent);
+    assert.ok((await sim.asleep("web")) < 10_000);
+  });
+
+  it("keeps its task for a request at the moment of stopping, and while a proxy does not know of the stop", async () => {
+    const sim = await deployed(site("web"));
+    const tasks = sim.running("web");
+    sim.proxies.b.frozen = new Map();
+    await sim.until("it dozes", () => sim.phase("web") === "dozing");
+    assert.equal(sim.visit("web"), "held");
+    assert.ok((await served(sim)) <= 1_000);
+    await sim.until("it dozes", () => sim.phase("web") === "dozing");
+    assert.ok((await sim.until("it gives up", () => sim.phase("web") === "awake")) <= 5_500);
+    await sim.pass(20_000);
+    assert.deepEqual([sim.phase("web"), sim.running("web")], ["awake", tasks]);
+    sim.proxies.b.frozen = undefined;
+    await sim.asleep("web");
+  });
+
+  it("wakes when a node of an earlier release comes, whose proxy could not ask for it", async () => {
+    const sim = await sleeping(site("web"));
+    const { status, description } = sim.view.node("c") ?? assert.fail();
+    sim.setNode("c", status, description && { ...description, featureLevel: 2 });
+    await sim.pass(5 * IDLE_MS);
+    assert.deepEqual(sim.log, ["web starts", "web runs"]);
+  });
+
+  it("is not woken by its rule, which takes it back to one replica", async () => {
+    const three = { mode: { $case: "replicated", value: { replicas: 3 } } } as const;
+    const sim = await deployed(site("web", "web:1", { "creel.scale.max": "3" }, three));
+    assert.equal(sim.running("web").length, 3);
+    await sim.until("it sleeps", () => sim.phase("web") === "asleep");
+    sim.log.length = 0;
+    await sim.pass(IDLE_MS);
+    assert.deepEqual([sim.status("web"), starts(sim)], ["asleep", 0]);
+    await served(sim);
+    assert.equal(starts(sim), 1);
+  });
+
+  it("is not woken once a user has scaled it to 0", async () => {
+    const sim = await sleeping(site("web"));
+    update(
+      sim,
+      "web",
+      site("web", "web:1", {}, { mode: { $case: "replicated", value: { replicas: 0 } } }),
+      "set",
+    );
+    await sim.pass(1_000);
+    assert.deepEqual([sim.visit("web"), sim.status("web"), sim.log], ["no-task", "stopped", []]);
+  });
+});
+
+describe("what a sleeping service depends on", function () {
+  this.timeout(120_000);
+  const chain = () => [follower("db", "api"), follower("api", "web"), site("web")];
+
+  it("stops after it, and runs before it starts", async () => {
+    const sim = await deployed(...chain());
+    sim.log.length = 0;
+    await sim.asleep("web", "api", "db");
+    assert.deepEqual(
+      sim.log.filter((line) => line.endsWith("stops")),
+      ["web stops", "api stops", "db stops"],
+    );
+    assert.ok(sim.log.indexOf("web is gone") < sim.log.indexOf("db stops"));
+    sim.log.length = 0;
+    await served(sim);
+    assert.deepEqual(sim.log, ["db starts", "db runs", "api starts", "api runs", "web starts", "web runs"]);
+  });
+
+  it("stays awake while one of its dependents is, never sleeps or is missing", async () => {
+    const others = [follower("cache", "web,worker"), service("worker", "worker:1"), follower("queue", "wbe")];
+    const sim = await deployed(follower("db", "web,admin"), site("web"), site("admin"), ...others);
+    sim.proxies.a.open.set(sim.id("admin"), 1);
+    await sim.asleep("web");
+    await sim.pass(IDLE_MS);
+    assert.equal(sim.phase("db"), "awake");
+    sim.proxies.a.open.clear();
+    await sim.asleep("db");
+    const why = (key: string) =>
+      sleepCauses(sim.view, sim.view.service(sim.id(key)) ?? assert.fail())[0]?.text;
+    assert.match(`${sim.phase("cache")} ${why("cache")}`, /^awake .* names worker, which does not sleep/);
+    assert.match(`${sim.phase("queue")} ${why("queue")}`, /^awake .* names wbe, which is no service/);
+  });
+
+  it("wakes for a job of its stack", async () => {
+    const sim = await sleeping(follower("db", "web"), site("web"));
+    sim.request("createService", { spec: service("report", "report:1", { job: true }).spec });
+    await sim.pass(5 * IDLE_MS);
+    assert.deepEqual([sim.phase("db"), sim.phase("web")], ["awake", "asleep"]);
+  });
+
+  it("fails the wake if it does not start, and the site is never started", async () => {
+    const sim = await sleeping(...chain());
+    sim.broken.set("db:1", TaskState.TASK_STATE_STARTING);
+    await sim.until("it fails", () => sim.visit("web") === "wake-dependency", 60_000);
+    assert.match(sim.status("web"), /^down\n.*\n.*s_api, which it needs, has not woken: s_db, which.*exit 1/);
+    assert.equal(starts(sim), 0);
+    sim.broken.clear();
+    await served(sim);
+    assert.deepEqual(
+      ["db", "api", "web"].map((key) => sim.status(key)),
+      ["running", "running", "running"],
+    );
+  });
+
+  it("is refused with wrong labels", async () => {
+    const sim = await deployed(...chain());
+    const refused = (each: ReturnType<typeof service>, text: RegExp) =>
+      assert.throws(() => update(sim, each.spec.name.slice(2), each), text);
+    refused(follower("db", "db"), /leads back to it/);
+    refused(site("web", "web:1", { "creel.scale.with": "db" }), /leads back to it/);
+    refused(follower("db", "web api"), /must be the names/);
+    refused(site("web", "web:1", { "creel.scale.wait": "1h" }), /from 1s to 10m/);
+    refused(
+      service("db", "db:1", labelled({ "creel.scale.with": "web", "creel.http.hosts": "db.internal" })),
+      /needs creel.scale.min=0/,
+    );
+  });
+});
+
+describe("a wake that fails", function () {
+  this.timeout(120_000);
+
+  it("is one problem with its cause, and starts nothing without a request, and ever less with a flood", async () => {
+    const sim = await sleeping(site("web"));
+    sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
+    await sim.until("it fails", () => sim.visit("web") === "wake-crashed", 30_000);
+    await sim.pass(600_000);
+    const first = starts(sim);
+    assert.ok(first <= 4, `${first} tasks`);
+    assert.match(
+      sim.status("web"),
+      /^down\n.*0 of 1 task runs\nit has failed to wake: s_web.1 failed on .*exit 1/,
+    );
+    const end = sim.now + 1_800_000;
+    await sim.until(
+      "the flood ends",
+      () => {
+        sim.visit("web");
+        assert.match(sim.status("web"), /^down/);
+        return sim.now >= end;
+      },
+      Infinity,
+    );
+    assert.ok(starts(sim) <= 11 * first, `${starts(sim)} tasks`);
+    sim.broken.clear();
+    await served(sim);
+    assert.equal(sim.status("web"), "running");
+  });
+
+  it("is given up at the first end if the task may not be restarted, and tried again all the same", async () => {
+    const sim = await sleeping(site("web", "web:1", {}, { task: { restart: { condition: "none" } } }));
+    sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
+    await sim.until("it fails", () => sim.visit("web") === "wake-crashed", 10_000);
+    assert.equal(starts(sim), 1);
+    sim.broken.clear();
+    await served(sim);
+  });
+
+  it("is given up after five minutes if no task gets ready", async () => {
+    const sim = await sleeping(site("web"));
+    sim.visit("web");
+    await sim.until("it starts", () => sim.tasks("web")[0]?.state === TaskState.TASK_STATE_STARTING);
+    sim.stalled.add(sim.tasks("web")[0]?.id ?? "");
+    const took = await sim.until("it fails", () => sim.visit("web") === "wake-timeout");
+    assert.ok(took > 290_000 && took < 310_000, `after ${took} ms`);
+    await sim.asleep("web");
+    assert.match(sim.status("web"), /no task was ready after 300 s: s_web.1 is starting/);
+    assert.equal(starts(sim), 1);
+  });
+});
+
+describe("a change of a sleeping service", function () {
+  this.timeout(120_000);
+  const stack = (image: string) => [follower("db", "web"), site("web", image), site("other")];
+
+  it("goes through its probation beside the old version, and wakes no other site", async () => {
+    const sim = await sleeping(...stack("web:1"));
+    const seen = new Set<string>();
+    const { onApply } = sim;
+    sim.onApply = (view, changes) => {
+      onApply(view, changes);
+      const tasks = servingTasks(view, view.service(sim.id("web")) ?? assert.fail());
+      seen.add(`${tasks.map(({ spec }) => spec.container?.image).sort()}`);
+    };
+    assert.equal(await deploy(sim, ...stack("web:2")), "completed");
+    assert.deepEqual([...seen], ["", "web:1", "web:1,web:2", "web:2"]);
+    const { startedAt = 0, endedAt = 0 } = sim.history.at(-1) ?? {};
+    assert.ok(endedAt - startedAt >= 20_000);
+    assert.ok(!sim.log.includes("other starts"));
+    assert.ok((await sim.asleep("web", "db")) >= IDLE_MS - 500);
+  });
+
+  it("is undone if the new version fails, and the old one sleeps and wakes as before", async () => {
+    const sim = await sleeping(...stack("web:1"));
+    assert.equal(await deploy(sim, ...stack("broken:1")), "failed");
+    await sim.asleep("web");
+    await served(sim);
+    assert.equal(sim.images("web"), "web:1");
+  });
+
+  it("mends one that does not wake", async () => {
+    const sim = await sleeping(...stack("web:1"));
+    sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
+    await sim.until("it fails", () => sim.visit("web") === "wake-crashed");
+    assert.equal(await deploy(sim, ...stack("web:2")), "completed");
+    assert.deepEqual([sim.images("web"), sim.status("web")], ["web:2", "running"]);
+  });
+
+  it("wakes nothing if the deployment changes nothing", async () => {
+    const sim = await sleeping(...stack("web:1"));
+    assert.equal(await deploy(sim, ...stack("web:1")), "completed");
+    assert.deepEqual(sim.log, []);
+  });
+
+  it("is planned with the tasks that it starts", async () => {
+    const sim = await sleeping(...stack("web:1"));
+    sim.start(stack("web:2"));
+    const run = new DryRun(sim.store.fork(), { clock: new HandClock(), random: sim.random });
+    assert.ok(await run.runToEnd());
+    const running = run.view.recordsInState(TaskState.TASK_STATE_RUNNING);
+    assert.deepEqual([...running].map(({ spec }) => spec.container?.image).sort(), ["db:1", "web:2"]);
+  });
+
+  for (const [failureAction, state, image] of [
+    ["pause", "paused", "broken:1"],
+    ["rollback", "rolled-back", "web:1"],
+  ])
+    it(`by an update with "${failureAction}" never counts as converged if its tasks fail`, async () => {
+      const more = { update: { parallelism: 1, failureAction, monitor: 5_000 } };
+      const sim = await sleeping(site("web", "web:1", {}, more));
+      const expected = { since: sim.now, timeoutMs: -1, failsWithRollback: "completed" } as const;
+      update(sim, "web", site("web", "broken:1", {}, more));
+      const web = () => sim.view.service(sim.id("web")) ?? assert.fail();
+      const verdict = () => verdictOf(sim.view, web(), sim.now, expected).state;
+      await sim.until("it is judged", () => verdict() !== "converging");
+      await sim.pass(30_000);
+      assert.deepEqual([verdict(), web().spec.task.container?.image], [state, image]);
+      assert.equal(sim.view.of(SLEEPS).size, failureAction === "pause" ? 1 : 0);
+    });
+});

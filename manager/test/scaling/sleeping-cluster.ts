@@ -1,0 +1,189 @@
+import assert from "node:assert/strict";
+import { setImmediate as turn } from "node:timers/promises";
+import { CreelError, createLogger } from "@creel/shared";
+import { Baseline } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { ProxyBackends } from "@creel/shared/gen/cluster/v1/routes.ts";
+import type {
+  ActivityReport,
+  ActivityRequest,
+  Demand,
+  DemandRequest,
+} from "@creel/shared/gen/cluster/v1/sleep.ts";
+import { write } from "@creel/shared/kind";
+import { PROBATIONS } from "@creel/shared/kinds/probation";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import type { NodeConnector } from "@creel/shared/tls";
+import { FEATURES } from "../../src/all-features.ts";
+import { ControllerRunner } from "../../src/controllers/runner.ts";
+import { Failures } from "../../src/loops/isolation.ts";
+import { ProxyActivity } from "../../src/scaling/activity.ts";
+import { DemandWatch } from "../../src/scaling/sleep/demand-watch.ts";
+import { IdleWatch } from "../../src/scaling/sleep/idle-watch.ts";
+import { RoutingTable } from "../../src/sites/table.ts";
+import { serviceHealth } from "../../src/status/services.ts";
+import { Cluster } from "../stacks/cluster.ts";
+import { HandClock } from "../support/hand-clock.ts";
+
+const STEP_MS = 250;
+
+/** What one node's proxy knows, by the ids of services. */
+export class FakeProxy {
+  isSilent = false;
+  /** The table that it keeps, if it gets no newer one. */
+  frozen: Map<string, ProxyBackends | undefined> | undefined;
+  asked = 0;
+  readonly open = new Map<string, number>();
+  readonly usedAt = new Map<string, number>();
+  readonly demand: Demand = { sleeps: {} };
+  answer: (() => void) | undefined;
+}
+
+/** The loops, the controllers of sleep and a proxy on each node, on the virtual clock. */
+export class SleepingCluster extends Cluster {
+  readonly proxies = { a: new FakeProxy(), b: new FakeProxy(), c: new FakeProxy() };
+  /** "db starts", "web has stopped", in their order. */
+  readonly log: string[] = [];
+  readonly #clock = new HandClock();
+  readonly #table = new RoutingTable();
+  #runners: ControllerRunner[] = [];
+  #term = new AbortController();
+
+  constructor(seed = 1) {
+    super(seed);
+    this.giveProxies();
+    this.#clock.jump(this.now);
+    this.onApply = (view, changes) => {
+      this.#table.apply(changes, view);
+      for (const runner of this.#runners) runner.changed(changes);
+      for (const { before, after } of changes.tasks.values()) {
+        const name = (after ?? before).group.serviceName.replace("s_", "");
+        if (!before) this.log.push(`${name} starts`);
+        else if (after && after.runningSince > before.runningSince) this.log.push(`${name} runs`);
+        else if (after && after.desiredState > before.desiredState && after.stoppedBy)
+          this.log.push(`${name} stops`);
+        else if (!after) this.log.push(`${name} is gone`);
+      }
+    };
+    this.elect();
+  }
+
+  /** Another leader begins, which knows only the store. */
+  elect(): void {
+    this.#term.abort();
+    this.#term = new AbortController();
+    const logger = createLogger("silent");
+    const open = (_: unknown, __: string, { nodeId }: { nodeId: "a" }) => ({
+      calls: this.#callsOf(this.proxies[nodeId]),
+      close: () => {},
+    });
+    const peers = { open } as unknown as NodeConnector;
+    const context: ConstructorParameters<typeof ControllerRunner>[1] = {
+      view: () => this.view,
+      propose: async (actions) => {
+        const [refusal] = actions.length > 0 ? this.apply(...actions).refusals : [];
+        if (refusal) throw new CreelError(refusal.code, refusal.params);
+      },
+      signal: this.#term.signal,
+      clock: this.#clock,
+      random: this.random,
+      logger,
+    };
+    const failures = new Failures(logger, () => assert.fail("a controller has failed"));
+    this.#runners = [new IdleWatch(new ProxyActivity(peers)), new DemandWatch(peers)].map(
+      (controller) => new ControllerRunner({ name: "sleep", controller }, context, failures),
+    );
+  }
+
+  #callsOf(proxy: FakeProxy) {
+    return {
+      report: async ({ serviceIds }: ActivityRequest): Promise<ActivityReport> => {
+        proxy.asked++;
+        if (proxy.isSilent) throw new Error("no connection");
+        const services = serviceIds.map((id) => {
+          const sleep = (proxy.frozen ? proxy.frozen.get(id) : this.#backends(id))?.sleep ?? 0;
+          const inFlight = proxy.open.get(id) ?? 0;
+          const idle = inFlight > 0 ? 0 : this.now - (proxy.usedAt.get(id) ?? 0);
+          return [
+            id,
+            { inFlight, idle, sleep, busy: 0, relayed: 0, isDemanded: proxy.demand.sleeps[id] === sleep },
+          ];
+        });
+        return { services: Object.fromEntries(services), isComplete: true };
+      },
+      awaitDemand: async ({ known }: DemandRequest): Promise<Demand> => {
+        if (Object.entries(proxy.demand.sleeps).every(([id, sleep]) => known?.sleeps[id] === sleep))
+          await new Promise<void>((resolve) => (proxy.answer = resolve));
+        return structuredClone(proxy.demand);
+      },
+    };
+  }
+
+  #backends(id: string): ProxyBackends | undefined {
+    const kind = this.#table.entries.get(`backends/${id}`)?.kind;
+    return kind?.$case === "backends" ? kind.value : undefined;
+  }
+
+  /** Does the part of the probations' controller: finds nothing wrong with the tasks that run. */
+  admitAll(): void {
+    for (const probation of this.view.of(PROBATIONS).list()) {
+      const admitted = this.live(probation.id).map(({ id }) => id);
+      const baseline = Baseline.fromPartial({});
+      this.apply(write([PROBATIONS.put({ ...probation, admitted, baseline, lookedAt: this.now })]));
+    }
+  }
+
+  id(key: string): string {
+    return this.view.serviceByName(`s_${key}`)?.id ?? assert.fail(`there is no service ${key}`);
+  }
+
+  phase(key: string): string {
+    return this.view.of(SLEEPS).get(this.id(key))?.phase ?? "awake";
+  }
+
+  /** The state of a service in `creel status`, and its problems with their causes. */
+  status(key: string): string {
+    const service = this.view.service(this.id(key)) ?? assert.fail();
+    const { state, findings } = serviceHealth(
+      { view: this.view, now: this.now, sources: FEATURES },
+      service,
+      false,
+    );
+    const problems = findings.filter(({ Severity }) => Severity !== "pending");
+    return [state, ...problems.flatMap((each) => [each.Summary, ...each.causes()])].join("\n");
+  }
+
+  /** A request, and what the proxy does with it at this moment. */
+  visit(key: string, proxy: FakeProxy = this.proxies.a): string {
+    const id = this.id(key);
+    const { tasks = [], sleep, wakeFailure } = this.#backends(id) ?? {};
+    proxy.usedAt.set(id, this.now);
+    if (tasks.length > 0 || !sleep || wakeFailure)
+      return tasks.length > 0 ? "served" : (wakeFailure ?? "no-task");
+    proxy.demand.sleeps[id] = sleep;
+    proxy.answer?.();
+    return "held";
+  }
+
+  async pass(ms: number): Promise<void> {
+    for (const end = this.now + ms; this.now < end; ) {
+      this.run(STEP_MS, STEP_MS);
+      this.#clock.advance(this.now - this.#clock.now());
+      await turn();
+    }
+  }
+
+  /** Resolves with the time that it has taken. */
+  async until(what: string, isOver: () => boolean, within = 900_000): Promise<number> {
+    const since = this.now;
+    while (!isOver()) {
+      assert.ok(this.now - since < within, what);
+      await this.pass(STEP_MS);
+    }
+    return this.now - since;
+  }
+
+  async asleep(...keys: string[]): Promise<number> {
+    const sleeps = (key: string): boolean => this.phase(key) === "asleep" && this.tasks(key).length === 0;
+    return await this.until(`${keys} fall asleep`, () => keys.every(sleeps));
+  }
+}
