@@ -23,6 +23,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   backup: async () => (await import("./backup.ts")).backup,
   api: async () => (await import("./api.ts")).api,
   idle: async () => (await import("./idle.ts")).idle,
+  wake: async () => (await import("./wake.ts")).wake,
   dashboard: async () => (await import("./dashboard/bench.ts")).dashboard,
   growth: async () => (await import("./growth/bench.ts")).growth,
   logs: async () => (await import("./logs.ts")).logs,
