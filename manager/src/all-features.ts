@@ -2,6 +2,7 @@ import { alerts } from "./alerts/feature.ts";
 import { backups } from "./backups/feature.ts";
 import type { ManagerFeature, ManagerParts } from "./feature.ts";
 import { jobs } from "./jobs/feature.ts";
+import { members } from "./members/feature.ts";
 import { paths } from "./paths/feature.ts";
 import { plugins } from "./plugins/feature.ts";
 import { scaling } from "./scaling/feature.ts";
@@ -15,7 +16,20 @@ import { volumes } from "./volumes/feature.ts";
 export { RoutingTable } from "./sites/table.ts";
 
 /** Their loops, problems and warnings come in this order. */
-const BY_NAME = { paths, stacks, jobs, users, sites, scaling, sleep, volumes, backups, alerts, plugins };
+const BY_NAME = {
+  paths,
+  stacks,
+  jobs,
+  users,
+  sites,
+  scaling,
+  sleep,
+  members,
+  volumes,
+  backups,
+  alerts,
+  plugins,
+};
 
 /** All features. */
 export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);

@@ -38,6 +38,7 @@ export type VerdictCode =
   | "node-down"
   | "restart-delay"
   | "turn"
+  | "no-member"
   | "preparing"
   | "starting"
   | "running"

@@ -10,6 +10,8 @@ export type WhyCode =
   | "no-address"
   | "restart-delay"
   | "turn"
+  | "member-wait"
+  | "member-address"
   | "preparing"
   | "starting"
   | "unhealthy"

@@ -157,6 +157,7 @@ export class SimulatedEngine {
       createNetwork: (network) => call(5, () => void this.#networks.set(network.id, network)),
       removeNetwork: (id) => call(5, () => void this.#networks.delete(id)),
       applyEndpoints: () => call(1, () => {}),
+      silentNodes: async () => [],
       watchContainers: (onChange, signal) => {
         const listener = (id: string) => process.alive && !signal.aborted && onChange(id);
         this.#listeners.add(listener);

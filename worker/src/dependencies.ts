@@ -40,6 +40,8 @@ export interface Engine {
   createNetwork(network: Network): Promise<void>;
   removeNetwork(id: string): Promise<void>;
   applyEndpoints(request: ApplyRequest): Promise<void>;
+  /** The data-path addresses of the nodes that have stopped answering. With such, it takes three seconds. */
+  silentNodes(): Promise<string[]>;
   /**
    * Calls `onChange` with the id of each container whose state or health may have changed, and `onUnresponsive` when the
    * engine hangs, until the signal aborts.

@@ -7,6 +7,7 @@ import { applyAssignments, NO_ROUTES } from "./assignments.ts";
 
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
 import type { DispatcherConnector, Engine, FileWriter, HostPaths, HttpProxy } from "./dependencies.ts";
+import { Fence } from "./fence.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import { Networks } from "./tasks/networks.ts";
@@ -103,7 +104,7 @@ export function startWorker(options: WorkerOptions): Worker {
   const targets = { networks, attachments, secretsAndConfigs, tasks, reporter, proxy };
   let adopted: Promise<void> | undefined;
 
-  const session = new Session({
+  const session: Session = new Session({
     managers: options.managers,
     connect: options.connect,
     dataPathAddr: options.dataPathAddr,
@@ -123,7 +124,10 @@ export function startWorker(options: WorkerOptions): Worker {
         return node;
       },
       taskStates: () => tasks.states(),
-      assign: (assignments) => applyAssignments(targets, assignments),
+      assign(assignments) {
+        fence.assigned(assignments);
+        return applyAssignments(targets, assignments);
+      },
       onManagers: (addrs) => options.onManagers?.(addrs),
       onRole: (role) => options.onRole?.(role),
       onTrustedRoots: (roots) => options.onTrustedRoots?.(roots),
@@ -136,6 +140,8 @@ export function startWorker(options: WorkerOptions): Worker {
       onRefusal: (refusal) => attachments.onRefusal(refusal),
     },
   });
+
+  const fence = new Fence({ engine, proxy, session, clock, logger, signal: stop.signal });
 
   /** Sends the node's description to the managers if its ports, volumes, routes, plugins, labels or resources have changed. */
   async function refreshDescription(): Promise<void> {

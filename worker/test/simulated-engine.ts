@@ -107,6 +107,7 @@ export class SimulatedEngine implements Engine {
   async applyEndpoints(request: ApplyRequest) {
     this.#call(`apply ${request.networkId}`);
   }
+  silentNodes = async (): Promise<string[]> => [];
   watchContainers(onChange: (id: string) => void) {
     this.#listener = onChange;
   }

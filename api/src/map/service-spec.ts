@@ -6,6 +6,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { membersIn } from "@creel/shared/members";
 import { factsIn } from "@creel/shared/service-facts";
 import { unlessEmpty } from "./empty.ts";
 import { fromReservedGeneric } from "./generic-resources.ts";
@@ -23,11 +24,16 @@ const unsupported = (message: string) => new CreelError("unsupported", { message
  * node's network `host`, by which clients name that of all nodes.
  */
 export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceSpec {
+  const labels = body.Labels ?? {};
+  const facts = factsIn(labels);
+  const task = withHostNetwork(fromTemplate(body.TaskTemplate ?? {}, body.Networks), body, hostNetwork);
+  // a single run of a service has its containers' labels, and is none of its members
+  const members = facts.runOf ? undefined : membersIn({ labels, task });
   return {
     name: body.Name ?? "",
-    labels: body.Labels ?? {},
-    facts: factsIn(body.Labels),
-    task: withHostNetwork(fromTemplate(body.TaskTemplate ?? {}, body.Networks), body, hostNetwork),
+    labels,
+    facts,
+    task: members ? { ...task, members } : task,
     mode: modeOf(body.Mode),
     update: fromUpdateConfig(body.UpdateConfig),
     rollback: fromUpdateConfig(body.RollbackConfig),

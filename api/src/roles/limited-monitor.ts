@@ -21,6 +21,7 @@ export function limitedMonitor(monitor: Monitor, currentScope: () => Promise<Sco
             : {
                 ...each,
                 Cause: undefined,
+                MissingMembers: undefined,
                 UpdateFailure: each.UpdateFailure && { ...each.UpdateFailure, Message: HIDDEN },
               },
         );

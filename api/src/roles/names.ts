@@ -1,6 +1,7 @@
 // The names under which other services find a deployer's.
 import { isCreelError } from "@creel/shared";
 import { NodeDescription, type ServiceSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameTemplate } from "@creel/shared/members";
 import { isInOtherDomain } from "@creel/shared/owners";
 import { CONTAINER_NAME_LABEL, STACK_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
@@ -21,6 +22,10 @@ export function unlistedNames(scope: Scope, spec: ServiceSpec, existing: Service
   const services = foreign(view.services());
   const ofStacks = services.filter(({ labels }) => STACK_LABEL in labels);
   const taken = new Set(ofStacks.map(({ name }) => name.toLowerCase()));
+  const withMembers = new Set(
+    ofStacks.filter(({ task }) => task.members).map(({ name }) => name.toLowerCase()),
+  );
+  const isOfService = (name: string) => taken.has(name) || withMembers.has(name.replace(/-\d{1,7}$/, ""));
   // `db.NETWORK` is `db` on that network, and an alias `db.eu` of `shop` would be `db` of the stack `eu.shop`
   const networks = foreign(view.networks()).filter(({ labels }) => STACK_LABEL in labels);
   const domains = ofStacks.map(({ labels }) => `.${stackDomain(labels[STACK_LABEL] ?? "")}`.toLowerCase());
@@ -31,7 +36,7 @@ export function unlistedNames(scope: Scope, spec: ServiceSpec, existing: Service
     const ownDomain = `.${stackDomain(stack ?? "")}`;
     return (
       isInOtherDomain(name, stack) ||
-      [...plain.matchAll(/\.|$/g)].some(({ index }) => taken.has(plain.slice(0, index))) ||
+      [...plain.matchAll(/\.|$/g)].some(({ index }) => isOfService(plain.slice(0, index))) ||
       networks.some((network) => name.endsWith(`.${network.name.toLowerCase()}`)) ||
       domains.some((end) => end.length > ownDomain.length && (name.endsWith(end) || inStack.endsWith(end)))
     );
@@ -55,7 +60,7 @@ function hostnameOf({ name, labels, task: spec }: ServiceSpec): string {
   const task = Task.fromPartial({ serviceName: name, serviceLabels: labels, slot: 1 });
   const node = NodeDescription.fromPartial({});
   try {
-    return expandName(spec?.container?.hostname ?? "", { task, nodeId: "", node }, "hostname");
+    return expandName(hostnameTemplate(name, labels, spec), { task, nodeId: "", node }, "hostname");
   } catch (error) {
     // such a task is refused by its node
     if (isCreelError(error)) return "";

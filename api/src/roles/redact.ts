@@ -22,7 +22,7 @@ import type { ClusterView } from "../backend.ts";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, shownError } from "./task-errors.ts";
 
-const COMMAND_LABEL = /^creel\.backup\.(dump|restore|verify)$/;
+const COMMAND_LABEL = /^creel\.(backup\.(dump|restore|verify)|members\.(primary|serving))$/;
 
 const PLAIN_OPTION = /^(encrypted|com\.docker\.network\.driver\.mtu)$/;
 
@@ -178,6 +178,7 @@ function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
   const { runOptions } = container;
   return {
     ...spec,
+    members: spec.members && { ...spec.members, check: hideWords(spec.members.check) },
     networks: hideAttachments(spec.networks),
     logDriver: spec.logDriver && { ...spec.logDriver, options: hideValues(spec.logDriver.options) },
     container: {

@@ -96,6 +96,7 @@ export function unlistedInTask(scope: Scope, task: TaskSpec): string[] {
     restart: true,
     placement: true,
     forceUpdate: true,
+    members: true,
     container: (container) => inContainer(scope, container),
     limits: (limits) => unlisted(limits, RESOURCES),
     reservations: (reserved) =>

@@ -54,6 +54,7 @@ export function simulatedEngine(number: number): Engine {
     createNetwork: async () => {},
     removeNetwork: async () => {},
     applyEndpoints: async () => {},
+    silentNodes: async () => [],
     watchContainers() {},
   };
 }

@@ -7,6 +7,15 @@ export async function servicesOf(cluster: Client): Promise<ServiceVerdict[]> {
   return (await currentVerdicts(cluster)).filter(({ Kind }) => Kind === "service");
 }
 
+/** Why a node must not be disturbed: it has a member of a service that lacks another one. */
+export function neededMember(services: ServiceVerdict[], nodeId: string): string | undefined {
+  const needy = services.find(({ MissingMembers }) => MissingMembers?.NodeIDs.includes(nodeId));
+  return (
+    needy &&
+    `it has a member of ${needy.Name}, and ${needy.MissingMembers?.Text}: see creel why service ${needy.Name}`
+  );
+}
+
 /** A service that is worse off than it was: it had converged and has not again, or has fewer tasks ready. */
 export function lostTasks(before: ServiceVerdict[], now: ServiceVerdict[]): string | undefined {
   for (const { ID, Name, State, Ready, Desired, Cause } of now) {

@@ -3,6 +3,8 @@ import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation, OperationVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isFailure } from "@creel/shared/verdict";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOf } from "../causes/verdict.ts";
@@ -20,6 +22,7 @@ import {
   userName,
 } from "../locations/mod.ts";
 import { newCause, setDesiredState } from "../loops/actions.ts";
+import { memberWait, memberWaits } from "../loops/member-turns.ts";
 import { endedByItself } from "../loops/restart-policy.ts";
 import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
@@ -60,12 +63,26 @@ export function stop(view: StoreView, operation: Operation, now: Millis): Next {
         .filter((task) => occupiesNode(task) && mountsFolder(task, name));
     return locations.tasksOf(name).filter((task) => occupiesNode(task) && nodes.includes(task.nodeId));
   });
+  // a restore is often what brings the missing members back
+  const held = kind === "move" ? tasks.find((task) => memberWait(view, task, now)) : undefined;
+  const message = held ? heldText(view, held) : "";
+  // the time that the tasks have to stop, and for which they stand still, begins when they may
+  const changed = { ...operation, message, phaseSince: now, stoppedAt: now };
+  const noted =
+    message === operation.message ? [] : [write([OPERATIONS.put(changed, operation.meta?.version)])];
+  if (held || noted.length > 0) return { actions: noted };
   const cause = newCause(CauseKind.CAUSE_VOLUME, { detail: replacementText(view, operation) });
   const wanted = [...new Set(tasks.filter(isWanted).map(({ id }) => id))];
   const actions = setDesiredState(wanted, TaskState.TASK_STATE_SHUTDOWN, cause);
   if (wanted.length === 0 && tasks.every(({ nodeId }) => isDown(view.node(nodeId)))) return { done: {} };
   if (now < phaseSince + PHASE_TIMEOUT_MS) return { actions, wakeAt: phaseSince + PHASE_TIMEOUT_MS };
   return { failure: "its tasks have not stopped within 15 minutes; the data is where it was" };
+}
+
+function heldText(view: StoreView, member: TaskRecord): string {
+  const service = view.service(member.serviceId);
+  const wait = service && memberWaits(view, service).find(({ task }) => task === member);
+  return wait?.text ?? "waiting for a member that has only just started";
 }
 
 /** Records the new place of the volumes. */

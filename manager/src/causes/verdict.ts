@@ -17,6 +17,7 @@ import {
 import { endCause, endCode, type VerdictCause } from "./cause.ts";
 import { lastProgress, progressTimeoutOf } from "./deadline.ts";
 import { endText, failureText, taskName } from "./format.ts";
+import { lacksAddress } from "./members.ts";
 import { Progress } from "./progress.ts";
 import { type Replicas, replicasOf } from "./replicas.ts";
 import { type Shortfall, shortfallOf } from "./shortfall.ts";
@@ -103,7 +104,9 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const update = expected?.only ? undefined : failedUpdateState(service, expected);
   if (update) return verdict(update, updateCause(view, service));
 
-  const isDone = hasConverged(service, progress, isReplaced, now, expected);
+  const isDone =
+    hasConverged(service, progress, isReplaced, now, expected) &&
+    (expected?.only !== undefined || !lacksAddress(view, service));
   if (expected && isDone) return verdict("converged");
   const stuck =
     wakeCause(view, service, expected?.since ?? 0) ??

@@ -1,6 +1,7 @@
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VerdictCode } from "@creel/shared/verdict";
+import { memberWaits } from "../loops/member-turns.ts";
 import {
   errorCodeOf,
   isDown,
@@ -12,6 +13,7 @@ import {
 } from "../store/mod.ts";
 import type { VerdictCause } from "./cause.ts";
 import { failureText, nodeName, taskName } from "./format.ts";
+import { lacksAddress, unaddressedText } from "./members.ts";
 import { isTaskReady, type Progress } from "./progress.ts";
 import { awaitedPortText } from "./stuck.ts";
 
@@ -25,12 +27,15 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
   if (port !== "") return { code: "port-taken", text: port };
   if (stopping.length > 0)
     return { code: "stopping", text: `${plural(stopping.length, "task")} still stopping` };
+  const [held] = memberWaits(view, service);
+  if (held) return { code: "turn", text: held.text };
   if (outdated.length > 0)
     return { code: "updating", text: `${plural(outdated.length, "task")} still to be replaced` };
   const running = tasks.findLast(isLive);
   if (running && isJob(service))
     return { code: "running", text: `${taskName(view, running)} still runs`, task: running };
   if (progress.readyFor(0) < wanted) return { code: "preparing", text: "tasks are still to be created" };
+  if (lacksAddress(view, service)) return { code: "no-member", text: unaddressedText(view, service) };
   return { code: isUpdating(service) ? "updating" : "settling", text: "waiting to see that they stay" };
 }
 

@@ -1,9 +1,15 @@
-import type { AssignedNetwork, Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { isDeepStrictEqual } from "node:util";
+import {
+  type AssignedNetwork,
+  type Assignments,
+  Primaries,
+} from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { dataVolumes, isNeeded } from "../locations/mod.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { primariesOf } from "./primaries.ts";
 import { type Routing, RoutingTracker } from "./routing.ts";
 import { SecretTracker } from "./secrets.ts";
 
@@ -37,6 +43,7 @@ export class AssignmentTracker {
   readonly #data = new SecretTracker();
   readonly #routing = new RoutingTracker();
   #attachments = "";
+  #primaries = Primaries.fromPartial({});
 
   constructor(nodeId: string) {
     this.nodeId = nodeId;
@@ -100,6 +107,9 @@ export class AssignmentTracker {
     this.#diffNetworks(networks, message);
     this.#diffEndpoints(networks, endpoints, message);
     this.#diffAttachments(view, message);
+    const primaries = primariesOf(view);
+    if (!isDeepStrictEqual(primaries, this.#primaries)) message.primaries = primaries;
+    this.#primaries = primaries;
     if (!message.full && isEmpty(message)) return undefined;
     this.#full = false;
     this.#sequence = message.sequence;

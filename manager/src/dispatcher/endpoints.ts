@@ -13,15 +13,18 @@ import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandName, taskName } from "@creel/shared/task-template";
 import {
   acceptsTraffic,
+  addressedTasks,
   type ChangeSet,
   changesOf,
+  hasMemberCheck,
+  hasMembers,
   isDown,
   type StoreView,
-  servingTasks,
   stackOf,
   type TaskRecord,
 } from "../store/mod.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
+import { memberBackends } from "./member-names.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
 function macOf(address: string): string {
@@ -70,13 +73,15 @@ function isStarting(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_STARTING && task.desiredState === TaskState.TASK_STATE_RUNNING;
 }
 
-/** Whether `tasks.NAME` also means the service's tasks that are starting: a balancer without an address adds them to that name. */
+/** Whether `tasks.NAME` also means the service's tasks that are starting. */
 function namesStartingTasks(service: Service | undefined): boolean {
   const { labels, task } = service?.spec ?? {};
   return (labels?.[STARTING_LABEL] ?? task?.container?.labels[STARTING_LABEL]) === "true";
 }
 
-const startingId = (serviceId: string) => `${serviceId}-starting`;
+/** Of the balancers without an address: one adds further tasks to `tasks.NAME`, and one has the names of members. */
+const furtherId = (serviceId: string) => `${serviceId}-starting`;
+const membersId = (serviceId: string) => `${serviceId}-members`;
 
 /**
  * Whether the task has its addresses on its node. A task that is being stopped keeps them until it ends, for its open
@@ -137,7 +142,10 @@ export class Endpoints {
         !hasSameKey(before, after) ||
         isDown(before) !== isDown(after)
       ) {
-        for (const task of view.recordsOnNode(id)) this.#setTask(task, view);
+        for (const task of view.recordsOnNode(id)) {
+          this.#setTask(task, view);
+          if (task.spec.members) services.add(task.serviceId);
+        }
       }
     }
     for (const [id, { before, after }] of changes.tasks) {
@@ -152,7 +160,9 @@ export class Endpoints {
         !before || !after || test(before) !== test(after);
       if (
         task &&
-        (differs(acceptsTraffic) || (differs(isStarting) && namesStartingTasks(view.service(task.serviceId))))
+        (differs(acceptsTraffic) ||
+          hasMembers(view.service(task.serviceId)) ||
+          (differs(isStarting) && namesStartingTasks(view.service(task.serviceId))))
       ) {
         services.add(task.serviceId);
       }
@@ -163,9 +173,9 @@ export class Endpoints {
       const current = service ? networksOf(service) : new Set<string>();
       if (previous) {
         for (const network of networksOf(previous)) {
-          if (!current.has(network)) this.#tables.get(network)?.removeBalancer(id);
-          if (namesStartingTasks(previous) && !(current.has(network) && namesStartingTasks(service)))
-            this.#tables.get(network)?.removeBalancer(startingId(id));
+          if (current.has(network)) continue;
+          for (const each of [id, furtherId(id), membersId(id)])
+            this.#tables.get(network)?.removeBalancer(each);
         }
       }
       if (service) this.#setService(service, view);
@@ -233,20 +243,28 @@ export class Endpoints {
   #setService(service: Service, view: StoreView): void {
     const networks = networksOf(service);
     if (networks.size === 0) return;
-    const serving = servingTasks(view, service);
+    const serving = addressedTasks(view, service);
+    const [withStarting, withHealthy] = [namesStartingTasks(service), hasMemberCheck(service)];
+    const further =
+      withStarting || withHealthy
+        ? view
+            .recordsOfService(service.id)
+            .filter((task) => (withStarting && isStarting(task)) || (withHealthy && acceptsTraffic(task)))
+        : undefined;
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);
       if (!table) continue;
       table.setBalancer(balancerOf(service, networkId, serving, view));
-      if (!namesStartingTasks(service) || view.network(networkId)?.spec?.ingress) continue;
-      const starting = balancerOf(
-        service,
-        networkId,
-        view.recordsOfService(service.id).filter(isStarting),
-        view,
-      );
-      const names = starting.names.map((name) => `tasks.${name}`);
-      table.setBalancer({ ...starting, id: startingId(service.id), vip: "", names });
+      if (view.network(networkId)?.spec?.ingress) continue;
+      if (further) {
+        const balancer = balancerOf(service, networkId, further, view);
+        const names = balancer.names.map((name) => `tasks.${name}`);
+        table.setBalancer({ ...balancer, id: furtherId(service.id), vip: "", names });
+      } else table.removeBalancer(furtherId(service.id));
+      if (hasMembers(service)) {
+        const backends = memberBackends(view, service, networkId);
+        table.setBalancer({ id: membersId(service.id), networkId, vip: "", names: [], backends, ports: [] });
+      } else table.removeBalancer(membersId(service.id));
     }
   }
 }

@@ -39,7 +39,11 @@ export function replacementState({ spec }: Service): TaskState {
   );
   const hasMac = spec?.task?.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS]);
   const stopFirst =
-    spec?.labels[ORDER_LABEL] === "stop-first" || dataMounts(spec).length > 0 || writesToPlugin || hasMac;
+    spec?.labels[ORDER_LABEL] === "stop-first" ||
+    dataMounts(spec).length > 0 ||
+    writesToPlugin ||
+    hasMac ||
+    spec?.task?.members;
   return stopFirst ? TaskState.TASK_STATE_READY : TaskState.TASK_STATE_RUNNING;
 }
 

@@ -3,6 +3,7 @@ import type { Action, TaskStatusUpdate } from "@creel/shared/gen/cluster/v1/acti
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ChangeSet,
+  hasMemberCheck,
   isDown,
   isFinished,
   isJob,
@@ -18,6 +19,7 @@ export function simulatedReports(view: StoreView, changed: ChangeSet, now: Milli
     const state = nextState(view, task);
     if (state === undefined) continue;
     const status = { ...task.toTask().status, state, timestamp: now, message: "", err: "" };
+    if (hasMemberCheck(task)) status.checkExit = 0;
     const updates = byNode.get(task.nodeId);
     if (updates) updates.push({ taskId: task.id, status });
     else byNode.set(task.nodeId, [{ taskId: task.id, status }]);

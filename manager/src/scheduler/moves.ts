@@ -102,12 +102,12 @@ class MovePlanner {
   }
 }
 
-/** Whether a task can run on another node: it is running, not being replaced, and has no data on its node. */
+/** Whether a task can run on another node: it is running, not being replaced, no member, and has no data on its node. */
 function isMovable(view: StoreView, task: TaskRecord): boolean {
   const service = view.service(task.serviceId);
   if (service?.spec?.mode?.$case !== "replicated" || isUpdating(service)) return false;
   if (!isWanted(task) || task.state !== TaskState.TASK_STATE_RUNNING) return false;
-  if (task.specVersion !== service.specVersion) return false;
+  if (task.specVersion !== service.specVersion || task.spec.members) return false;
   return !(task.spec.container?.mounts ?? []).some(({ type }) => type !== "tmpfs");
 }
 

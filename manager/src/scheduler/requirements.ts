@@ -67,7 +67,7 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
       spec.networks.some(({ target }) => view.network(target)?.spec?.ipv6) ||
       (template.ports.some(isIngress) && view.ingressNetwork()?.spec?.ipv6 === true),
     ...reservationOf(template),
-    maxReplicas: spec.placement?.maxReplicas ?? 0,
+    maxReplicas: spec.members ? 1 : (spec.placement?.maxReplicas ?? 0),
   };
 }
 

@@ -197,7 +197,7 @@ function assignToVolumes(
       now,
     );
     if (!placements[0]) return err;
-    if (volumes.isShared(task)) volumes.claim(task, placements[0].nodeId);
+    if (task.spec.members || volumes.isShared(task)) volumes.claim(task, placements[0].nodeId);
     return { taskId: task.id, err: "", ...placements[0] };
   });
   restoreCounts();

@@ -1,5 +1,6 @@
 import { isNonEmpty, type Millis, minOf } from "@creel/shared";
 import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { joinedServices } from "@creel/shared/stack";
 import {
@@ -11,6 +12,7 @@ import {
   Locations,
   newCopy,
   nodePathsOf,
+  replacedCopies,
   replacementOf,
   replacementText,
   restoreOffer,
@@ -28,6 +30,7 @@ import {
   type TaskRecord,
 } from "../store/mod.ts";
 import { fitsSpec } from "./filters.ts";
+import { ownerOf, placesForNewMember } from "./members.ts";
 import { commonNodes, NodePathPlacement, nodeOfAnonymousVolumes } from "./node-paths.ts";
 import type { DataNodes } from "./requirements.ts";
 import { folderNodes } from "./restored-folders.ts";
@@ -41,6 +44,8 @@ export class VolumePlacement {
   readonly #view: StoreView;
   /** Copies that the tasks which were assigned in this round will create. */
   readonly #claims = new Map<string, VolumeCopy[]>();
+  /** The ids of a service and a node, for the members that were assigned in this round. */
+  readonly #members = new Set<string>();
   readonly #companions = new Map<string, Service[]>();
 
   readonly #paths: NodePathPlacement;
@@ -79,10 +84,23 @@ export class VolumePlacement {
       return this.isJoined(task) && !isPerNode(service) && joinedServices(task.spec.container).length === 0
         ? this.#nodesForNew(service)
         : undefined;
-    const hold = names.flatMap((name) => replacementOf(this.#view, name) ?? []).find(isHolding);
+    const hold = names.flatMap((name) => this.#holdOf(name, service, task) ?? [])[0];
     if (hold) return { ids: new Set(), text: replacementText(this.#view, hold) };
     const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
     return commonNodes(located) ?? (isPerNode(service) ? undefined : this.#nodesForNew(service));
+  }
+
+  /** The operation during which the task may not use the volume. That on another member's copy may be waiting for this one. */
+  #holdOf(name: string, service: Service, task: TaskRecord): Operation | undefined {
+    const operation = replacementOf(this.#view, name);
+    if (!operation || !isHolding(operation)) return undefined;
+    if (!task.spec.members) return operation;
+    const copies = this.#copiesOf(name);
+    const isOwn = (copy: VolumeCopy) => ownerOf(copy, service) === task.slot;
+    const replaced = replacedCopies(operation, copies);
+    const isOthers =
+      operation.kind === "move" ? !replaced.some(isOwn) : copies.some(isOwn) && !replaced.some(isOwn);
+    return isOthers ? undefined : operation;
   }
 
   /** Whether the task shares namespaces with other services. One that they join goes where they can follow. */
@@ -108,6 +126,7 @@ export class VolumePlacement {
   claim(task: TaskRecord, nodeId: string): void {
     const service = this.#view.service(task.serviceId);
     if (service) this.#paths.claim(service, task, nodeId);
+    if (task.spec.members) this.#members.add(`${task.serviceId} ${nodeId}`);
     for (const name of dataVolumes(this.#view, task)) {
       if (this.#copiesOf(name).some((copy) => copy.nodeId === nodeId)) continue;
       this.#claims.set(name, [...(this.#claims.get(name) ?? []), newCopy(this.#view.node(nodeId)!)]);
@@ -150,6 +169,7 @@ export class VolumePlacement {
       const here = all.filter(({ nodeId }) => nodeId === task.nodeId);
       return here.length === 0 ? undefined : describe(view, name, here);
     }
+    if (task.spec.members && !isTemplated(task, name)) return this.#locateForMember(name, service, task);
     if (own.length > 0) return describe(view, name, own);
     const ofServices = all.filter((copy) => !isOnlyOfGlobals(copy));
     const copies = ofServices.length > 0 ? ofServices : all;
@@ -161,6 +181,21 @@ export class VolumePlacement {
     const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
     const candidates = [...copies, ...(isFurtherReplica ? named : oldest(named, name, task)).map(newCopy)];
     return candidates.length === 0 ? undefined : describe(view, name, candidates);
+  }
+
+  /** A member never gets the data of another one. */
+  #locateForMember(name: string, service: Service, task: TaskRecord): DataNodes | undefined {
+    const view = this.#view;
+    const recorded = Locations.of(view).copiesOf(name);
+    const own = recorded.filter((copy) => ownerOf(copy, service) === task.slot);
+    if (own.length > 0) return describe(view, name, own);
+    const { data, nodes } = placesForNewMember(view, name, { service, task }, recorded);
+    const unclaimed = data.filter(({ nodeId }) => !this.#members.has(`${service.id} ${nodeId}`));
+    if (unclaimed.length > 0) return describe(view, name, unclaimed);
+    const text = `it needs a node of its own, and volume ${name} has another member's data there`;
+    return nodes.length === view.nodes().length
+      ? undefined
+      : { ids: new Set(nodes.map(({ id }) => id)), text };
   }
 
   /** For a service whose volumes are all new: the nodes that also suit the services which share volumes with it. */
@@ -236,6 +271,11 @@ function comingServices(view: StoreView, service: Service): Service[] {
       ({ spec }) => spec.name !== service.spec.name && steps.some((step) => step.service === spec.name),
     )
     .map(({ spec }) => Service.fromPartial({ id: spec.name, spec }));
+}
+
+/** Whether a template has given the volume its name, which then is the task's alone. */
+function isTemplated({ spec }: TaskRecord, name: string): boolean {
+  return !spec.container.mounts.some(({ source }) => source === name);
 }
 
 function isOnlyOfGlobals({ users }: VolumeCopy): boolean {

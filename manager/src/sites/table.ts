@@ -15,12 +15,12 @@ import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
 import {
+  addressedTasks,
   type ChangeSet,
   changesOf,
   isWanted,
   probationOf,
   type StoreView,
-  servingTasks,
   type TaskRecord,
 } from "../store/mod.ts";
 import { certificateOf } from "./certificates.ts";
@@ -130,7 +130,7 @@ function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boole
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
   const sleep = view.of(SLEEPS).get(service.id);
-  const serving = sleep && sleep.phase !== "starting" ? [] : servingTasks(view, service);
+  const serving = sleep && sleep.phase !== "starting" ? [] : addressedTasks(view, service);
   const probation = probationOf(view, service);
   const watched = probation?.passed ? undefined : probation;
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;

@@ -3,7 +3,8 @@ import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { type Expectation, verdictOf } from "../causes/verdict.ts";
-import { isJob, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
+import { missingText, rosterOf } from "../loops/member-turns.ts";
+import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
 
 /** Changes within this time are judged together. */
 const GATHER_MS = 50;
@@ -76,6 +77,7 @@ function serviceVerdict(
   const { id, spec, updateStatus } = service;
   const Rollback = updateStatus?.state.startsWith("rollback") ?? false;
   const atMost = (count: number) => Math.min(count, progress.wanted);
+  const roster = hasMembers(service) ? rosterOf(view, service) : undefined;
   return {
     ID: id,
     Name: spec?.name ?? id,
@@ -90,5 +92,11 @@ function serviceVerdict(
       state === "paused" || state === "rolled-back"
         ? { Rollback, Message: updateStatus?.message ?? "" }
         : undefined,
+    ...(roster?.missing[0] && {
+      MissingMembers: {
+        Text: missingText(service, roster.missing),
+        NodeIDs: roster.healthy.map(({ nodeId }) => nodeId),
+      },
+    }),
   };
 }

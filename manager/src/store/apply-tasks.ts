@@ -179,6 +179,11 @@ function updateStatus(tx: Transaction, nodeId: string, { taskId, status }: TaskS
   row.containerId = status.containerId;
   row.pid = status.pid;
   row.exitCode = status.exitCode;
+  if (row.spec.members) {
+    row.checkExit = status.checkExit;
+    if (row.checkExit !== 0) row.promotedAt = 0;
+    else if (existing.checkExit) row.promotedAt = tx.index;
+  }
   if (status.hostPorts.length > 0 || row.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
   if (!sameStatus(existing, row)) tx.putTask(row);
 }
@@ -200,6 +205,7 @@ function sameStatus(a: TaskRow, b: TaskRow): boolean {
     a.containerId === b.containerId &&
     a.pid === b.pid &&
     a.exitCode === b.exitCode &&
+    a.checkExit === b.checkExit &&
     (a.hostPorts === b.hostPorts || isDeepStrictEqual(a.hostPorts, b.hostPorts))
   );
 }

@@ -12,6 +12,7 @@ export {
 export { listenersOn, portName } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
 export { changesOf } from "./kinds.ts";
+export { addressedTasks, hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
 export {
   acceptsTasks,
   hasLeft,

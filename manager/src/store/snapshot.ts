@@ -125,6 +125,7 @@ function readTask(tables: Tables, group: TaskGroup, task: Task): TaskRow {
   row.createdAt = task.meta?.createdAt ?? 0;
   row.updatedAt = task.meta?.updatedAt ?? 0;
   row.runningSince = task.runningSince;
+  row.promotedAt = task.promotedAt ?? 0;
   row.madeBy = tables.internCause(task.madeBy);
   row.stoppedBy = tables.internCause(task.stoppedBy);
   if (task.genericResources.length > 0) row.genericResources = freeze(task.genericResources);
@@ -138,6 +139,7 @@ function readTask(tables: Tables, group: TaskGroup, task: Task): TaskRow {
     row.containerId = status.containerId;
     row.pid = status.pid;
     row.exitCode = status.exitCode;
+    row.checkExit = status.checkExit;
     if (status.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
   }
   row.attach(tables.taskNetworksOf(group, task.attachments), task.attachments);

@@ -55,6 +55,10 @@ export class TaskRow {
   containerId = "";
   pid = 0;
   exitCode = 0;
+  /** The last exit status of a member's check. */
+  checkExit: number | undefined = undefined;
+  /** The log index at which it began to pass that check after it had not; 0: it does not pass, or always has. */
+  promotedAt = 0;
   hostPorts: PortConfig[] = NO_PORTS;
   genericResources: GenericResource[] = NO_RESOURCES;
   taskNetworks: readonly TaskNetwork[] = NO_NETWORKS;
@@ -125,11 +129,13 @@ export class TaskRow {
         pid: this.pid,
         exitCode: this.exitCode,
         hostPorts: this.hostPorts,
+        checkExit: this.checkExit,
       },
       attachments: this.attachments(),
       ports: this.group.ports,
       jobIteration: this.group.jobIteration,
       runningSince: this.runningSince,
+      promotedAt: this.promotedAt || undefined,
       genericResources: this.genericResources,
       volumes: {},
       madeBy: this.madeBy,

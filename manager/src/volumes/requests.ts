@@ -75,6 +75,7 @@ export function volumeWarnings(
 
 /** Where the spec asks for two tasks that write to one volume. */
 function sharingWarnings(spec: ServiceSpec): string[] {
+  if (spec.task?.members) return [];
   const written = dataMounts(spec).filter(({ readOnly }) => !readOnly);
   const isStartFirst = spec.update?.order === "start-first" || spec.rollback?.order === "start-first";
   const isOnePerNode = spec.task?.placement?.maxReplicas === 1;

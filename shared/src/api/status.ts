@@ -10,6 +10,8 @@ export type ProblemKind =
   | "address-lost"
   | "replicas-missing"
   | "crash-loop"
+  | "member-waits"
+  | "member-address"
   | "at-maximum"
   | "load-unknown"
   | "update-failed"

@@ -20,6 +20,8 @@ export interface ServiceVerdict {
   Update?: { Rollback: boolean; Ready: number } | undefined;
   /** What `UpdateStatus` of the service says, if the state is `paused` or `rolled-back`. */
   UpdateFailure?: { Rollback: boolean; Message: string } | undefined;
+  /** While members are missing: which, and the nodes of the others, which must not be disturbed. */
+  MissingMembers?: { Text: string; NodeIDs: string[] } | undefined;
 }
 
 /** One line of `GET /creel/verdicts`. It has everything that was asked for, but what does not exist. */

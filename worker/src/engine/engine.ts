@@ -147,6 +147,12 @@ export function workerEngine(
     },
     removeNetwork: async (id) => void (await networks.remove({ id })),
     applyEndpoints: async (request) => void (await networks.apply(request)),
+    async silentNodes() {
+      const { paths } = await networks.tryPaths({}, { timeoutMs: 10_000 });
+      return paths
+        .filter(({ wasSilent, passed }) => wasSilent && passed === 0)
+        .map((path) => path.dataPathAddr);
+    },
     watchContainers(onChange, signal, onUnresponsive) {
       void watch(client, onChange, signal, onUnresponsive, clock, logger);
     },

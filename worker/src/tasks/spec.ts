@@ -2,6 +2,7 @@ import { isDeviceKind, isDeviceName } from "@creel/shared/devices";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
+import { hostnameTemplate } from "@creel/shared/members";
 import { GATEWAY_BRIDGE } from "@creel/shared/owners";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import {
@@ -72,7 +73,11 @@ export function containerSpec(
     workingDir: container.dir,
     user: container.user,
     groups: container.groups,
-    hostname: expandName(container.hostname, context, "hostname"),
+    hostname: expandName(
+      hostnameTemplate(task.serviceName, task.serviceLabels, task.spec),
+      context,
+      "hostname",
+    ),
     domainname: options?.domainname,
     tty: container.tty,
     stdinOnce: options?.startedByClient,

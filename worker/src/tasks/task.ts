@@ -5,6 +5,7 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
 import { CONTAINER_GONE, type End, failed, shutdownBefore, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
+import { watchMember } from "./member-check.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
@@ -30,6 +31,8 @@ export class TaskRunner {
   readonly #readiness: Readiness;
   /** Aborts when the task is to stop. */
   readonly #unwanted = new AbortController();
+  /** Aborts when it has ended. Exists once the check of a member has begun. */
+  #checks: AbortController | undefined;
   #task: Task;
   #state: TaskState;
   #status: TaskStatus | undefined;
@@ -79,7 +82,9 @@ export class TaskRunner {
     this.#task = task;
     if (this.#isUnwanted) this.#unwanted.abort(UNWANTED);
     // Managers that were restored from a backup have forgotten reports which they had acknowledged.
-    if (this.#status && (task.status?.state ?? 0) < this.#state) this.#env.report(task.id, this.#status);
+    const isForgotten =
+      (task.status?.state ?? 0) < this.#state || task.status?.checkExit !== this.#status?.checkExit;
+    if (this.#status && isForgotten) this.#env.report(task.id, this.#status);
     this.#changed();
   }
 
@@ -113,6 +118,7 @@ export class TaskRunner {
           });
     this.#ending = true;
     this.#readiness.end();
+    this.#checks?.abort();
     const hasExited = end?.exitCode !== undefined;
     // After an exit, this waits for a `docker restart` that is under way, and ends what it has started.
     if (this.#containerId !== "" && (end || !this.hadEnded))
@@ -157,7 +163,20 @@ export class TaskRunner {
       log: this.#log.bind(this),
       stopContainer: this.#stopContainer.bind(this),
     });
+    this.#beginChecks();
     return await supervision.watch();
+  }
+
+  /** From the moment at which a member is healthy, each change of its check's result is reported. */
+  #beginChecks(): void {
+    const command = this.#task.spec?.members?.check ?? [];
+    if (this.#checks || command.length === 0 || this.#state !== TaskState.TASK_STATE_RUNNING) return;
+    this.#checks = new AbortController();
+    void watchMember(this.#env, this.#containerId, command, this.#checks.signal, (checkExit) => {
+      if (!this.#status || this.#status.checkExit === checkExit) return;
+      this.#status = { ...this.#status, checkExit };
+      this.#env.report(this.#task.id, this.#status);
+    });
   }
 
   get #awaitsManagers(): boolean {
@@ -260,6 +279,7 @@ export class TaskRunner {
       hostPorts: this.#task.ports.filter((port) => port.publishMode === "host"),
     };
     this.#env.report(this.#task.id, this.#status);
+    this.#beginChecks();
   }
 
   /** Removes a container that was never started if it has secrets: the engine deletes secrets only when a container exits. */

@@ -19,7 +19,7 @@ import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
 import { type Package, packageFor } from "../../machines/package.ts";
 import { loadPackages, packageOption } from "../../machines/package-sources.ts";
 import { MachineLines, type Report, waitUntilWell } from "../../machines/progress.ts";
-import { lostTasks, servicesOf } from "../../machines/services.ts";
+import { lostTasks, neededMember, servicesOf } from "../../machines/services.ts";
 import { parseDuration } from "../../options/values.ts";
 import { plural } from "../../output/format.ts";
 import { compareNatural } from "../../output/natural-order.ts";
@@ -121,6 +121,7 @@ async function upgradeAll(
   for (const step of due)
     await lines.on(step.machine.name, async (report) => {
       const cluster = clusterFor(step);
+      await awaitMembers(cluster, step, waits.timeoutMs, report);
       await withoutTraffic(cluster, step, waits, report, () =>
         upgradeNode(cluster, step, waits.timeoutMs, report),
       );
@@ -151,6 +152,29 @@ async function examine(machine: Machine, packages: Package[], report: Report): P
       `${machine.name} runs ${info.ServerVersion}, and ${pack.source} has the older ${pack.version}: give a newer package`,
     );
   return { machine, facts, info, package: pack };
+}
+
+/** Waits while the node has a member of a service that lacks another one. */
+async function awaitMembers(
+  cluster: Client,
+  { info, machine }: Step,
+  timeoutMs: number,
+  report: Report,
+): Promise<void> {
+  if (!info) return;
+  let shown: string | undefined;
+  const problem = async (): Promise<string | undefined> => {
+    const text = neededMember(await servicesOf(cluster), info.Swarm.NodeID);
+    if (text && text !== shown) report(`waiting, as ${text}`);
+    shown = text;
+    return text;
+  };
+  await waitUntilWell(
+    cluster,
+    timeoutMs,
+    problem,
+    (text) => `the upgrade stops before ${machine.name}, because ${text}`,
+  );
 }
 
 /** Keeps a load balancer away from the node during `work`. After a failure the pause runs out by itself. */

@@ -14,7 +14,7 @@ import {
 import { promote } from "../../machines/joining.ts";
 import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
 import { waitUntilWell } from "../../machines/progress.ts";
-import { lostTasks, servicesOf } from "../../machines/services.ts";
+import { lostTasks, neededMember, servicesOf } from "../../machines/services.ts";
 import { parseDuration } from "../../options/values.ts";
 import { Client } from "../../rest/client.ts";
 import { targetUrl } from "../../ssh/target.ts";
@@ -160,7 +160,10 @@ async function drain(
   const unfinished = async (): Promise<string | undefined> => {
     const tasks = Status.State === "ready" ? await client.call("GET /tasks", { query }) : [];
     if (tasks.some((task) => LIVE.includes(task.Status.State)))
-      return `tasks still run there: see creel node ps ${Description.Hostname}`;
+      return (
+        neededMember(await servicesOf(client), id) ??
+        `tasks still run there: see creel node ps ${Description.Hostname}`
+      );
     return lostTasks(before, await servicesOf(client));
   };
   await waitUntilWell(

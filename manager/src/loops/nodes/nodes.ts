@@ -15,6 +15,7 @@ import {
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { handoverOf, replacementState } from "../handover.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
+import { memberWait } from "../member-turns.ts";
 import { SlotFinder } from "../slots.ts";
 import { awaitedUntil } from "./awaited-runs.ts";
 import { MisplacedTasks } from "./misplaced-tasks.ts";
@@ -132,7 +133,7 @@ function moveTasks(
   const stop: string[] = [];
   const actions: Action[] = [];
   for (const task of tasks) {
-    if (!isWanted(task) || isFinished(task)) continue;
+    if (!isWanted(task) || isFinished(task) || memberWait(view, task, context.now)) continue;
     const handover = handoverOf(view, finder, task, context.now);
     if (!handover || task.state < TaskState.TASK_STATE_RUNNING) {
       stop.push(task.id);

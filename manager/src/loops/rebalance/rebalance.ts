@@ -1,7 +1,14 @@
 import { append, type Millis } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Move, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isLive, isUpdating, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
+import {
+  hasMembers,
+  isLive,
+  isUpdating,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../store/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { type Handover, handoverOf, replacementState } from "../handover.ts";
 import type { Loop, LoopContext } from "../loop.ts";
@@ -53,6 +60,8 @@ class Round {
     // the scheduler has found no better node after all
     const wanted = handover.replacements.filter(isWanted);
     if (wanted.some(({ nodeId }) => nodeId === task.nodeId)) return this.cancel(wanted);
+    // it has become a member since the move was planned
+    if (hasMembers(this.view.service(task.serviceId))) return this.cancel(wanted);
     switch (handover.state) {
       case "none":
         this.waiting.push(task);

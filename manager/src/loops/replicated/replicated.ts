@@ -2,6 +2,7 @@ import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
+  hasMembers,
   isAsleep,
   isReplicated,
   isUnavailable,
@@ -57,7 +58,9 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
     if (filled.size + slots.length < replicas) heldBack.add(service.id);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
   }
-  const surplus = filled.size > replicas ? pickSurplus(filled, filled.size - replicas) : [];
+  // members are known to each other by their numbers, so the last ones go
+  const pick = hasMembers(service) ? lastSlots : pickSurplus;
+  const surplus = filled.size > replicas ? pick(filled, filled.size - replicas) : [];
   const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
     .filter((t) => t.desiredState < TaskState.TASK_STATE_REMOVE)
     .map((t) => t.id);
@@ -94,6 +97,10 @@ function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]
   const slots = [...lost].sort((a, b) => a - b).slice(0, count);
   for (let slot = 1; slots.length < count; slot++) if (!filled.has(slot) && !lost.has(slot)) slots.push(slot);
   return slots;
+}
+
+function lastSlots(filled: Map<number, TaskRecord[]>, count: number): number[] {
+  return [...filled.keys()].sort((a, b) => b - a).slice(0, count);
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { Service, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { keepsOld, startsBeside } from "../../store/mod.ts";
+import { hasMembers, keepsOld, startsBeside } from "../../store/mod.ts";
 
 /** Update settings with defaults applied. */
 export interface UpdateSettings {
@@ -29,13 +29,17 @@ export function updateSettings(service: Service, probation?: Probation): UpdateS
   const config = (isRollback(service) ? service.spec?.rollback : service.spec?.update) ?? DEFAULTS;
   const action = config.failureAction;
   return {
-    parallelism: config.parallelism === 0 ? Number.POSITIVE_INFINITY : config.parallelism,
+    // members have turns instead
+    parallelism:
+      config.parallelism === 0 || hasMembers(service) ? Number.POSITIVE_INFINITY : config.parallelism,
     delay: config.delay,
     monitor: config.monitor || DEFAULTS.monitor,
     failureAction:
       action === "continue" || (action === "rollback" && !isRollback(service)) ? action : "pause",
     maxFailureRatio: config.maxFailureRatio,
-    startFirst: config.order === "start-first" || (probation !== undefined && startsBeside(probation)),
+    startFirst:
+      (config.order === "start-first" && !hasMembers(service)) ||
+      (probation !== undefined && startsBeside(probation)),
     keepsOld: keepsOld(probation),
   };
 }

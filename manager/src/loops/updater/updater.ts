@@ -10,7 +10,9 @@ import {
 import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import {
+  acceptsTraffic,
   baselineTasks,
+  hasMembers,
   isGlobal,
   isReplicated,
   isUpdating,
@@ -23,6 +25,7 @@ import {
 import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
+import { memberWait, rosterOf } from "../member-turns.ts";
 import { slotsOf } from "../slots.ts";
 import { type Failure, faultOf, isBadEnd, withdraw } from "./failures.ts";
 import { failureOfTrial, trialUntil, withoutOpenPorts } from "./port-trial.ts";
@@ -101,7 +104,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
     baselineTasks(view, service, probation).length > 0
   )
     return { actions: [] };
-  return updateSlots(service, settings, slots, outdated, context);
+  return updateSlots(view, service, settings, slots, outdated, context);
 }
 
 const isRemoved = ({ desiredState }: TaskRecord): boolean => desiredState === TaskState.TASK_STATE_REMOVE;
@@ -136,6 +139,7 @@ function start(service: Service, now: Millis): Action {
 
 /** Creates new tasks for as many slots as the parallelism allows, and stops old tasks whose replacements are ready. */
 function updateSlots(
+  view: StoreView,
   service: Service,
   settings: UpdateSettings,
   slots: SlotState[],
@@ -146,20 +150,33 @@ function updateSlots(
     .map((s) => busyUntil(s, settings.delay, settings.keepsOld))
     .filter((until) => until > now);
   const free = Math.max(0, settings.parallelism - busy.length);
-  const replacement: NewTask[] = outdated.slice(0, free).map(({ key }) => ({
-    id: newId(),
-    slot: typeof key === "number" ? key : 0,
-    nodeId: typeof key === "string" ? key : "",
-    desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
-  }));
-  const stop = slots.filter((s) => mayStopOld(s, settings)).flatMap((s) => s.old.map((t) => t.id));
+  const isDelayed =
+    hasMembers(service) && slots.some((s) => s.old.length === 0 && busyUntil(s, settings.delay) > now);
+  // the task that follows a drain or a move has the new spec too
+  const isLeaving = (member: TaskRecord) =>
+    hasMembers(service) &&
+    rosterOf(view, service).turns.some(({ task, reason }) => task === member && reason !== "update");
+  const hasTurn = ({ old }: SlotState) =>
+    !old.some((task) => memberWait(view, task, now) || (isDelayed && acceptsTraffic(task)));
+  const replacement: NewTask[] = outdated
+    .filter((s) => hasTurn(s) && !s.old.some(isLeaving))
+    .slice(0, free)
+    .map(({ key }) => ({
+      id: newId(),
+      slot: typeof key === "number" ? key : 0,
+      nodeId: typeof key === "string" ? key : "",
+      desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
+    }));
+  const stop = slots
+    .filter((s) => mayStopOld(s, settings) && hasTurn(s))
+    .flatMap((s) => s.old.map((t) => t.id));
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
   const actions = [
     ...createTasks(service.id, replacement, cause),
     ...setDesiredState(stop, TaskState.TASK_STATE_SHUTDOWN, cause),
   ];
   const timeouts = slots.map((s) => s.unreachableUntil).filter((until) => until > now);
-  const next = minOf([...(outdated.length > replacement.length ? busy : []), ...timeouts]);
+  const next = minOf([...(outdated.length > replacement.length || isDelayed ? busy : []), ...timeouts]);
   return Number.isFinite(next) ? { actions, wakeAt: next } : { actions };
 }
 

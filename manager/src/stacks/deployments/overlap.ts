@@ -39,6 +39,7 @@ function isExclusive({ task, update, labels, endpoint }: ServiceSpec): boolean {
   return Boolean(
     update?.order === "stop-first" ||
       labels[ORDER_LABEL] === "stop-first" ||
+      task?.members ||
       task?.hostNetwork ||
       endpoint?.ports.some(({ publishMode }) => publishMode === "host") ||
       task?.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS]) ||

@@ -1391,8 +1391,8 @@ export interface Task {
   limits?:
     | TaskLimits
     | undefined;
-  /** store: the log index from which on it has passed the check of its `members` */
-  passingSince?: number | undefined;
+  /** store: the log index at which it began to pass the check of its `members`, after it had not */
+  promotedAt?: number | undefined;
 }
 
 export interface Task_ServiceLabelsEntry {
@@ -12125,7 +12125,7 @@ function createBaseTask(): Task {
     genericResources: [],
     volumes: {},
     limits: undefined,
-    passingSince: undefined,
+    promotedAt: undefined,
   };
 }
 
@@ -12191,8 +12191,8 @@ export const Task: MessageFns<Task> = {
     if (message.limits !== undefined) {
       TaskLimits.encode(message.limits, writer.uint32(1522).fork()).join();
     }
-    if (message.passingSince !== undefined) {
-      writer.uint32(432).int64(message.passingSince);
+    if (message.promotedAt !== undefined) {
+      writer.uint32(432).int64(message.promotedAt);
     }
     return writer;
   },
@@ -12381,7 +12381,7 @@ export const Task: MessageFns<Task> = {
               break;
             }
 
-            message.passingSince = longToNumber(reader.int64());
+            message.promotedAt = longToNumber(reader.int64());
             continue;
           }
         }
@@ -12501,10 +12501,10 @@ export const Task: MessageFns<Task> = {
         )
         : {},
       limits: isSet(object.limits) ? TaskLimits.fromJSON(object.limits) : undefined,
-      passingSince: isSet(object.passingSince)
-        ? globalThis.Number(object.passingSince)
-        : isSet(object.passing_since)
-        ? globalThis.Number(object.passing_since)
+      promotedAt: isSet(object.promotedAt)
+        ? globalThis.Number(object.promotedAt)
+        : isSet(object.promoted_at)
+        ? globalThis.Number(object.promoted_at)
         : undefined,
     };
   },
@@ -12583,8 +12583,8 @@ export const Task: MessageFns<Task> = {
     if (message.limits !== undefined) {
       obj.limits = TaskLimits.toJSON(message.limits);
     }
-    if (message.passingSince !== undefined) {
-      obj.passingSince = Math.round(message.passingSince);
+    if (message.promotedAt !== undefined) {
+      obj.promotedAt = Math.round(message.promotedAt);
     }
     return obj;
   },
@@ -12638,7 +12638,7 @@ export const Task: MessageFns<Task> = {
     message.limits = (object.limits !== undefined && object.limits !== null)
       ? TaskLimits.fromPartial(object.limits)
       : undefined;
-    message.passingSince = object.passingSince ?? undefined;
+    message.promotedAt = object.promotedAt ?? undefined;
     return message;
   },
 };

@@ -1,0 +1,36 @@
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CHECK_FAILURES } from "@creel/shared/members";
+import { memberNames } from "../loops/member-turns.ts";
+import { acceptsTraffic, addressedTasks, hasMemberCheck, type StoreView } from "../store/mod.ts";
+
+const RESULTS: Record<number, string> = {
+  [CHECK_FAILURES.timeout]: "does not end in time",
+  [CHECK_FAILURES.notStarted]: "cannot be started",
+  126: "ends with status 126: its program cannot be run",
+  127: "ends with status 127: the image lacks its program",
+};
+const MAX_RESULTS = 5;
+
+/** Whether the service is to have members, and its check gives the address to none of them. */
+export function lacksAddress(view: StoreView, service: Service): boolean {
+  const { mode } = service.spec;
+  const replicas = mode?.$case === "replicated" ? mode.value.replicas : 0;
+  return hasMemberCheck(service) && replicas > 0 && addressedTasks(view, service).length === 0;
+}
+
+/** How the checks of the healthy members end, a line for each result. */
+export function checkResults(view: StoreView, service: Service): string[] {
+  const healthy = view.recordsOfService(service.id).filter(acceptsTraffic);
+  return [...Map.groupBy(healthy, ({ checkExit }) => checkExit)]
+    .slice(0, MAX_RESULTS)
+    .map(([exit, tasks]) => {
+      const result = exit === undefined ? "has not run yet" : (RESULTS[exit] ?? `ends with status ${exit}`);
+      const slots = tasks.map(({ slot }) => slot).sort((a, b) => a - b);
+      return `the check of ${memberNames(service, slots)} ${result}`;
+    });
+}
+
+/** Why no member has the address. */
+export function unaddressedText(view: StoreView, service: Service): string {
+  return `no member has the service's address: ${checkResults(view, service).join("; ") || "none is healthy"}`;
+}

@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { verdictOf } from "../../src/causes/verdict.ts";
+import { Endpoints } from "../../src/dispatcher/endpoints.ts";
+import { memberFindings } from "../../src/members/describe.ts";
+import { fullChange, isLive } from "../../src/store/mod.ts";
+import { MemberSim } from "./support.ts";
+
+/** Follows the endpoint table as the dispatcher does; the function gives the tasks' addresses behind a name. */
+function resolver(sim: MemberSim): (name: string) => string[] {
+  const endpoints = new Endpoints();
+  endpoints.apply(fullChange(sim.view.index, sim.now), sim.view);
+  sim.onApply = (view, changed) => endpoints.apply(changed, view);
+  return (name) =>
+    (endpoints.table("net")?.delta("n1", undefined)?.set ?? []).flatMap(({ names, backends }) =>
+      backends.filter((each) => [...names, ...each.names].includes(name)).map(({ address }) => address),
+    );
+}
+
+const addressOf = (sim: MemberSim, slot: number) =>
+  sim.view
+    .recordsOfService("db")
+    .filter((task) => isLive(task) && task.slot === slot)
+    .flatMap((task) => task.attachments().map(({ address }) => address));
+
+const summaries = (sim: MemberSim) =>
+  memberFindings({ view: sim.view, now: sim.now, sources: [] }).map(({ Summary }) => Summary);
+
+describe("the names and the address of members", () => {
+  it("a name resolves before its member is healthy, and leads to its next task", () => {
+    const sim = new MemberSim(3, { replicas: 0 });
+    const resolve = resolver(sim);
+    sim.deploy();
+    sim.settle();
+    assert.ok(sim.view.recordsOfService("db").every(({ state }) => state < TaskState.TASK_STATE_RUNNING));
+    const first = addressOf(sim, 2);
+    assert.deepEqual([resolve("db-2"), resolve("pg-2"), resolve("db"), first.length], [first, first, [], 1]);
+    sim.run(10_000);
+    sim.fail(sim.member(2).id);
+    sim.run(20_000);
+    assert.notDeepEqual(addressOf(sim, 2), first);
+    assert.deepEqual(resolve("db-2"), addressOf(sim, 2));
+    sim.deploy({ replicas: 1 });
+    sim.run(10_000);
+    assert.deepEqual(resolve("db-2"), []);
+  });
+
+  it("leads to the last to be promoted alone, and tasks.NAME to all", () => {
+    const sim = new MemberSim();
+    const resolve = resolver(sim);
+    sim.promote(1);
+    assert.deepEqual(resolve("db"), addressOf(sim, 1));
+    sim.promote(2);
+    assert.deepEqual([resolve("db"), resolve("tasks.db").length], [addressOf(sim, 2), 3]);
+    assert.deepEqual(summaries(sim), ["db has several primaries"]);
+    sim.check(1, 1);
+    assert.deepEqual(summaries(sim), []);
+    assert.match(sim.why(), /db-2 on host-n\d has the service's address/);
+  });
+
+  it("stays with the primary when another member starts as one", () => {
+    const sim = new MemberSim();
+    sim.check(2, 0);
+    sim.fail(sim.member(1).id);
+    sim.run(20_000);
+    sim.check(1, 0);
+    assert.deepEqual(sim.addressed, [2]);
+  });
+
+  it("leads to all that pass a check that is not for a primary", () => {
+    const sim = new MemberSim(3, { members: { check: ["is-replica"], hasPrimary: false } });
+    for (const slot of [1, 3]) sim.promote(slot);
+    assert.deepEqual(sim.addressed.sort(), [1, 3]);
+  });
+
+  it("stays open while a service gets its check", () => {
+    const sim = new MemberSim(3, { members: { check: [], hasPrimary: false } });
+    sim.deploy();
+    assert.equal(sim.addressed.length, 3);
+  });
+
+  it("is a problem when it leads nowhere, and the service has not converged", () => {
+    const sim = new MemberSim();
+    for (const slot of [1, 2, 3]) sim.check(slot, 127);
+    const verdict = () => sim.view.services().map((service) => verdictOf(sim.view, service, sim.now))[0];
+    assert.deepEqual([verdict()?.state, verdict()?.cause?.code], ["converging", "no-member"]);
+    assert.deepEqual(summaries(sim), ["the address of db leads to no member"]);
+    assert.match(
+      sim.why(),
+      /the check of db-1, db-2, db-3 ends with status 127: the image lacks its program/,
+    );
+    sim.check(2, 0);
+    assert.equal(verdict()?.state, "converged");
+  });
+});

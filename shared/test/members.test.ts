@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { memberName, membersIn } from "../src/members.ts";
+import { STACK_LABEL } from "../src/stack.ts";
+
+const read = (labels: Record<string, string>) =>
+  membersIn({ labels: { "creel.members": "true", ...labels } });
+
+describe("the labels of members", () => {
+  it("are those of the service or its containers", () => {
+    const task = { container: { labels: { "creel.members": "true" } } };
+    assert.deepEqual(membersIn({ labels: {}, task }), { check: [], hasPrimary: false });
+    assert.equal(membersIn({ labels: { "creel.members": "false" }, task }), undefined);
+  });
+
+  it("have a check for the shell, or as a list", () => {
+    assert.deepEqual(read({ "creel.members.primary": "[ -e /p ]" }), {
+      check: ["/bin/sh", "-c", "[ -e /p ]"],
+      hasPrimary: true,
+    });
+    assert.deepEqual(read({ "creel.members.serving": '["/ask", "-q"]' }), {
+      check: ["/ask", "-q"],
+      hasPrimary: false,
+    });
+  });
+
+  it("are refused if they are wrong", () => {
+    assert.throws(() => read({ "creel.members": "3" }), /use true or false/);
+    assert.throws(() => read({ "creel.members.leader": "x" }), /unknown label creel.members.leader/);
+    assert.throws(() => read({ "creel.members.primary": " " }), /give a command/);
+    assert.throws(() => read({ "creel.members.primary": "a", "creel.members.serving": "b" }), /use either/);
+    assert.throws(
+      () => membersIn({ labels: { "creel.members.primary": "a" } }),
+      /needs the label creel.members/,
+    );
+  });
+
+  it("give names without the stack's", () => {
+    assert.equal(memberName("shop_db", { [STACK_LABEL]: "shop" }, 2), "db-2");
+    assert.equal(memberName("shop_db", {}, 2), "shop_db-2");
+  });
+});

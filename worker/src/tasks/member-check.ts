@@ -1,0 +1,53 @@
+import { Backoff, messageOf, sleep } from "@creel/shared";
+import { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { CHECK_FAILURES } from "@creel/shared/members";
+import type { RunnerEnvironment } from "./environment.ts";
+
+const PAUSE_MS = 500;
+const TIMEOUT_MS = 5_000;
+/** A check that hangs cannot be ended. The next one waits for it, longer each time, so that they do not pile up. */
+const HANG_MS = { first: 2 * TIMEOUT_MS, most: 3_600_000 };
+
+/** Runs a member's check again and again until `ended` aborts, and tells each exit status. Never rejects. */
+export async function watchMember(
+  { engine, calls, clock, logger, signal }: RunnerEnvironment,
+  containerId: string,
+  command: string[],
+  ended: AbortSignal,
+  tell: (exit: number) => void,
+): Promise<void> {
+  const stopped = AbortSignal.any([signal, ended]);
+  const hook = Hook.fromPartial({ command });
+  const hangs = new Backoff(HANG_MS.first, HANG_MS.most);
+  const tellUnlessStopped = (exit: number) => stopped.aborted || tell(exit);
+
+  async function run(): Promise<number> {
+    const givenUp = new AbortController();
+    const timers = [
+      clock.after(TIMEOUT_MS, () => {
+        tellUnlessStopped(CHECK_FAILURES.timeout);
+        timers.push(clock.after(hangs.next(), () => givenUp.abort()));
+      }),
+    ];
+    try {
+      const { exitCode } = await engine.exec(containerId, hook, givenUp.signal);
+      hangs.reset();
+      return exitCode;
+    } catch (error) {
+      if (givenUp.signal.aborted) return CHECK_FAILURES.timeout;
+      throw error;
+    } finally {
+      for (const timer of timers) timer.cancel();
+    }
+  }
+
+  while (!stopped.aborted) {
+    // while the engine restarts, the last result stands
+    const exit = await calls.retry(run).catch((error: unknown) => {
+      logger.debug({ container: containerId, error: messageOf(error) }, "could not run a member's check");
+      return CHECK_FAILURES.notStarted;
+    });
+    tellUnlessStopped(exit);
+    await sleep(clock, PAUSE_MS, stopped);
+  }
+}
