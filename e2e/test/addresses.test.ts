@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { removeContainers } from "../src/cleanup.ts";
 import { creel, docker } from "../src/cli.ts";
 import { createCluster, joinCluster, leaveCluster } from "../src/cluster-setup.ts";
+import { killProgram } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
@@ -168,6 +170,60 @@ describe("subnets and addresses", function () {
       ])
         assert.match(await attach(`--ip 10.70.0.${host} `), new RegExp(`is in use: ${owner} has it`));
       assert.match(await attach(""), /no address is left on network small \(10\.70\.0\.0\/29\)/);
+    });
+
+    it("get a second subnet when they fill, while old and new tasks answer", async () => {
+      const { lab } = fixture;
+      await run(
+        `swarm init --advertise-addr ${lab.node("node1").address} --default-addr-pool-mask-length 28`,
+      );
+      await joinCluster(lab, "node2", "worker");
+      await run("network create -d overlay --attachable --ipv6 app");
+      await run("service create -q --name web --replicas 2 --network app -p 8080:8080 whoami");
+      await run("run -d --init --name old --network app busybox sleep 1000", "node2");
+      const visit = (address: string) => requestWhoami(address, 8080, 60_000);
+      for (const { address } of lab.nodes)
+        await until("the published port", () => requestWhoami(address, 8080));
+
+      let isScaled = false;
+      const visitors = lab.nodes.map(async ({ address }) => {
+        for (; !isScaled; await delay(20)) await visit(address);
+      });
+      const scaled = run("service scale web=16").finally(() => {
+        isScaled = true;
+      });
+      await Promise.all([scaled, ...visitors]);
+      const subnets = await run("network inspect -f {{range.IPAM.Config}}{{.Subnet}},{{end}} ingress app");
+      assert.match(subnets, /^10\.0\.0\.0\/28,10\.255\.\d+\.0\/18,\n10\.0\.0\.16\/28,10\.255\.\d+\.0\/18,fd/);
+
+      await killProgram(lab, "node2", "engine");
+      await until("a new container", () => run("run -d --init --name new --network app busybox sleep 1000"));
+      const [{ Endpoint }] = JSON.parse(await run("service inspect web"));
+      const vips = Endpoint.VirtualIPs.map(({ Addr }: { Addr: string }) => Addr.split("/")[0]);
+      for (const [client, node] of [
+        ["old", "node2"],
+        ["new", "node1"],
+      ] as const) {
+        for (const host of [
+          vips.find((it: string) => /^10\.0\.0\.1[6-9]/.test(it)),
+          `[${vips.find((it: string) => it.includes(":"))}]`,
+        ]) {
+          const seen = new Set<string>();
+          await until(`all tasks from ${client} at ${host}`, async () => {
+            const script = `for i in $(seq 32); do wget -qO- http://${host}:8080/; done`;
+            const answers = await docker(lab, node).ok("exec", client, "sh", "-c", script);
+            for (const name of answers.match(/^hostname: .*/gm) ?? []) seen.add(name);
+            return seen.size === 16;
+          });
+        }
+      }
+      for (const { name, address } of lab.nodes) {
+        const seen = new Set<string>();
+        await until(`all tasks through ${name}`, async () => {
+          for (let i = 0; i < 16; i++) seen.add((await requestWhoami(address, 8080)).hostname ?? "");
+          return seen.size >= 16;
+        });
+      }
     });
   });
 });

@@ -72,6 +72,9 @@ export const TRAFFIC_PAUSES: Feature = { what: "pausing a node's traffic", level
 /** Replicas that follow a rule, and the nodes' numbers for it. */
 export const SCALING: Feature = { what: "a scaling rule", level: 3, everywhere: true, service: validRuleOf };
 
+/** Networks that get more addresses when they fill. */
+export const SECOND_SUBNETS: Feature = { what: "a network with two subnets", level: 3, everywhere: true };
+
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {
   what: "a secret with a driver",

@@ -5,17 +5,23 @@ import type { NetworkSpec } from "./gen/creel/cluster/v1/objects.ts";
 
 interface Subnets {
   subnet: string;
+  secondSubnet?: string | undefined;
   spec?: Partial<Pick<NetworkSpec, "subnet6" | "noIpv4">> | undefined;
 }
 
+/** A network's subnets of IPv4. */
+export function subnetsOf({ subnet, secondSubnet }: Subnets): string[] {
+  return secondSubnet ? [subnet, secondSubnet] : [subnet];
+}
+
 /** The IPv6 address that comes with an IPv4 address; empty if there is none. */
-export function ipv6Of({ subnet, spec }: Subnets, address: string): string {
-  return translate(address, subnet, spec?.subnet6 ?? "");
+export function ipv6Of(network: Subnets, address: string): string {
+  return translate(address, subnetsOf(network), [network.spec?.subnet6 ?? ""]);
 }
 
 /** The IPv4 address that an IPv6 address comes with; empty if there is none. */
-export function ipv4Of({ subnet, spec }: Subnets, address: string): string {
-  return translate(address, spec?.subnet6 ?? "", subnet);
+export function ipv4Of(network: Subnets, address: string): string {
+  return translate(address, [network.spec?.subnet6 ?? ""], subnetsOf(network));
 }
 
 /** The IPv4 address to allocate for a requested address of either version; empty if there is none. */
@@ -32,7 +38,7 @@ export function addressesOf(network: Subnets | undefined, address: string): [str
 
 /** Whether the text is an address of the subnet. */
 export function isInSubnet(address: string, subnet: string): boolean {
-  return translate(address, subnet, subnet) !== "";
+  return translate(address, [subnet], [subnet]) !== "";
 }
 
 /** A subnet of either version of IP, as numbers. */
@@ -70,12 +76,19 @@ function toNumber(address: ipaddr.IPv4 | ipaddr.IPv6): bigint {
   return address.toByteArray().reduce((number, byte) => (number << 8n) | BigInt(byte), 0n);
 }
 
-function translate(address: string, fromSubnet: string, toSubnet: string): string {
-  const to = parseRange(toSubnet);
-  const from = to && parseRange(fromSubnet);
-  if (!to || !from || !ipaddr.isValid(address)) return "";
-  const position = toNumber(ipaddr.parse(address)) - from.first;
-  return position >= 0n && position < from.count && position < to.count
-    ? formatAddress(to.first + position, to.bytes)
-    : "";
+/** The subnets of each list count as one. */
+function translate(address: string, fromSubnets: string[], toSubnets: string[]): string {
+  if (toSubnets[0] === "" || !ipaddr.isValid(address)) return "";
+  const [from = [], to = []] = [fromSubnets, toSubnets].map((all) =>
+    all.flatMap((it) => parseRange(it) ?? []),
+  );
+  const number = toNumber(ipaddr.parse(address));
+  const own = from.find(({ first, count }) => number >= first && number < first + count);
+  if (!own) return "";
+  let position = from.slice(0, from.indexOf(own)).reduce((sum, { count }) => sum + count, number - own.first);
+  for (const { first, count, bytes } of to) {
+    if (position < count) return formatAddress(first + position, bytes);
+    position -= count;
+  }
+  return "";
 }

@@ -69,6 +69,7 @@ export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
     ipRange: spec?.ipRange ?? "",
     auxAddresses: spec?.auxAddresses ?? {},
   });
+  const config4 = network.secondSubnet ? [config, { Subnet: network.secondSubnet }] : [config];
   const config6 = spec?.ipv6 ? [{ Subnet: spec.subnet6, Gateway: ipv6Of(network, network.gateway) }] : [];
   const vni: Record<string, string> =
     network.vni === 0 ? {} : { "com.docker.network.driver.overlay.vxlanid_list": String(network.vni) };
@@ -84,7 +85,7 @@ export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
     IPAM: {
       Driver: "default",
       Options: null,
-      Config: network.subnet === "" ? [] : [...(spec?.noIpv4 ? [] : [config]), ...config6],
+      Config: network.subnet === "" ? [] : [...(spec?.noIpv4 ? [] : config4), ...config6],
     },
     Internal: spec?.internal ?? false,
     Attachable: spec?.attachable ?? false,

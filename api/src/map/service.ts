@@ -10,7 +10,7 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { addressesOf } from "@creel/shared/overlay-addresses";
+import { addressesOf, isInSubnet } from "@creel/shared/overlay-addresses";
 import { fromMillis } from "../http/time.ts";
 import { nonEmpty, nonEmptyMap } from "./empty.ts";
 import { toReservedGeneric } from "./generic-resources.ts";
@@ -26,7 +26,9 @@ const HOST_NETWORK = { target: "host", aliases: [], driverOptions: {} };
 export function withPrefixes(allocated: string, network: Network | undefined): string[] {
   if (allocated === "") return [];
   return addressesOf(network, allocated).map((address) => {
-    const prefix = (address.includes(":") ? network?.spec?.subnet6 : network?.subnet)?.split("/")[1];
+    const { subnet, secondSubnet, spec } = network ?? {};
+    const subnet4 = secondSubnet && isInSubnet(address, secondSubnet) ? secondSubnet : subnet;
+    const prefix = (address.includes(":") ? spec?.subnet6 : subnet4)?.split("/")[1];
     return `${address}/${prefix ?? (address.includes(":") ? 128 : 32)}`;
   });
 }

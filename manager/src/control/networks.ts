@@ -10,6 +10,7 @@ import {
   overlaps,
   parseCidr,
   parseIp,
+  rangesOf,
   type StoreView,
   takenSubnets,
 } from "../store/mod.ts";
@@ -106,10 +107,10 @@ function checkAddresses(spec: NetworkSpec, view: StoreView): void {
     if (size > 29) throw invalid(`the IP range ${ipRange} is too small: use /29 or larger`);
   }
   for (const other of view.networks()) {
-    const taken = parseCidr(other.subnet || (other.spec?.subnet ?? ""));
-    if (taken && overlaps(range, taken)) {
+    const taken = rangesOf(other).find((each) => overlaps(range, each));
+    if (taken) {
       throw new CreelError("conflict", {
-        message: `Pool overlaps with other one on this address space: ${subnet} and network ${other.spec.name} (${other.subnet || other.spec.subnet})`,
+        message: `Pool overlaps with other one on this address space: ${subnet} and network ${other.spec.name} (${formatCidr(taken)})`,
       });
     }
   }

@@ -3,6 +3,7 @@ import {
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
+  SECOND_SUBNETS,
   STORED_KINDS,
 } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -16,6 +17,7 @@ export function requireLevelOfManager(node: Node, level: number, view: StoreView
     ...(kinds.length > 0 ? [{ ...STORED_KINDS, what: `the cluster's data (${kinds.join(", ")})` }] : []),
     ...featuresOfCluster(view.cluster().spec),
     ...view.networks().flatMap(({ spec }) => featuresOfNetwork(spec)),
+    ...(view.networks().some(({ secondSubnet }) => secondSubnet) ? [SECOND_SUBNETS] : []),
     ...view.services().flatMap(({ spec }) => featuresOfService(spec)),
   ].find((feature) => feature.level > level);
   const nodes = hostnameOf(node);

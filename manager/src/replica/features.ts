@@ -6,6 +6,7 @@ import {
   OUTLASTING,
   SCALING,
   SCHEDULES,
+  SECOND_SUBNETS,
   STORED_KINDS,
 } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
@@ -29,6 +30,7 @@ export function featureLevelOf(actions: Action[]): number {
 
 function featuresOfSpec({ kind }: Action): Feature[] {
   if (kind?.$case === "putService") return featuresOfService(kind.value.service?.spec);
+  if (kind?.$case === "allocateNetwork") return kind.value.secondSubnet ? [SECOND_SUBNETS] : [];
   if (kind?.$case === "putNetwork") return featuresOfNetwork(kind.value.network?.spec);
   return kind?.$case === "putCluster" ? featuresOfCluster(kind.value.cluster?.spec) : [];
 }

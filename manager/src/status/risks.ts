@@ -3,6 +3,7 @@
 import type { Risk } from "@creel/shared/api/status";
 import { hostnameOf } from "@creel/shared/node-name";
 import { hasLeft, type StoreView } from "../store/mod.ts";
+import { fullNetworks } from "./full-networks.ts";
 import { clusterSubject, nodeSubject } from "./nodes.ts";
 import type { StatusSource } from "./services.ts";
 
@@ -11,7 +12,10 @@ const MAX_RISKS = 50;
 /** Runs all checks for risks. */
 export function risksOf(view: StoreView, sources: readonly StatusSource[]): Risk[] {
   const ofFeatures = sources.flatMap((source) => source.risks?.(view) ?? []);
-  return [...twoManagers(view), ...sharedHostnames(view), ...ofFeatures].slice(0, MAX_RISKS);
+  return [...twoManagers(view), ...sharedHostnames(view), ...fullNetworks(view), ...ofFeatures].slice(
+    0,
+    MAX_RISKS,
+  );
 }
 
 function twoManagers(view: StoreView): Risk[] {

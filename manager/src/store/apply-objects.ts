@@ -220,5 +220,7 @@ export function allocateNetwork(tx: Transaction, action: AllocateNetwork): Outco
   if (!existing) return deny("no_such_network", { id: action.networkId });
   const { vni, subnet, gateway } = action;
   const encrypted = existing.encrypted || action.encrypted;
-  tx.putNetwork(freeze({ ...existing, meta: metaOf(tx, existing), vni, subnet, gateway, encrypted }));
+  const grown = action.secondSubnet && !existing.secondSubnet ? { secondSubnet: action.secondSubnet } : {};
+  const meta = metaOf(tx, existing);
+  tx.putNetwork(freeze({ ...existing, meta, vni, subnet, gateway, encrypted, ...grown }));
 }

@@ -44,7 +44,7 @@ export {
 export { expectedReplicas, isAsleep, sleepsEndedBy, wantedReplicas } from "./sleep-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
-export { freeSubnet, gatewayOf, takenSubnets } from "./subnets.ts";
+export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";
 export { couldNotStart, errorCodeOf, failedTaskIdOf } from "./task-error.ts";
 export type { TaskGroup, TaskNetwork, TaskRecord } from "./task-row.ts";
 export {

@@ -1,13 +1,20 @@
-import type { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Cidr, formatIp, overlaps, parseCidr } from "./ip.ts";
 import type { StoreView } from "./view.ts";
 
 const DEFAULT_POOLS = ["10.0.0.0/8"];
 const DEFAULT_SUBNET_SIZE = 24;
+/** Room for 16,000 tasks. */
+const SECOND_SUBNET_SIZE = 18;
 
-/** The subnets that networks have or have requested. */
+/** The subnets that a network has or has requested. */
+export function rangesOf({ subnet, secondSubnet = "", spec }: Network): Cidr[] {
+  return [subnet || (spec?.subnet ?? ""), secondSubnet].flatMap((text) => parseCidr(text) ?? []);
+}
+
+/** The same of all networks. */
 export function takenSubnets(view: StoreView): Cidr[] {
-  return view.networks().flatMap(({ subnet, spec }) => parseCidr(subnet || (spec?.subnet ?? "")) ?? []);
+  return view.networks().flatMap(rangesOf);
 }
 
 /**
@@ -15,24 +22,54 @@ export function takenSubnets(view: StoreView): Cidr[] {
  * nodes' routes or, where these cover the pools (a VPN's route to 10.0.0.0/8), at least the nodes' addresses.
  */
 export function freeSubnet(view: StoreView, taken: Cidr[]): Cidr | undefined {
+  const { pools, size } = poolsOf(view);
+  for (const avoided of [...whatToAvoid(view), []]) {
+    const found = firstOutside(pools, size, [...taken, ...avoided]);
+    if (found) return found;
+  }
+  return undefined;
+}
+
+/**
+ * A large subnet for a network that fills, of at most `maxCount` addresses and an eighth of its pool. It is from the end of the pool,
+ * as hosts that it would hide from tasks are mostly at the beginning.
+ */
+export function freeSecondSubnet(view: StoreView, taken: Cidr[], maxCount: number): Cidr | undefined {
+  const { pools, size: usual } = poolsOf(view);
+  for (const avoided of whatToAvoid(view)) {
+    for (let size = Math.min(SECOND_SUBNET_SIZE, usual); size <= usual; size++) {
+      if (2 ** (32 - size) > maxCount) continue;
+      const large = pools.filter((pool) => size === usual || size >= pool.size + 3);
+      const found = firstOutside(large.map(mirrored), size, [...taken, ...avoided].map(mirrored));
+      if (found) return mirrored(found);
+    }
+  }
+  return undefined;
+}
+
+/** The subnet that is as far from the last address as this one is from the first. */
+function mirrored({ base, size }: Cidr): Cidr {
+  return { base: -(base + 2 ** (32 - size)) | 0, size };
+}
+
+function poolsOf(view: StoreView): { pools: Cidr[]; size: number } {
+  const { defaultAddrPool, subnetSize } = view.cluster();
+  const texts = defaultAddrPool.length > 0 ? defaultAddrPool : DEFAULT_POOLS;
+  return { pools: texts.flatMap((text) => parseCidr(text) ?? []), size: subnetSize || DEFAULT_SUBNET_SIZE };
+}
+
+/** The nodes' addresses with their routes, and without them. */
+function whatToAvoid(view: StoreView): Cidr[][] {
   const nodes = view.nodes();
   const addresses = nodes.flatMap(({ dataPathAddr }) => parseCidr(`${dataPathAddr}/32`) ?? []);
   const routed = new Set(nodes.flatMap(({ description }) => description?.routedSubnets ?? []));
-  const routes = [...routed].flatMap((subnet) => parseCidr(subnet) ?? []);
-  return (
-    firstOutside(view, [...taken, ...addresses, ...routes]) ??
-    firstOutside(view, [...taken, ...addresses]) ??
-    firstOutside(view, taken)
-  );
+  return [[...addresses, ...[...routed].flatMap((subnet) => parseCidr(subnet) ?? [])], addresses];
 }
 
-function firstOutside(view: StoreView, taken: Cidr[]): Cidr | undefined {
-  const { defaultAddrPool, subnetSize } = view.cluster();
-  const size = subnetSize || DEFAULT_SUBNET_SIZE;
+function firstOutside(pools: Cidr[], size: number, taken: Cidr[]): Cidr | undefined {
   const ascending = taken.toSorted((a, b) => (a.base >>> 0) - (b.base >>> 0) || a.size - b.size);
-  for (const text of defaultAddrPool.length > 0 ? defaultAddrPool : DEFAULT_POOLS) {
-    const pool = parseCidr(text);
-    if (!pool || pool.size > size) continue;
+  for (const pool of pools) {
+    if (pool.size > size) continue;
     const step = 2 ** (32 - size);
     let next = 0;
     for (let i = 0; i < 2 ** (size - pool.size); ) {

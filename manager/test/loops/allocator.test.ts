@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { fullNetworks } from "../../src/status/full-networks.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aPort, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 
@@ -69,6 +70,7 @@ describe("allocator", () => {
     assert.equal(sim.live("a").length, 4);
     const stuck = () => sim.view.tasksInState(TaskState.TASK_STATE_NEW).map((t) => t.status!.err);
     assert.deepEqual(new Set(stuck()), new Set(["no address is left on network small (10.5.0.0/29)"]));
+    assert.match(fullNetworks(sim.view)[0]!.Summary, /network small has given out 6 of its 6 addresses/);
     sim.service("a", spec(3));
     sim.run(5_000);
     sim.service("b", aServiceSpec("b", 1, { ...onNetwork("w1"), endpoint: { mode: "dnsrr", ports: [] } }));
@@ -77,6 +79,28 @@ describe("allocator", () => {
     sim.service("c", aServiceSpec("c", 1, onNetwork("gone")));
     sim.run(5_000);
     assert.deepEqual(stuck(), ["network gone not found"]);
+  });
+
+  it("gives a network whose subnet it has chosen a second one, and moves no task", () => {
+    const sim = new Sim();
+    sim.nodes("n1");
+    sim.apply(putNetwork(aNetwork("w1", "net")));
+    const addresses = () => sim.live("a").map((task) => task.attachments()[0]!.address);
+    const scale = (replicas: number) => {
+      sim.service("a", aServiceSpec("a", replicas, { ...onNetwork("w1"), endpoint: undefined }));
+      sim.run(5_000);
+    };
+    scale(200);
+    assert.equal(sim.view.network("w1")!.secondSubnet, undefined);
+    const before = addresses();
+    scale(1_000);
+    assert.equal(sim.view.network("w1")!.secondSubnet, "10.255.192.0/18");
+    assert.equal(new Set(addresses()).size, 1_000);
+    assert.deepEqual(
+      before.filter((address) => !addresses().includes(address)),
+      [],
+    );
+    assert.deepEqual(fullNetworks(sim.view), []);
   });
 
   it("allocates addresses of the IP range, except auxiliary ones", () => {

@@ -64,7 +64,13 @@ impl Controller {
             .get(network_id)
             .ok_or_else(|| Error::not_found("network", network_id))?;
         let conflict = |text| Err(Error::new(Kind::Conflict, text));
-        if !network.record.spec.subnet().contains(*address) {
+        if !network
+            .record
+            .spec
+            .subnets()
+            .iter()
+            .any(|it| it.contains(*address))
+        {
             let text = format!("{address} is not in the subnet {}", network.record.spec.subnet());
             return Err(Error::new(Kind::Invalid, text));
         }
@@ -133,7 +139,9 @@ impl Controller {
                 links.enable_hairpin(outer)?;
             }
         }
-        let prefix = network.record.spec.subnet().prefix;
+        let subnets = network.record.spec.subnets();
+        let own = subnets.iter().find(|it| it.contains(endpoint.address));
+        let prefix = own.expect("checked").prefix;
         let inner = sandbox.links.index(&endpoint.ifname)?;
         if !endpoint.no_ipv4 {
             sandbox
@@ -154,6 +162,7 @@ impl Controller {
             sandbox.links.add_address(inner, address, prefix)?;
         }
         sandbox.links.set_up(inner)?;
+        sandbox.route_other_subnets(endpoint, &subnets)?;
         if macvlan.is_none() {
             network.devices.bridge(&mut self.links).1.wait_for_port(&port)?;
         }
@@ -332,12 +341,13 @@ impl Controller {
     /// A sandbox's endpoint on the ingress network, for each of its families.
     fn ingress_endpoints(&self, id: &str) -> Vec<IngressEndpoint> {
         let of_family = |spec: &Spec, family| {
+            let Spec::Overlay(overlay) = spec else { return None };
             let sandbox = self.sandboxes.get(id)?;
             let endpoint = sandbox.endpoint(spec.id())?;
             Some(IngressEndpoint {
                 ifname: endpoint.ifname.clone(),
                 address: endpoint.address_of(family)?,
-                subnet: spec.prefix(family)?,
+                subnets: overlay.prefixes(family),
                 default_source: self
                     .default_route(id, family, None)
                     .and_then(|(e, _)| e.address_of(family)),

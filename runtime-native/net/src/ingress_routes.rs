@@ -42,6 +42,7 @@ pub(crate) struct HostIngress {
     /// The subnet.
     pub(crate) network: IpAddr,
     pub(crate) prefix: u8,
+    pub(crate) second_subnet: Option<Subnet>,
     /// The IPv4 subnet, which limits the number of addresses.
     pub(crate) pool: Subnet,
 }
@@ -76,8 +77,10 @@ pub(crate) fn update(
 ) -> Result<()> {
     for interface in interfaces {
         let index = links.index(&interface.name)?;
-        let subnet = (interface.network, interface.prefix);
-        links.add_ip_route(Some(subnet), None, index, Some(TABLE))?;
+        let second = interface.second_subnet.map(|it| (it.network.into(), it.prefix));
+        for subnet in [(interface.network, interface.prefix)].into_iter().chain(second) {
+            links.add_ip_route(Some(subnet), None, index, Some(TABLE))?;
+        }
     }
     let (foreign, mut present): (Vec<_>, Vec<_>) = rules(links, family)?
         .into_iter()

@@ -48,6 +48,7 @@ mod restore;
 mod return_routes;
 mod sandbox;
 mod sandbox_table;
+mod second_subnet;
 mod shared_balancer;
 mod sock_diag;
 mod spoof_guard;

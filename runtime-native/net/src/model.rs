@@ -1,6 +1,6 @@
 //! The data types of this crate's API: networks, endpoints, peers and balancers.
 
-use crate::address::{Family, Mac, Subnet};
+use crate::address::{Family, Mac, Prefix, Subnet};
 use crate::external::ExternalLink;
 use crate::peer_keys::{PresharedKey, PublicKey};
 use serde::{Deserialize, Serialize};
@@ -72,11 +72,20 @@ pub struct Ipv6Gateway {
 }
 
 impl Ipv6Gateway {
-    /// The address that has the same position in this subnet as `address` has in its own. On overlay networks one allocation gives
+    /// The address that has the same position in this subnet as `address` has in `subnets`, which count as one. On overlay networks one allocation gives
     /// both, so peers and balancers need only the IPv4 address.
-    pub fn address_like(&self, subnet: Subnet, address: Ipv4Addr) -> Ipv6Addr {
+    pub fn address_like(&self, subnets: &[Subnet], address: Ipv4Addr) -> Ipv6Addr {
         let first = u128::from(self.gateway) & !(u128::MAX >> self.prefix);
-        (first | u128::from(u32::from(address & !subnet.mask()))).into()
+        let last_position = |subnet: &Subnet| u128::from(u32::from(!subnet.mask()));
+        let mut position = 0;
+        for subnet in subnets {
+            if subnet.contains(address) {
+                return (first | (position + (u128::from(u32::from(address)) & last_position(subnet))))
+                    .into();
+            }
+            position += last_position(subnet) + 1;
+        }
+        first.into()
     }
 }
 
@@ -126,6 +135,9 @@ pub struct OverlaySpec {
     pub vni: u32,
     /// The containers' subnet, the same on all nodes.
     pub subnet: Subnet,
+    /// More addresses on the same link, which the network gets when the first subnet fills.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_subnet: Option<Subnet>,
     /// 0: the MTU between the nodes minus 50, and minus 60 more if it is encrypted.
     pub mtu: u32,
     /// Whether this is the ingress network, which receives connections to published ports.
@@ -135,7 +147,7 @@ pub struct OverlaySpec {
     /// Whether packets between nodes are encrypted.
     #[serde(default)]
     pub encrypted: bool,
-    /// The IPv6 subnet, if the network has one. It is at least as large as `subnet`.
+    /// The IPv6 subnet, if the network has one. It is at least as large as the others together.
     #[serde(default)]
     pub ipv6: Option<Ipv6Gateway>,
     /// As [`BridgeSpec::no_ipv4`].
@@ -144,9 +156,21 @@ pub struct OverlaySpec {
 }
 
 impl OverlaySpec {
+    pub(crate) fn subnets(&self) -> Vec<Subnet> {
+        [self.subnet].into_iter().chain(self.second_subnet).collect()
+    }
+
+    /// Its subnets of one family.
+    pub(crate) fn prefixes(&self, family: Family) -> Vec<Prefix> {
+        match family {
+            Family::V4 => Vec::from_iter(self.subnets().iter().map(|it| Prefix::new(it.network, it.prefix))),
+            Family::V6 => Vec::from_iter(self.ipv6.map(|it| Prefix::new(it.gateway, it.prefix))),
+        }
+    }
+
     /// The IPv6 address that belongs to an IPv4 address, if the network has IPv6.
     pub(crate) fn address6(&self, address: Ipv4Addr) -> Option<Ipv6Addr> {
-        Some(self.ipv6?.address_like(self.subnet, address))
+        Some(self.ipv6?.address_like(&self.subnets(), address))
     }
 }
 

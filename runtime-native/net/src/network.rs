@@ -58,6 +58,13 @@ impl Spec {
         }
     }
 
+    pub(crate) fn subnets(&self) -> Vec<Subnet> {
+        match self {
+            Self::Overlay(o) => o.subnets(),
+            _ => vec![self.subnet()],
+        }
+    }
+
     pub(crate) fn ipv6(&self) -> Option<Ipv6Gateway> {
         match self {
             Self::Bridge(b) => b.ipv6,
@@ -223,6 +230,7 @@ impl Network {
             address,
             network,
             prefix,
+            second_subnet: o.second_subnet.filter(|_| family == Family::V4),
             pool: o.subnet,
         })
     }

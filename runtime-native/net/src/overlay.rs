@@ -2,7 +2,7 @@
 
 use creel_failure::OrWarn;
 
-use crate::address::Mac;
+use crate::address::{Mac, Subnet};
 use crate::error::{Error, Kind, Result};
 use crate::host_routes::ETHERNET_MTU;
 use crate::link::{Links, Peer as LinkPeer};
@@ -131,6 +131,12 @@ impl Overlay {
         add_vxlan(&netns, &mut links, bridge, sender, spec, (address, port), mtu)?;
         links.set_up(bridge)?;
         Self::open(path, spec)
+    }
+
+    /// The rules and routes for it come with the next [`Self::write_vips`], and the next update of the guard.
+    pub(crate) fn set_second_subnet(&mut self, subnet: Option<Subnet>) {
+        self.spec.second_subnet = subnet;
+        self.spoof_guard = SpoofGuard::of_overlay(&self.spec);
     }
 
     /// Sends the packets through another underlay. The locations of addresses must be set again. Containers keep their MTU;

@@ -13,7 +13,7 @@ use std::net::{IpAddr, Ipv4Addr};
 pub(crate) struct IngressEndpoint {
     pub(crate) ifname: String,
     pub(crate) address: IpAddr,
-    pub(crate) subnet: Prefix,
+    pub(crate) subnets: Vec<Prefix>,
     /// The source address of replies to unconnected UDP: that of the default route.
     pub(crate) default_source: Option<IpAddr>,
     /// Whether connections from each ingress node are tracked in a zone of their own.
@@ -190,7 +190,8 @@ fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
             }),
         );
         let udp = rules::protocol_is(libc::IPPROTO_UDP as u8);
-        let outside = rules::masked(rules::source(family, 0), &ingress.subnet, false);
+        let outside = |subnet| rules::masked(rules::source(family, 0), subnet, false);
+        let outside = ingress.subnets.iter().flat_map(outside);
         let mine = [
             rules::destination(family, 0),
             Expr::Compare {

@@ -4,7 +4,7 @@
 //! them back onto the bridge. The source stays, so the backend answers the client directly. These answers must be translated
 //! too. The bridge therefore remembers both ends of what was routed, and hands over all packets between such addresses.
 
-use crate::address::{Family, Mac, Prefix, octets};
+use crate::address::{Family, Mac, octets};
 use crate::error::Result;
 use crate::link::Links;
 use crate::model::OverlaySpec;
@@ -38,7 +38,7 @@ impl SharedBalancer {
             balancers: BTreeMap::new(),
             vips: BTreeSet::new(),
         };
-        for (family, _) in subnets(spec) {
+        for family in families(spec) {
             batch.select(family).restart();
             vip_rules::chains(&mut batch, Hook::PREROUTING, Hook::FORWARD);
         }
@@ -88,12 +88,9 @@ pub(crate) fn start_routing(
         );
     }
     sysctl::write(netns, &settings)?;
-    links.add_ip_route(
-        Some((spec.subnet.network.into(), spec.subnet.prefix)),
-        None,
-        index,
-        None,
-    )?;
+    for subnet in spec.subnets() {
+        links.add_ip_route(Some((subnet.network.into(), subnet.prefix)), None, index, None)?;
+    }
     let Some(ipv6) = spec.ipv6 else { return Ok(()) };
     let settings = [
         // Without a link-local address, the kernel sends no redirects.
@@ -108,16 +105,12 @@ pub(crate) fn start_routing(
     sysctl::enable_ipv6(netns, "lo")?;
     links.set_up(lo)?;
     links.add_address(lo, ipv6.gateway.into(), 128)?;
-    let first = ipv6.address_like(spec.subnet, spec.subnet.network);
+    let first = ipv6.address_like(&[spec.subnet], spec.subnet.network);
     links.add_ip_route(Some((first.into(), ipv6.prefix)), None, index, None)
 }
 
-fn subnets(spec: &OverlaySpec) -> impl Iterator<Item = (Family, Prefix)> {
-    let v4 = (Family::V4, Prefix::new(spec.subnet.network, spec.subnet.prefix));
-    let v6 = spec
-        .ipv6
-        .map(|ipv6| (Family::V6, Prefix::new(ipv6.gateway, ipv6.prefix)));
-    std::iter::once(v4).chain(v6)
+fn families(spec: &OverlaySpec) -> impl Iterator<Item = Family> {
+    std::iter::once(Family::V4).chain(spec.ipv6.map(|_| Family::V6))
 }
 
 /// The table is not replaced like others, because open connections need the ends that it has collected.
@@ -161,7 +154,7 @@ fn bridge_rules(batch: &mut Batch, spec: &OverlaySpec) {
             },
         ],
     );
-    for (family, subnet) in subnets(spec) {
+    for family in families(spec) {
         let (vips, ends) = (VIPS[family as usize], ENDS[family as usize]);
         batch.set(vips, family.bytes(), Map::Set);
         batch.delete_elements(vips);
@@ -177,16 +170,21 @@ fn bridge_rules(batch: &mut Batch, spec: &OverlaySpec) {
             &[&is_in(&destination, ends), &is_in(&source, ends), &hand_over],
         );
         rule("arriving", &[&is_in(&destination, vips), &hand_over]);
-        let inside = |load: &Expr| rules::masked(load.clone(), &subnet, true);
         let remember = |load: &Expr| [load.clone(), Expr::AddTo { set: ends, key: 0 }];
-        rule(
-            "routed",
-            &[
-                &inside(&source),
-                &inside(&destination),
-                &remember(&source),
-                &remember(&destination),
-            ],
-        );
+        let subnets = spec.prefixes(family);
+        for (from, to) in subnets
+            .iter()
+            .flat_map(|from| subnets.iter().map(move |to| (from, to)))
+        {
+            rule(
+                "routed",
+                &[
+                    &rules::masked(source.clone(), from, true),
+                    &rules::masked(destination.clone(), to, true),
+                    &remember(&source),
+                    &remember(&destination),
+                ],
+            );
+        }
     }
 }

@@ -5,7 +5,7 @@ use crate::address::{Family, Prefix, octets};
 use crate::error::{Kind, Result};
 use crate::model::OverlaySpec;
 use crate::nft::{BRIDGE, Batch, Element, Expr, Hook, Map, Nft, TABLE, Verdict, meta, rules};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 const CHAIN: &str = "from-containers";
@@ -21,8 +21,8 @@ type Entries = BTreeSet<(&'static str, Vec<u8>)>;
 /// The table of the node's bridges, or of an overlay's bridge.
 #[derive(Default)]
 pub(crate) struct SpoofGuard {
-    /// The subnets of an overlay: each of their addresses may have an owner on another node.
-    subnets: BTreeMap<Family, Prefix>,
+    /// The subnets of an overlay, by family: each of their addresses may have an owner on another node.
+    subnets: [Vec<Prefix>; 2],
     /// What the kernel's table contains; none: there is no table yet.
     entries: Option<Entries>,
     /// The kernel cannot filter bridges.
@@ -31,14 +31,8 @@ pub(crate) struct SpoofGuard {
 
 impl SpoofGuard {
     pub(crate) fn of_overlay(spec: &OverlaySpec) -> Self {
-        let mut subnets =
-            BTreeMap::from([(Family::V4, Prefix::new(spec.subnet.network, spec.subnet.prefix))]);
-        subnets.extend(
-            spec.ipv6
-                .map(|ipv6| (Family::V6, Prefix::new(ipv6.gateway, ipv6.prefix))),
-        );
         Self {
-            subnets,
+            subnets: Family::ALL.map(|family| spec.prefixes(family)),
             ..Self::default()
         }
     }
@@ -114,7 +108,7 @@ impl SpoofGuard {
     }
 }
 
-fn write_rules(batch: &mut Batch, subnets: &BTreeMap<Family, Prefix>) {
+fn write_rules(batch: &mut Batch, subnets: &[Vec<Prefix>; 2]) {
     const LINK: u32 = 0;
     const NETWORK: u32 = 1;
     const TRANSPORT: u32 = 2;
@@ -169,17 +163,20 @@ fn write_rules(batch: &mut Batch, subnets: &BTreeMap<Family, Prefix>) {
         (is_advertisement, Family::V6, TRANSPORT, 8),
     ];
     // An overlay's bridge learns hardware addresses, which end with the IPv4 address.
-    if !subnets.is_empty() {
+    if !subnets[Family::V4 as usize].is_empty() {
         claims.push((Vec::new(), Family::V4, LINK, 8));
     }
-    for (mut rule, family, base, offset) in claims {
+    for (kind, family, base, offset) in claims {
         let claimed = |into| field(base, offset, family.bytes(), into);
-        match subnets.get(&family) {
-            Some(subnet) => rule.extend(rules::masked(claimed(0), subnet, true)),
-            None => rule.extend([claimed(0), rules::is_in(OWNED[family as usize])]),
-        }
+        let inside = |subnet| rules::masked(claimed(0), subnet, true).to_vec();
+        let owned = match &subnets[family as usize][..] {
+            [] => vec![vec![claimed(0), rules::is_in(OWNED[family as usize])]],
+            subnets => subnets.iter().map(inside).collect(),
+        };
         let [port, is_not_owner] = rules::interface_in(meta::IIFNAME, OWNERS[family as usize], true);
-        rule.extend([port, claimed(4), is_not_owner, Expr::Verdict(Verdict::Drop)]);
-        batch.rule(CHAIN, rule);
+        let refusal = [port, claimed(4), is_not_owner, Expr::Verdict(Verdict::Drop)];
+        for is_owned in owned {
+            batch.rule(CHAIN, [&kind[..], &is_owned, &refusal].concat());
+        }
     }
 }

@@ -101,7 +101,7 @@ impl Controller {
         Ok(())
     }
 
-    fn sandboxes_on(&self, network: &str) -> Vec<String> {
+    pub(crate) fn sandboxes_on(&self, network: &str) -> Vec<String> {
         let attached = self
             .sandboxes
             .iter()

@@ -53,7 +53,7 @@ export interface Problem {
 }
 
 /** What a risk is, for programs. */
-export type RiskKind = "two-managers" | "shared-hostname" | "no-backups" | "alerts-refused";
+export type RiskKind = "two-managers" | "shared-hostname" | "full-network" | "no-backups" | "alerts-refused";
 
 /** Nothing is wrong yet, but one ordinary event would stop something or lose data. */
 export interface Risk {

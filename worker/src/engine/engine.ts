@@ -142,7 +142,8 @@ export function workerEngine(
     networks: async () => (await networks.list({})).networks,
     async createNetwork(network) {
       const { networks: known } = await networks.list({});
-      if (!known.some(({ id, encrypted }) => id === network.id && encrypted === network.encrypted))
+      const old = known.find(({ id }) => id === network.id);
+      if (old?.encrypted !== network.encrypted || old.secondSubnet !== network.secondSubnet)
         await networks.create(network);
     },
     removeNetwork: async (id) => void (await networks.remove({ id })),

@@ -73,6 +73,7 @@ export class Networks implements NetworkKinds {
         name: network.spec.name,
         driver: "overlay",
         subnet: network.subnet,
+        secondSubnet: network.secondSubnet,
         gateway: network.gateway,
         ipv6: network.spec.ipv6,
         noIpv4: network.spec.noIpv4,

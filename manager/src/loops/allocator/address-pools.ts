@@ -2,10 +2,10 @@ import type { Network, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ChangeSet,
   type Cidr,
-  contains,
   isFinished,
   parseCidr,
   parseIp,
+  rangesOf,
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
@@ -14,6 +14,17 @@ interface AddressPool {
   used: Set<number>;
   /** Where the search for the next address starts, so that released addresses are not reused immediately. */
   last: number;
+}
+
+/** Of the addresses that a network can give out. */
+interface Usage {
+  used: number;
+  total: number;
+}
+
+/** Early enough for an update that starts new tasks first, and for released addresses to rest. */
+export function isNearlyFull({ used, total }: Usage): boolean {
+  return total > 0 && used >= 0.8 * total;
 }
 
 /** The used addresses of each network, updated with each change of the store. */
@@ -46,19 +57,14 @@ export class AddressPools {
     }
   }
 
-  /** Takes a free address of the subnet, or of the part `ipRange` of it; undefined if there is none. */
-  take(networkId: string, subnet: string, ipRange = ""): number | undefined {
-    const all = parseCidr(subnet);
-    if (!all || all.size > 30) return undefined;
-    const range = parseCidr(ipRange) ?? all;
-    const pool = this.poolOf(networkId);
-    // the first and the last address of the subnet are those of the network and of broadcasts
-    const skipped = Number(range.base === all.base);
-    const first = (range.base + skipped) | 0;
-    const hosts = 2 ** (32 - range.size) - skipped - Number(lastOf(range) === lastOf(all));
-    const start = pool.last !== 0 && contains(range, pool.last) ? (pool.last + 1 - first) >>> 0 : 0;
+  /** Takes a free address of the network; undefined if there is none. */
+  take(network: Network): number | undefined {
+    const pool = this.poolOf(network.id);
+    const spans = spansOf(network);
+    const hosts = countOf(spans);
+    const start = positionOf(spans, pool.last) + 1;
     for (let i = 0; i < hosts; i++) {
-      const address = (first + ((start + i) % hosts)) | 0;
+      const address = addressAt(spans, (start + i) % hosts);
       if (pool.used.has(address)) continue;
       pool.used.add(address);
       pool.last = address;
@@ -68,16 +74,22 @@ export class AddressPools {
     return undefined;
   }
 
-  /** Takes the requested address; false if it is used or not in the subnet. */
-  claim(networkId: string, subnet: string, address: string): boolean {
-    const range = parseCidr(subnet);
+  /** Takes the requested address; false if it is used or not in a subnet of the network. */
+  claim(network: Network, address: string): boolean {
     const ip = parseIp(address);
-    if (!range || ip === undefined || !contains(range, ip)) return false;
-    const last = 2 ** (32 - range.size) - 1;
-    const offset = (ip - range.base) >>> 0;
-    if (offset === 0 || offset === last || this.poolOf(networkId).used.has(ip)) return false;
-    this.reserve(networkId, address);
+    if (ip === undefined || positionOf(spansOf(network, ""), ip) < 0) return false;
+    if (this.poolOf(network.id).used.has(ip)) return false;
+    this.reserve(network.id, address);
     return true;
+  }
+
+  usage(network: Network): Usage {
+    const spans = spansOf(network);
+    const { used } = this.poolOf(network.id);
+    const inRange = network.spec?.ipRange
+      ? [...used].filter((ip) => positionOf(spans, ip) >= 0).length
+      : used.size;
+    return { used: inRange, total: countOf(spans) };
   }
 
   /** Marks an address as used, such as the gateway's. */
@@ -89,7 +101,8 @@ export class AddressPools {
     this.tentative.push({ pool, address: ip });
   }
 
-  private rebuild(view: StoreView) {
+  /** Reads all addresses of the view. */
+  rebuild(view: StoreView): void {
     this.pools = new Map();
     this.tentative = [];
     for (const network of view.networks()) this.ofNetwork(network);
@@ -144,6 +157,49 @@ export class AddressPools {
     }
     return pool;
   }
+}
+
+/** Consecutive addresses. */
+interface Span {
+  first: number;
+  count: number;
+}
+
+/** The addresses of the network's subnets, or of the part `ipRange` of them, that a host can have. */
+function spansOf(network: Network, ipRange = network.spec?.ipRange ?? ""): Span[] {
+  if (network.subnet === "") return [];
+  return rangesOf(network).flatMap((all) => {
+    if (all.size > 30) return [];
+    const range = parseCidr(ipRange) ?? all;
+    // the first and the last address of the subnet are those of the network and of broadcasts
+    const skipped = Number(range.base === all.base);
+    const count = 2 ** (32 - range.size) - skipped - Number(lastOf(range) === lastOf(all));
+    return [{ first: (range.base + skipped) | 0, count }];
+  });
+}
+
+function countOf(spans: Span[]): number {
+  return spans.reduce((sum, { count }) => sum + count, 0);
+}
+
+/** -1 for an address of no span. */
+function positionOf(spans: Span[], address: number): number {
+  let before = 0;
+  for (const { first, count } of spans) {
+    const offset = (address - first) >>> 0;
+    if (offset < count) return before + offset;
+    before += count;
+  }
+  return -1;
+}
+
+function addressAt(spans: Span[], position: number): number {
+  let rest = position;
+  for (const { first, count } of spans) {
+    if (rest < count) return (first + rest) | 0;
+    rest -= count;
+  }
+  throw new RangeError(`no address at position ${position}`);
 }
 
 function lastOf({ base, size }: Cidr): number {

@@ -8,6 +8,7 @@ import type {
   TaskAssignment,
 } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
+  type Network,
   type NodeAttachment,
   type Service,
   type TaskAttachment,
@@ -15,7 +16,7 @@ import {
   type VirtualIp,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, encryptionObstacle } from "@creel/shared/network-encryption";
-import { toAllocate } from "@creel/shared/overlay-addresses";
+import { subnetsOf, toAllocate } from "@creel/shared/overlay-addresses";
 import {
   type ChangeSet,
   formatIp,
@@ -28,8 +29,8 @@ import {
 import { changedServices } from "../changed-services.ts";
 import type { Loop } from "../loop.ts";
 import { addressOwner } from "./address-owner.ts";
-import { AddressPools } from "./address-pools.ts";
-import { allocateNetworks, encryptNetworks } from "./networks.ts";
+import { AddressPools, isNearlyFull } from "./address-pools.ts";
+import { allocateNetworks, encryptNetworks, mayGrow, secondSubnetFor } from "./networks.ts";
 import { PortPool } from "./ports.ts";
 
 /**
@@ -49,7 +50,10 @@ class Round {
   private readonly view: StoreView;
   private readonly pool: AddressPools;
   private readonly ports: PortPool;
-  private readonly subnets = new Map<string, string>();
+  /** Those that have a subnet, with what this round has given them. */
+  private readonly networks = new Map<string, Network>();
+  /** The networks that were nearly full in this round, with the second subnet if one was found. */
+  private readonly grown = new Map<string, AllocateNetwork | undefined>();
   private readonly ingress: string | undefined;
 
   constructor(view: StoreView, pool: AddressPools) {
@@ -57,14 +61,13 @@ class Round {
     this.pool = pool;
     this.ports = new PortPool(view);
     this.ingress = view.ingressNetwork()?.id;
-    for (const network of view.networks())
-      if (network.subnet !== "") this.subnets.set(network.id, network.subnet);
+    for (const network of view.networks()) if (network.subnet !== "") this.networks.set(network.id, network);
   }
 
   run(changed: ChangeSet): Action[] {
     const networks = allocateNetworks(this.view);
     for (const network of networks) this.addSubnet(network);
-    const actions: Action[] = networks.map((value) => ({ kind: { $case: "allocateNetwork", value } }));
+    const actions: Action[] = [];
     if (networks.length > 0 || changed.full || changed.nodes.size > 0) {
       for (const value of encryptNetworks(this.view))
         actions.push({ kind: { $case: "allocateNetwork", value } });
@@ -84,18 +87,23 @@ class Round {
       else if (result) actions.push(result);
     }
     append(actions, this.tasks(newTasks, failures));
-    return actions;
+    // subnets come before the addresses in them
+    const subnets = [...networks, ...this.grown.values()].flatMap((value): Action[] =>
+      value ? [{ kind: { $case: "allocateNetwork", value } }] : [],
+    );
+    return subnets.concat(actions);
   }
 
-  private addSubnet({ networkId, subnet, gateway }: AllocateNetwork) {
-    this.subnets.set(networkId, subnet);
-    const auxiliary = this.view.network(networkId)?.spec?.auxAddresses ?? {};
+  private addSubnet({ networkId, vni, subnet, gateway }: AllocateNetwork) {
+    const network = this.view.network(networkId);
+    if (network) this.networks.set(networkId, { ...network, vni, subnet, gateway });
+    const auxiliary = network?.spec?.auxAddresses ?? {};
     for (const address of [gateway, ...Object.values(auxiliary)]) this.pool.reserve(networkId, address);
   }
 
   private nodes(): Action[] {
     const id = this.ingress;
-    if (id === undefined || !this.subnets.has(id)) return [];
+    if (id === undefined || !this.networks.has(id)) return [];
     const actions: Action[] = [];
     for (const node of this.view.nodes()) {
       if (node.addresses[id]) continue;
@@ -133,12 +141,12 @@ class Round {
       const address = this.take(networkId);
       return address === undefined ? { address: "", err: this.noAddress(networkId) } : { address, err: "" };
     }
-    const subnet = this.subnets.get(networkId) ?? "";
-    if (this.pool.claim(networkId, subnet, requestedAddress)) return { address: requestedAddress, err: "" };
+    const network = this.networks.get(networkId);
+    if (network && this.pool.claim(network, requestedAddress)) return { address: requestedAddress, err: "" };
     const owner = addressOwner(this.view, networkId, requestedAddress);
     const why = owner
       ? `is in use: ${owner} has it`
-      : `is in use, or not in the subnet of the network (${subnet})`;
+      : `is in use, or not in the subnet of the network (${network?.subnet ?? ""})`;
     return { address: "", err: `address ${requestedAddress} ${why}` };
   }
 
@@ -161,16 +169,14 @@ class Round {
 
   /** The address that the service asks for on the network, if that is free, or is kept for it as an auxiliary one. */
   private requested({ spec }: Service, networkId: string): string | undefined {
-    const network = this.view.network(networkId);
-    const kept = network?.spec?.auxAddresses[spec.name];
-    const subnet = this.subnets.get(networkId) ?? "";
-    const addresses = spec.facts.addresses.map((address) =>
-      toAllocate({ subnet, spec: network?.spec }, address),
-    );
+    const network = this.networks.get(networkId);
+    if (!network) return undefined;
+    const kept = network.spec?.auxAddresses[spec.name];
+    const addresses = spec.facts.addresses.map((address) => toAllocate(network, address));
     const isUnused = (address: string) =>
       addressOwner(this.view, networkId, address, spec.name) === undefined;
     return addresses.find((address) =>
-      address === kept ? isUnused(address) : this.pool.claim(networkId, subnet, address),
+      address === kept ? isUnused(address) : this.pool.claim(network, address),
     );
   }
 
@@ -211,19 +217,32 @@ class Round {
   }
 
   private take(networkId: string): string | undefined {
-    const subnet = this.subnets.get(networkId);
-    const ipRange = this.view.network(networkId)?.spec?.ipRange;
-    const address = subnet === undefined ? undefined : this.pool.take(networkId, subnet, ipRange);
+    const network = this.networks.get(networkId);
+    const address = network && this.pool.take(this.grow(network));
     return address === undefined ? undefined : formatIp(address);
+  }
+
+  /** Gives the network a second subnet if it is nearly full and can have one. */
+  private grow(network: Network): Network {
+    const { id: networkId, vni, subnet, gateway } = network;
+    if (!mayGrow(network) || this.grown.has(networkId) || !isNearlyFull(this.pool.usage(network)))
+      return network;
+    const all = this.view.networks().map((each) => this.networks.get(each.id) ?? each);
+    const secondSubnet = secondSubnetFor(network, all, this.view);
+    const action = { networkId, vni, subnet, gateway, encrypted: false, secondSubnet };
+    this.grown.set(networkId, secondSubnet ? action : undefined);
+    const grown = { ...network, secondSubnet };
+    this.networks.set(networkId, grown);
+    return grown;
   }
 
   private noAddress(networkId: string): string {
     const network = this.view.network(networkId);
     if (!network) return `network ${networkId} not found`;
-    const subnet = this.subnets.get(networkId);
+    const allocated = this.networks.get(networkId);
     const name = network.spec?.name ?? networkId;
-    return subnet
-      ? `no address is left on network ${name} (${subnet})`
+    return allocated
+      ? `no address is left on network ${name} (${subnetsOf(allocated).join(", ")})`
       : `no subnet is left for network ${name}`;
   }
 }

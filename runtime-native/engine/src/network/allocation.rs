@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use ipnet::Ipv4Net;
 
-use super::addresses::{Addresses, prefix_of};
+use super::addresses::{Addresses, prefix_in, subnets_of};
 use super::drivers::{self, Connection};
 use super::endpoint::addresses_of;
 use super::entry::IpamDriver;
@@ -152,7 +152,7 @@ impl IpamDriver for OwnPools {
             other => other,
         }?;
         (addresses.v4, addresses.v6) = (
-            Some(Ipv4Net::new_assert(v4, prefix_of(&entry.record.subnet).min(32))),
+            Some(Ipv4Net::new_assert(v4, prefix_in(&entry.record, v4).min(32))),
             v6,
         );
         Ok(())
@@ -195,11 +195,7 @@ fn allocate6(entry: &Entry, wanted: Option<Ipv6Addr>, address: Ipv4Addr) -> Resu
     {
         return Ok(Some(address6));
     }
-    let subnet = || parse_subnet(&record.subnet);
-    let own = match ipv6_of(record)? {
-        Some(ipv6) => Some(ipv6.address_like(subnet()?, address)),
-        None => None,
-    };
+    let own = ipv6_of(record)?.map(|ipv6| ipv6.address_like(&subnets_of(record), address));
     let name = &record.name;
     match (wanted, own) {
         (Some(_), None) => Err(EngineError::invalid(format!(

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use creel_net::PublishedPort;
 
-use super::addresses::prefix_of;
+use super::addresses::{prefix_in, prefix_of};
 use super::apply::{port, protocol};
 use super::{HOST_BINDING, parse_link, protocol_name};
 use crate::error::{EngineError, Result};
@@ -97,7 +97,7 @@ pub(super) fn describe(
         prefix_length: match &endpoint.external {
             Some(link) => link.prefix.into(),
             None if network.no_ipv4 => 0,
-            None => prefix_of(&network.subnet).into(),
+            None => prefix_in(network, endpoint.address).into(),
         },
         gateway: match &endpoint.external {
             Some(link) => link

@@ -187,12 +187,13 @@ impl Networks {
         let entry = Arc::new(Entry::new(
             Network {
                 encrypted: old.encrypted || wanted.encrypted,
+                second_subnet: old.second_subnet.clone().or(wanted.second_subnet),
                 ..old.clone()
             },
             &self.plugins,
         ));
         self.ensure_on_host(&entry).await?;
-        if entry.record.encrypted != old.encrypted {
+        if entry.record != *old {
             self.insert(entry.clone())?;
         }
         Ok(entry.record.clone())

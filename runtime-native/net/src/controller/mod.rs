@@ -178,12 +178,23 @@ impl Controller {
         self.create_network(Spec::Bridge(spec))
     }
 
-    pub(crate) fn create_overlay(&mut self, spec: OverlaySpec) -> Result<()> {
+    pub(crate) fn create_overlay(&mut self, mut spec: OverlaySpec) -> Result<()> {
         if spec.vni == 0 || spec.vni >= 1 << 24 {
             return Err(Error::new(
                 Kind::Invalid,
                 format!("{} is not a VXLAN network identifier", spec.vni),
             ));
+        }
+        let known = self
+            .networks
+            .get(&spec.network_id)
+            .map(|known| &known.record.spec);
+        if let Some(Spec::Overlay(known)) = known {
+            match (known.second_subnet, spec.second_subnet) {
+                (None, Some(subnet)) => self.add_subnet(&spec.network_id, subnet)?,
+                // The caller may have been killed before it saved the subnet.
+                (kept, wanted) => spec.second_subnet = wanted.or(kept),
+            }
         }
         self.create_network(Spec::Overlay(spec))
     }

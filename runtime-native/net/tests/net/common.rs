@@ -184,6 +184,7 @@ pub fn overlay(id: &str, vni: u32) -> OverlaySpec {
         network_id: id.into(),
         vni,
         subnet: "10.20.0.0/24".parse().unwrap(),
+        second_subnet: None,
         mtu: 0,
         ingress: false,
         node_address: None,

@@ -96,11 +96,11 @@ fn neither_on_overlays_nor_with_ipv6() {
             false => node.host().create_bridge(local).unwrap(),
         }
         let v4 = |n| subnet.nth(n).unwrap();
-        let both = |n| [IpAddr::V4(v4(n)), ipv6.address_like(subnet, v4(n)).into()];
+        let both = |n| [IpAddr::V4(v4(n)), ipv6.address_like(&[subnet], v4(n)).into()];
         let [victim, friend, thief] = [("victim", 2), ("friend", 3), ("thief", 4)].map(|(id, n)| {
             let netns = node.sandbox(id);
             let mut e = endpoint(id, "net", "eth0", v4(n));
-            e.address6 = Some(ipv6.address_like(subnet, v4(n)));
+            e.address6 = Some(ipv6.address_like(&[subnet], v4(n)));
             node.host().connect(e).unwrap();
             netns
         });

@@ -27,6 +27,7 @@ impl NetworkDriver for Overlay {
             network_id: network.id.clone(),
             vni: network.vni,
             subnet: parse_subnet(&network.subnet)?,
+            second_subnet: network.second_subnet.as_deref().map(parse_subnet).transpose()?,
             mtu: network.mtu,
             ingress: network.ingress,
             node_address,

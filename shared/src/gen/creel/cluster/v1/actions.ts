@@ -215,6 +215,7 @@ export interface AllocateNetwork {
   subnet: string;
   gateway: string;
   encrypted: boolean;
+  secondSubnet?: string | undefined;
 }
 
 export interface AllocateTasks {
@@ -3008,7 +3009,7 @@ export const AttachmentAddress: MessageFns<AttachmentAddress> = {
 };
 
 function createBaseAllocateNetwork(): AllocateNetwork {
-  return { networkId: "", vni: 0, subnet: "", gateway: "", encrypted: false };
+  return { networkId: "", vni: 0, subnet: "", gateway: "", encrypted: false, secondSubnet: undefined };
 }
 
 export const AllocateNetwork: MessageFns<AllocateNetwork> = {
@@ -3027,6 +3028,9 @@ export const AllocateNetwork: MessageFns<AllocateNetwork> = {
     }
     if (message.encrypted !== false) {
       writer.uint32(40).bool(message.encrypted);
+    }
+    if (message.secondSubnet !== undefined) {
+      writer.uint32(50).string(message.secondSubnet);
     }
     return writer;
   },
@@ -3084,6 +3088,14 @@ export const AllocateNetwork: MessageFns<AllocateNetwork> = {
             message.encrypted = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.secondSubnet = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3107,6 +3119,11 @@ export const AllocateNetwork: MessageFns<AllocateNetwork> = {
       subnet: isSet(object.subnet) ? globalThis.String(object.subnet) : "",
       gateway: isSet(object.gateway) ? globalThis.String(object.gateway) : "",
       encrypted: isSet(object.encrypted) ? globalThis.Boolean(object.encrypted) : false,
+      secondSubnet: isSet(object.secondSubnet)
+        ? globalThis.String(object.secondSubnet)
+        : isSet(object.second_subnet)
+        ? globalThis.String(object.second_subnet)
+        : undefined,
     };
   },
 
@@ -3127,6 +3144,9 @@ export const AllocateNetwork: MessageFns<AllocateNetwork> = {
     if (message.encrypted !== false) {
       obj.encrypted = message.encrypted;
     }
+    if (message.secondSubnet !== undefined) {
+      obj.secondSubnet = message.secondSubnet;
+    }
     return obj;
   },
 
@@ -3140,6 +3160,7 @@ export const AllocateNetwork: MessageFns<AllocateNetwork> = {
     message.subnet = object.subnet ?? "";
     message.gateway = object.gateway ?? "";
     message.encrypted = object.encrypted ?? false;
+    message.secondSubnet = object.secondSubnet ?? undefined;
     return message;
   },
 };

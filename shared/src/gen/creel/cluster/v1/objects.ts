@@ -1471,6 +1471,8 @@ export interface Network {
   gateway: string;
   /** control, or loops/allocator once every node can encrypt; never becomes false again */
   encrypted: boolean;
+  /** loops/allocator: CIDR, once a subnet that it has chosen fills; it is never taken away */
+  secondSubnet?: string | undefined;
 }
 
 export interface NetworkSpec {
@@ -13516,7 +13518,16 @@ export const TaskAttachment: MessageFns<TaskAttachment> = {
 };
 
 function createBaseNetwork(): Network {
-  return { id: "", meta: undefined, spec: undefined, vni: 0, subnet: "", gateway: "", encrypted: false };
+  return {
+    id: "",
+    meta: undefined,
+    spec: undefined,
+    vni: 0,
+    subnet: "",
+    gateway: "",
+    encrypted: false,
+    secondSubnet: undefined,
+  };
 }
 
 export const Network: MessageFns<Network> = {
@@ -13541,6 +13552,9 @@ export const Network: MessageFns<Network> = {
     }
     if (message.encrypted !== false) {
       writer.uint32(56).bool(message.encrypted);
+    }
+    if (message.secondSubnet !== undefined) {
+      writer.uint32(66).string(message.secondSubnet);
     }
     return writer;
   },
@@ -13614,6 +13628,14 @@ export const Network: MessageFns<Network> = {
             message.encrypted = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.secondSubnet = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13635,6 +13657,11 @@ export const Network: MessageFns<Network> = {
       subnet: isSet(object.subnet) ? globalThis.String(object.subnet) : "",
       gateway: isSet(object.gateway) ? globalThis.String(object.gateway) : "",
       encrypted: isSet(object.encrypted) ? globalThis.Boolean(object.encrypted) : false,
+      secondSubnet: isSet(object.secondSubnet)
+        ? globalThis.String(object.secondSubnet)
+        : isSet(object.second_subnet)
+        ? globalThis.String(object.second_subnet)
+        : undefined,
     };
   },
 
@@ -13661,6 +13688,9 @@ export const Network: MessageFns<Network> = {
     if (message.encrypted !== false) {
       obj.encrypted = message.encrypted;
     }
+    if (message.secondSubnet !== undefined) {
+      obj.secondSubnet = message.secondSubnet;
+    }
     return obj;
   },
 
@@ -13678,6 +13708,7 @@ export const Network: MessageFns<Network> = {
     message.subnet = object.subnet ?? "";
     message.gateway = object.gateway ?? "";
     message.encrypted = object.encrypted ?? false;
+    message.secondSubnet = object.secondSubnet ?? undefined;
     return message;
   },
 };

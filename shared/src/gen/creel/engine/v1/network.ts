@@ -69,7 +69,11 @@ export interface Network {
     | undefined;
   /** the plugin's id of the subnet; written by the engine */
   ipamPool?: string | undefined;
-  ipamPool6?: string | undefined;
+  ipamPool6?:
+    | string
+    | undefined;
+  /** overlay: more addresses of IPv4 on the same link; it is never taken away */
+  secondSubnet?: string | undefined;
 }
 
 export interface Network_LabelsEntry {
@@ -273,6 +277,7 @@ function createBaseNetwork(): Network {
     ipamDriver: undefined,
     ipamPool: undefined,
     ipamPool6: undefined,
+    secondSubnet: undefined,
   };
 }
 
@@ -373,6 +378,9 @@ export const Network: MessageFns<Network> = {
     }
     if (message.ipamPool6 !== undefined) {
       writer.uint32(298).string(message.ipamPool6);
+    }
+    if (message.secondSubnet !== undefined) {
+      writer.uint32(306).string(message.secondSubnet);
     }
     return writer;
   },
@@ -661,6 +669,14 @@ export const Network: MessageFns<Network> = {
             message.ipamPool6 = reader.string();
             continue;
           }
+          case 38: {
+            if (tag !== 306) {
+              break;
+            }
+
+            message.secondSubnet = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -853,6 +869,11 @@ export const Network: MessageFns<Network> = {
         : isSet(object.ipam_pool6)
         ? globalThis.String(object.ipam_pool6)
         : undefined,
+      secondSubnet: isSet(object.secondSubnet)
+        ? globalThis.String(object.secondSubnet)
+        : isSet(object.second_subnet)
+        ? globalThis.String(object.second_subnet)
+        : undefined,
     };
   },
 
@@ -984,6 +1005,9 @@ export const Network: MessageFns<Network> = {
     if (message.ipamPool6 !== undefined) {
       obj.ipamPool6 = message.ipamPool6;
     }
+    if (message.secondSubnet !== undefined) {
+      obj.secondSubnet = message.secondSubnet;
+    }
     return obj;
   },
 
@@ -1064,6 +1088,7 @@ export const Network: MessageFns<Network> = {
     message.ipamDriver = object.ipamDriver ?? undefined;
     message.ipamPool = object.ipamPool ?? undefined;
     message.ipamPool6 = object.ipamPool6 ?? undefined;
+    message.secondSubnet = object.secondSubnet ?? undefined;
     return message;
   },
 };
