@@ -4,10 +4,10 @@ import type { Rest } from "../../tools/src/rest.ts";
 import type { Bench } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";
 import { startDockerd } from "./dockerd.ts";
-import { buildLoad, loadImage } from "./load.ts";
+import { buildLoad, loadImage, startIdle } from "./load.ts";
 import { type Measure, measure, median } from "./measure.ts";
 import { find } from "./peers.ts";
-import { CREELD, cpuOf, memoryOf, type Process, processesOf } from "./processes.ts";
+import { CREELD, cpuOf, memoryOf, processesOf, totalOf } from "./processes.ts";
 
 const CONTAINERS = 20;
 /** Time between a start and measuring memory. */
@@ -23,27 +23,13 @@ interface Side {
   shim: RegExp;
 }
 
-const runs = (side: Side, what: RegExp) => processesOf(side.init).filter((each) => what.test(each.command));
-const total = (processes: Process[], of: (pid: number) => number) =>
-  processes.reduce((sum, { pid }) => sum + of(pid), 0);
-
-async function startContainers(rest: Rest, image: string): Promise<void> {
-  for (let i = 0; i < CONTAINERS; i++) {
-    const { Id } = await rest.post<{ Id: string }>("/containers/create", {
-      Image: image,
-      Cmd: ["serve", "8080"],
-    });
-    await rest.post(`/containers/${Id}/start`);
-  }
-}
-
 /** CPU usage of daemon, engine and shims together, in percent of one core. */
 async function cpuWhileIdle(sides: Side[]): Promise<number[]> {
   const used = () =>
     sides.map((side) => {
-      const all = [side.daemon, side.engine, side.shim].flatMap((what) => runs(side, what));
+      const all = [side.daemon, side.engine, side.shim].flatMap((what) => processesOf(side.init, what));
       const own = [...new Map(all.map((each) => [each.pid, each])).values()];
-      return total(own, cpuOf);
+      return totalOf(own, cpuOf);
     });
   const before = used();
   const started = performance.now();
@@ -98,19 +84,19 @@ export const idle: Bench = {
     await delay(SETTLE_MS);
     for (let round = 0; round < rounds; round++) {
       for (const [i, side] of sides.entries()) {
-        samples[i]!.daemon.push(total(runs(side, side.daemon), (pid) => memoryOf(pid).rss));
-        samples[i]!.engine.push(total(runs(side, side.engine), (pid) => memoryOf(pid).rss));
+        samples[i]!.daemon.push(totalOf(processesOf(side.init, side.daemon), (pid) => memoryOf(pid).rss));
+        samples[i]!.engine.push(totalOf(processesOf(side.init, side.engine), (pid) => memoryOf(pid).rss));
       }
       await delay(2000);
     }
-    for (const { rest } of sides) await startContainers(rest, tag);
+    for (const { rest } of sides) await startIdle(rest, tag, CONTAINERS, 1);
     await delay(SETTLE_MS);
     for (let round = 0; round < rounds; round++) {
       log(`${WATCH_MS / 1000} s with ${CONTAINERS} containers (${round + 1} of ${rounds})`);
       const cpu = await cpuWhileIdle(sides);
       for (const [i, side] of sides.entries()) {
         samples[i]!.cpu.push(cpu[i]!);
-        samples[i]!.shim.push(median(runs(side, side.shim).map(({ pid }) => memoryOf(pid).pss)));
+        samples[i]!.shim.push(median(processesOf(side.init, side.shim).map(({ pid }) => memoryOf(pid).pss)));
       }
     }
     const [own, other] = samples as [Samples, Samples | undefined];

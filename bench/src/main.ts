@@ -1,6 +1,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Argument, Command, InvalidArgumentError } from "commander";
+import { Argument, Command } from "commander";
+import { upTo } from "../../tools/src/count-option.ts";
 import { root } from "../../tools/src/root.ts";
 import type { Bench } from "./bench.ts";
 import { withCleanup } from "./cleanup.ts";
@@ -35,13 +36,6 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
 
 /** Exit status if nothing was measured; 1 means that a goal is not met. */
 const FAILED = 2;
-
-function count(text: string): number {
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 1 || value > 10_000)
-    throw new InvalidArgumentError("a number from 1 to 10000");
-  return value;
-}
 
 interface Options {
   check?: boolean;
@@ -99,7 +93,7 @@ const program = new Command("npm run bench --")
   .addArgument(new Argument("<name...>", "which benches, one after another").choices(Object.keys(BENCHES)))
   .option("--check", "end with 1 where a goal is not met")
   .option("--install-peers", "install the programs that are compared with")
-  .option("--rounds <n>", "how often each side is measured", count)
+  .option("--rounds <n>", "how often each side is measured", upTo(10_000))
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : FAILED))
   .action(main);
 try {

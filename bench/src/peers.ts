@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
 import { homedir } from "node:os";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
+import { findProgram } from "@creel/shared/local-files";
 
 /** Programs that Creel is compared with, and their Debian packages. */
 const PACKAGES = {
@@ -41,10 +41,7 @@ export const CACHE = join(process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"
 
 /** The path of a program; undefined if it is not installed. */
 export function find(program: Peer): string | undefined {
-  return `${process.env.PATH ?? ""}:/usr/sbin:/sbin:${join(CACHE, "bin")}`
-    .split(delimiter)
-    .map((dir) => join(dir, program))
-    .find(existsSync);
+  return findProgram(program, `${process.env.PATH ?? ""}:/usr/sbin:/sbin:${join(CACHE, "bin")}`);
 }
 
 /** Programs of `wanted` that are not installed. */

@@ -26,15 +26,15 @@ const namespaceOf = (pid: number) => {
   }
 };
 
-/** The processes in the PID namespace of a host's process 1, so without those of its containers. */
-export function processesOf(init: number): Process[] {
+/** The processes in the PID namespace of a host's process 1, so without those of its containers, whose commands match. */
+export function processesOf(init: number, pattern = /./): Process[] {
   const own = namespaceOf(init);
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .map(Number)
     .filter((pid) => pid !== init && namespaceOf(pid) === own)
     .map((pid) => ({ pid, command: read(pid, "cmdline").replaceAll("\0", " ").trim() }))
-    .filter((each) => each.command !== "");
+    .filter((each) => pattern.test(each.command));
 }
 
 /** Resident (RSS) and proportional (PSS) memory in MB (10^6 bytes). */
@@ -74,3 +74,7 @@ function ticksOf(pid: number, first: number, last: number): number {
   if (fields.length <= last) return 0;
   return fields.slice(first, last + 1).reduce((sum, ticks) => sum + Number(ticks), 0) / ticksASecond;
 }
+
+/** The sum of a figure over processes. */
+export const totalOf = (processes: Process[], of: (pid: number) => number): number =>
+  processes.reduce((sum, { pid }) => sum + of(pid), 0);

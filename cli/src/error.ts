@@ -28,3 +28,9 @@ export function errorText(error: unknown): string {
 export function isRefusal(error: unknown): boolean {
   return error instanceof DaemonError && error.status > 0 && error.status < 500;
 }
+
+/** Ignores the error of a daemon that does not have the route. */
+export function unlessOlderDaemon(error: unknown): undefined {
+  if (![404, 501].includes((error as { status?: number }).status ?? 0)) throw error;
+  return undefined;
+}

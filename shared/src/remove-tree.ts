@@ -35,9 +35,10 @@ export function refuseMounts(path: string): void {
   if (mount !== undefined) throw new CreelError("mount_in_the_way", { path, mount });
 }
 
-function mountPoints(): string[] {
+/** All that this process sees. */
+export function mountPoints(): string[] {
   const unescaped = (text: string): string =>
     text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
-  const lines = readFileSync("/proc/self/mountinfo", "utf8").split("\n");
+  const lines = readFileSync("/proc/self/mountinfo", "utf8").trimEnd().split("\n");
   return lines.map((line) => unescaped(line.split(" ")[4] ?? ""));
 }

@@ -5,15 +5,6 @@ import { CreelError } from "./errors/mod.ts";
 export function withTimeout<T>(clock: Clock, ms: Millis, what: string, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(ms, () => reject(new CreelError("timeout", { what, ms })));
-    promise.then(
-      (value) => {
-        timer.cancel();
-        resolve(value);
-      },
-      (error) => {
-        timer.cancel();
-        reject(error);
-      },
-    );
+    promise.finally(() => timer.cancel()).then(resolve, reject);
   });
 }

@@ -1,4 +1,5 @@
 import type { Clock, Millis, Timer } from "@creel/shared";
+import { Heap } from "@creel/shared/heap";
 
 /** The start time of every simulation. */
 export const START: Millis = Date.UTC(2026, 0, 1);
@@ -17,12 +18,12 @@ export class VirtualTime {
   now: Millis = START;
   /** Number of events so far. */
   events = 0;
-  readonly #heap: Event[] = [];
+  readonly #heap = new Heap<Event>([], isEarlier);
   #order = 0;
 
   after(ms: number, fn: () => void): Timer {
     const event: Event = { at: this.now + Math.max(0, ms), order: this.#order++, fn };
-    this.#push(event);
+    this.#heap.push(event);
     return {
       cancel: () => {
         event.fn = undefined;
@@ -34,47 +35,18 @@ export class VirtualTime {
   async run(end: Millis, done: () => boolean = () => false): Promise<void> {
     await completePromises();
     while (!done()) {
-      const event = this.#heap[0];
+      const event = this.#heap.first();
       if (!event || event.at > end) {
         this.now = end;
         return;
       }
-      this.#pop();
+      this.#heap.removeFirst();
       if (!event.fn) continue;
       this.now = event.at;
       this.events++;
       event.fn();
       await completePromises();
     }
-  }
-
-  #push(event: Event): void {
-    const heap = this.#heap;
-    let at = heap.length;
-    heap.push(event);
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (!isEarlier(event, heap[parent]!)) break;
-      heap[at] = heap[parent]!;
-      at = parent;
-    }
-    heap[at] = event;
-  }
-
-  #pop(): void {
-    const heap = this.#heap;
-    const last = heap.pop()!;
-    if (heap.length === 0) return;
-    let at = 0;
-    for (;;) {
-      let child = 2 * at + 1;
-      if (child >= heap.length) break;
-      if (child + 1 < heap.length && isEarlier(heap[child + 1]!, heap[child]!)) child++;
-      if (!isEarlier(heap[child]!, last)) break;
-      heap[at] = heap[child]!;
-      at = child;
-    }
-    heap[at] = last;
   }
 }
 

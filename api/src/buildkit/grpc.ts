@@ -1,11 +1,7 @@
 import type { EventEmitter } from "node:events";
 import { type Logger, messageOf } from "@creel/shared";
-import type {
-  handleServerStreamingCall,
-  handleUnaryCall,
-  Metadata,
-  ServerWritableStream,
-} from "@grpc/grpc-js";
+import { firstOf } from "@creel/shared/streams";
+import type { handleServerStreamingCall, handleUnaryCall, Metadata } from "@grpc/grpc-js";
 import { toServiceError } from "./errors.ts";
 
 /** Who calls: `signal` aborts when the call is cancelled or its connection ends. */
@@ -37,7 +33,7 @@ export class Handlers {
       const caller = callerOf(call);
       try {
         for await (const message of handler(call.request, caller)) {
-          if (!call.write(message)) await drained(call, caller.signal);
+          if (!call.write(message)) await firstOf(call, ["drain"], caller.signal);
           if (caller.signal.aborted) return;
         }
         call.end();
@@ -58,17 +54,4 @@ function callerOf(call: EventEmitter & { metadata: Metadata }): Caller {
   const controller = new AbortController();
   call.on("cancelled", () => controller.abort());
   return { metadata: call.metadata, signal: controller.signal };
-}
-
-function drained<Q, A>(call: ServerWritableStream<Q, A>, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      call.off("drain", done);
-      signal.removeEventListener("abort", done);
-      resolve();
-    };
-    call.once("drain", done);
-    signal.addEventListener("abort", done);
-    if (signal.aborted) done();
-  });
 }

@@ -139,12 +139,10 @@ export class Job {
    * digest for one.
    */
   #digestOf(step: string): string {
-    let digest = this.#digests.get(step);
-    if (digest === undefined) {
-      digest = `sha256:${createHash("sha256").update(`${this.ref} ${step}`).digest("hex")}`;
-      this.#digests.set(step, digest);
-    }
-    return digest;
+    return this.#digests.getOrInsertComputed(
+      step,
+      () => `sha256:${createHash("sha256").update(`${this.ref} ${step}`).digest("hex")}`,
+    );
   }
 
   /** Ends all that still runs, and the client's progress. */

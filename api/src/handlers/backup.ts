@@ -1,5 +1,6 @@
 import type { Readable } from "node:stream";
 import { CreelError } from "@creel/shared";
+import { readAll } from "@creel/shared/streams";
 import type { ApiContext } from "../context.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
@@ -18,7 +19,9 @@ export function backupHandlers(rest: RestTable, { membership }: ApiContext): voi
       const { query, headers, body } = request;
       const key = headers["x-unlock-key"];
       const id = await membership.restore({
-        backup: body ? await readAll(body as Readable) : Buffer.alloc(0),
+        backup: body
+          ? await readAll(body as Readable, MAX_BACKUP, new CreelError("body_too_large", { max: MAX_BACKUP }))
+          : Buffer.alloc(0),
         unlockKey: typeof key === "string" ? key : "",
         password: Buffer.from(String(headers["x-backup-password"] ?? ""), "base64").toString(),
         rehearsal: route === "POST /creel/rehearse",
@@ -28,15 +31,4 @@ export function backupHandlers(rest: RestTable, { membership }: ApiContext): voi
       });
       return { NodeID: id };
     });
-}
-
-async function readAll(body: Readable): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of body) {
-    size += (chunk as Buffer).length;
-    if (size > MAX_BACKUP) throw new CreelError("body_too_large", { max: MAX_BACKUP });
-    chunks.push(chunk as Buffer);
-  }
-  return Buffer.concat(chunks);
 }

@@ -1,4 +1,4 @@
-import { isCreelError, messageOf } from "@creel/shared";
+import { isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ContainerStats } from "@creel/shared/gen/engine/v1/container.ts";
 import type { ApiContext } from "../context.ts";
 import { flag, text } from "../http/query.ts";
@@ -18,16 +18,7 @@ export function containerStatsHandlers(rest: RestTable, context: ApiContext): vo
     async (request, reply) => {
       const { query } = request;
       const signal = disconnectSignal(reply.raw);
-      const pause = () =>
-        new Promise<void>((resolve) => {
-          const timer = context.clock.after(INTERVAL_MS, done);
-          signal.addEventListener("abort", done, { once: true });
-          function done() {
-            timer.cancel();
-            signal.removeEventListener("abort", done);
-            resolve();
-          }
-        });
+      const pause = () => sleep(context.clock, INTERVAL_MS, signal);
       const first = await containers.stats({ id: request.params.id });
       const { id } = first;
       if (text(query, "stream") !== "" && !flag(query, "stream")) {

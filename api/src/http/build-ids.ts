@@ -1,5 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import { systemClock, withTimeout } from "@creel/shared";
+import { firstOf } from "@creel/shared/streams";
 
 /** How long a build and the request with its context wait for each other. */
 const UPLOAD_TIMEOUT_MS = 5_000;
@@ -53,22 +54,14 @@ export class BuildIds {
       this.#uploads.delete(id);
       throw error;
     }
-    if (body.readableEnded || body.destroyed) return;
-    await new Promise<void>((resolve) => {
-      body.once("end", resolve);
-      body.once("close", resolve);
-    });
+    if (!body.readableEnded && !body.destroyed) await firstOf(body, ["end", "close"]);
   }
 
   #upload(id: string): Upload {
-    const known = this.#uploads.get(id);
-    if (known) return known;
-    const upload = {
-      body: Promise.withResolvers<IncomingMessage>(),
-      accepted: Promise.withResolvers<void>(),
-    };
-    this.#uploads.set(id, upload);
-    return upload;
+    return this.#uploads.getOrInsertComputed(id, () => ({
+      body: Promise.withResolvers(),
+      accepted: Promise.withResolvers(),
+    }));
   }
 }
 

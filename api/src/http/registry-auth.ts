@@ -1,6 +1,7 @@
 import { type CreelError, invalid } from "@creel/shared";
 import { maybe, Type, Wrong } from "@creel/shared/api/schema";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
+import { isObject } from "@creel/shared/objects";
 
 /** The header with the client's credentials for the image registry. */
 export const AUTH_HEADER = "x-registry-auth";
@@ -92,10 +93,6 @@ function userAndPassword(encoded: string): Pick<RegistryAuth, "username" | "pass
   const colon = text.indexOf(":");
   if (colon < 0) return { username: "", password: "" };
   return { username: text.slice(0, colon), password: text.slice(colon + 1) };
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function invalidAuth(reason: string, header: string): CreelError {

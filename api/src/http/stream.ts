@@ -2,6 +2,7 @@ import type { ServerResponse } from "node:http";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { messageOf } from "@creel/shared";
+import { firstOf } from "@creel/shared/streams";
 import type { FastifyReply } from "fastify";
 
 /** Content types of container output: plain, and in stdcopy frames. */
@@ -41,15 +42,7 @@ export function writeLine(response: ServerResponse, value: unknown): Promise<boo
 export function write(response: ServerResponse, data: string | Buffer): Promise<boolean> {
   if (response.destroyed || response.writableEnded) return Promise.resolve(false);
   if (response.write(data)) return Promise.resolve(true);
-  return new Promise((resolve) => {
-    const done = () => {
-      response.off("drain", done);
-      response.off("close", done);
-      resolve(!response.destroyed);
-    };
-    response.once("drain", done);
-    response.once("close", done);
-  });
+  return firstOf(response, ["drain", "close"]).then(() => !response.destroyed);
 }
 
 /** An error within a progress stream, in Docker's format. */

@@ -1,13 +1,12 @@
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Rest } from "../../../tools/src/rest.ts";
 import type { Bench } from "../bench.ts";
 import { folder, startCreel } from "../creel.ts";
 import { startDockerd } from "../dockerd.ts";
-import { buildLoad, loadImage } from "../load.ts";
+import { buildLoad, loadImage, startIdle } from "../load.ts";
 import { type Measure, measure } from "../measure.ts";
 import { find } from "../peers.ts";
-import { CREELD, memoryOf, type Process, processesOf } from "../processes.ts";
+import { CREELD, memoryOf, processesOf, totalOf } from "../processes.ts";
 import { startPodman } from "./podman.ts";
 
 const CONTAINERS = 200;
@@ -31,33 +30,8 @@ interface Samples {
   engine: number[];
 }
 
-/** Starts `count` idle containers, ten at a time. */
-async function startAll(rest: Rest, image: string, count: number): Promise<void> {
-  let left = count;
-  const startNext = async () => {
-    while (left-- > 0) {
-      const { Id } = await rest.post<{ Id: string }>("/containers/create", {
-        Image: image,
-        Cmd: ["serve", "8080"],
-      });
-      await rest.post(`/containers/${Id}/start`);
-    }
-  };
-  await Promise.all(Array.from({ length: AT_ONCE }, startNext));
-}
-
-const sum = (processes: Process[], of: (pid: number) => number) =>
-  processes.reduce((total, { pid }) => total + of(pid), 0);
-const pss = ({ init, manager }: Side) =>
-  sum(
-    processesOf(init).filter(({ command }) => manager.test(command)),
-    (pid) => memoryOf(pid).pss,
-  );
-const rss = ({ init, engine }: Side) =>
-  sum(
-    processesOf(init).filter(({ command }) => engine.test(command)),
-    (pid) => memoryOf(pid).rss,
-  );
+const pss = ({ init, manager }: Side) => totalOf(processesOf(init, manager), (pid) => memoryOf(pid).pss);
+const rss = ({ init, engine }: Side) => totalOf(processesOf(init, engine), (pid) => memoryOf(pid).rss);
 
 /** Measures memory before and after starting `count` containers. */
 async function measureMemory(side: Side, count: number, rounds: number): Promise<Samples> {
@@ -91,7 +65,7 @@ export const density: Bench = {
         init: lab.node("node1").pid,
         manager: new RegExp(`${CREELD.source}|creel-engine|creel-shim`),
         engine: /creel-engine/,
-        start: (count) => startAll(rest, tag, count),
+        start: (count) => startIdle(rest, tag, count, AT_ONCE),
       },
       CONTAINERS,
       rounds,
@@ -106,7 +80,7 @@ export const density: Bench = {
         init: peer.host.pid,
         manager: /^\S*(?:dockerd|containerd|containerd-shim\S*|docker-proxy) /,
         engine: /^\S*(?:dockerd|containerd) /,
-        start: (count: number) => startAll(peer.rest, tag, count),
+        start: (count: number) => startIdle(peer.rest, tag, count, AT_ONCE),
       };
       docker = await measureMemory(side, OF_PEERS, rounds);
     }

@@ -1,8 +1,8 @@
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { registryHostOf } from "@creel/shared/image-reference";
+import { findProgram } from "@creel/shared/local-files";
 import { type ConfigFile, configDir, readConfig, writeConfig } from "./files.ts";
 
 /** The key of Docker Hub's credentials. */
@@ -123,12 +123,8 @@ function helperFor(config: ConfigFile, server: string): string {
   if (typeof config.credsStore === "string") return config.credsStore;
   // Without any configuration docker uses the helper of the machine's password store, if it is installed.
   if (config.credHelpers !== undefined || Object.keys(authsOf(config)).length > 0) return "";
-  const defaultHelper = isOnPath("pass") ? "pass" : "secretservice";
-  return isOnPath(HELPER + defaultHelper) ? defaultHelper : "";
-}
-
-function isOnPath(program: string): boolean {
-  return (process.env.PATH ?? "").split(":").some((dir) => dir !== "" && existsSync(join(dir, program)));
+  const defaultHelper = findProgram("pass") ? "pass" : "secretservice";
+  return findProgram(HELPER + defaultHelper) ? defaultHelper : "";
 }
 
 function fromHelper(helper: string, server: string): AuthConfig | undefined {

@@ -2,7 +2,7 @@
 import type { Node } from "@creel/shared/api/nodes";
 import { sleep } from "@creel/shared/clock";
 import type { Command } from "commander";
-import type { DaemonError } from "../error.ts";
+import { type DaemonError, unlessOlderDaemon } from "../error.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
 import { troubleOf } from "./nodes.ts";
@@ -31,11 +31,7 @@ export function balancerWaitMs({ balancerWait }: BalancerOptions): number {
 
 /** The ids of the nodes that a balancer asks whether they are ready. */
 async function balancedNodes(client: Client): Promise<string[]> {
-  const proxies = await client.call("GET /creel/routes/proxies").catch((error: DaemonError) => {
-    // Managers of older releases have no routes.
-    if (error.status !== 404 && error.status !== 501) throw error;
-    return [];
-  });
+  const proxies = (await client.call("GET /creel/routes/proxies").catch(unlessOlderDaemon)) ?? [];
   return proxies.filter(({ HasBalancer }) => HasBalancer).map(({ NodeID }) => NodeID);
 }
 

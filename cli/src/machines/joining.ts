@@ -2,9 +2,10 @@
 
 import type { BlockList } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Node, NodeCheck } from "@creel/shared/api/nodes";
+import type { Node } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
 import { invalid } from "@creel/shared/errors";
+import { unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { SshError } from "../ssh/process.ts";
 import { targetUrl } from "../ssh/target.ts";
@@ -203,11 +204,7 @@ async function tryPaths(cluster: Client, id: string, name: string): Promise<void
 
 /** The first path between a node and the others that is closed. */
 async function closedPath(cluster: Client, id: string): Promise<string | undefined> {
-  const { Nodes } = await cluster.call("POST /creel/paths").catch((error) => {
-    // Managers of older releases cannot try paths.
-    if (error.status !== 404 && error.status !== 501) throw error;
-    return { Nodes: [] as NodeCheck[] };
-  });
+  const { Nodes = [] } = (await cluster.call("POST /creel/paths").catch(unlessOlderDaemon)) ?? {};
   const own = Nodes.find(({ ID }) => ID === id);
   if (own?.Error) return `the managers do not reach it at ${own.Addr}/tcp: open this port to all nodes`;
   for (const from of Nodes)

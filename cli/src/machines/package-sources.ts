@@ -3,6 +3,7 @@ import { createReadStream, existsSync, readdirSync, readFileSync, realpathSync }
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { invalid } from "@creel/shared/errors";
+import { readAll } from "@creel/shared/streams";
 import type { Command } from "commander";
 import { collect } from "../options/values.ts";
 import { type Package, readPackage } from "./package.ts";
@@ -27,7 +28,7 @@ export async function loadPackages(given: string[] | undefined): Promise<Package
     const isUrl = /^https?:\/\//.test(source);
     // The rest of a URL may have a password or a signature.
     const name = isUrl ? source.replace(/\/\/[^/]*@/, "//").replace(/\?.*/, "") : source;
-    const data = await (isUrl ? download(source) : readAll(createReadStream(source))).catch(
+    const data = await (isUrl ? download(source) : readWhole(createReadStream(source))).catch(
       (error: Error) => {
         throw invalid(
           `cannot read the package ${name}: ${((error.cause as Error) ?? error).message.replace(source, name)}`,
@@ -42,19 +43,11 @@ export async function loadPackages(given: string[] | undefined): Promise<Package
 async function download(url: string): Promise<Buffer> {
   const response = await fetch(url, { signal: AbortSignal.timeout(DOWNLOAD_MS) });
   if (!response.ok || !response.body) throw invalid(`the server answers with status ${response.status}`);
-  return await readAll(response.body);
+  return await readWhole(response.body);
 }
 
-async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Buffer> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of stream) {
-    size += chunk.length;
-    if (size > MAX_BYTES) throw invalid("it has more than 1 GiB");
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
-}
+const readWhole = (stream: AsyncIterable<Uint8Array>): Promise<Buffer> =>
+  readAll(stream, MAX_BYTES, invalid("it has more than 1 GiB"));
 
 /** Those that `npm run package` has made in a checkout, or a copy of a full installation. The client alone has none. */
 async function ownPackages(): Promise<Package[]> {

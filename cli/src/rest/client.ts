@@ -4,6 +4,7 @@ import type { Readable } from "node:stream";
 import type { LineOf, RestKey } from "@creel/shared/api/rest";
 import { API_VERSION } from "@creel/shared/api/system";
 import type { Clock } from "@creel/shared/clock";
+import { readAll } from "@creel/shared/streams";
 import { clientClock } from "../clock.ts";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
@@ -97,9 +98,8 @@ export class Client {
       );
       req.on("error", (error) => reject(unreachable(this.host, error)));
       req.on("response", (res) => {
-        const status = res.statusCode!;
-        if (status < 400) return resolve(res);
-        readText(res).then((answer) => reject(new DaemonError(status, errorMessage(answer))), reject);
+        if (res.statusCode! < 400) resolve(res);
+        else refusalIn(res).then(reject, reject);
       });
       if (readable) readable.on("error", (error) => req.destroy(error)).pipe(req);
       else req.end(json);
@@ -127,12 +127,7 @@ export class Client {
           raw: res.headers["content-type"] !== "application/vnd.docker.multiplexed-stream",
         });
       });
-      req.on("response", (res) => {
-        readText(res).then(
-          (answer) => reject(new DaemonError(res.statusCode!, errorMessage(answer))),
-          reject,
-        );
-      });
+      req.on("response", (res) => refusalIn(res).then(reject, reject));
       req.end(json);
     });
   }
@@ -144,17 +139,16 @@ export class Client {
     headers: Record<string, string | number>,
     signal?: AbortSignal,
   ): ClientRequest {
-    debug(`${method} ${requestTarget(path, query)}`);
-    if (this.#connect) return this.#forwarded(method, path, query, headers, signal);
+    const request = { method, path: requestTarget(path, query), ...(signal && { signal }) };
+    debug(`${method} ${request.path}`);
+    if (this.#connect) return forwarded(this.#connect, request, { ...this.#headers, ...headers });
     const { tls, ...address } = this.host;
     const options: RequestOptions = {
       ...address,
-      method,
-      path: requestTarget(path, query),
+      ...request,
       // Node checks the server's certificate against this header.
       headers: { ...(!tls && { host: "docker" }), ...this.#headers, ...headers },
       agent: false,
-      ...(signal && { signal }),
     };
     if (!tls) return builtin("node:http").request(options);
     try {
@@ -164,29 +158,21 @@ export class Client {
       throw new DaemonError(0, `the certificates for ${addressOf(this.host)} cannot be used: ${reason}`);
     }
   }
+}
 
-  /** A request on a connection that `#connect` opens. */
-  #forwarded(
-    method: string,
-    path: string,
-    query: Query | undefined,
-    headers: Record<string, string | number>,
-    signal?: AbortSignal,
-  ): ClientRequest {
-    return builtin("node:http").request({
-      method,
-      path: requestTarget(path, query),
-      headers: { host: "docker", connection: "close", ...this.#headers, ...headers },
-      createConnection: (_, connected) => {
-        this.#connect!().then(
-          (socket) => connected(null, socket),
-          (error: Error) => connected(error, undefined as never),
-        );
-        return undefined;
-      },
-      ...(signal && { signal }),
-    });
-  }
+/** A request on a connection that `connect` opens. */
+function forwarded(connect: () => Promise<Socket>, request: RequestOptions, headers: object): ClientRequest {
+  return builtin("node:http").request({
+    ...request,
+    headers: { host: "docker", connection: "close", ...headers },
+    createConnection: (_, connected) => {
+      connect().then(
+        (socket) => connected(null, socket),
+        (error: Error) => connected(error, undefined as never),
+      );
+      return undefined;
+    },
+  });
 }
 
 function requestTarget(path: string, query: Query = {}): string {
@@ -202,10 +188,11 @@ function isReadable(body: unknown): body is Readable {
 
 /** Reads a stream to its end as text. */
 export async function readText(res: Readable): Promise<string> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of res) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks).toString();
+  return (await readAll(res)).toString();
 }
+
+const refusalIn = async (res: IncomingMessage): Promise<DaemonError> =>
+  new DaemonError(res.statusCode!, errorMessage(await readText(res)));
 
 function errorMessage(answer: string): string {
   try {

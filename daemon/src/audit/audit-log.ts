@@ -5,6 +5,7 @@ import type { AuditTopic } from "@creel/api";
 import { type Logger, messageOf } from "@creel/shared";
 import type { AuditEntry } from "@creel/shared/api/users";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
+import { unless } from "@creel/shared/local-files";
 
 /** Each topic has a file of this size and the one before it: more than 10,000 entries. */
 const MAX_BYTES = 2 << 20;
@@ -46,7 +47,8 @@ export class AuditLog {
       const end = found.length + limit;
       for (const name of [`${topic}.log`, `${topic}.log.1`]) {
         if (found.length === end) break;
-        const lines = (await readIfThere(join(this.#dir, name))).split("\n");
+        const lines =
+          (await readFile(join(this.#dir, name), "utf8").catch(unless("ENOENT")))?.split("\n") ?? [];
         for (let i = lines.length - 1; i >= 0 && found.length < end; i--) {
           const entry = parseEntry(lines[i]!);
           if (entry && Date.parse(entry.Time) >= since && (user === "" || entry.User === user))
@@ -97,14 +99,5 @@ export function parseEntry(line: string): AuditEntry | undefined {
   } catch {
     // a crash may have cut the line off
     return undefined;
-  }
-}
-
-async function readIfThere(path: string): Promise<string> {
-  try {
-    return await readFile(path, "utf8");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return "";
-    throw error;
   }
 }

@@ -1,4 +1,4 @@
-import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseUnlockKey } from "@creel/manager";
 import { CreelError, messageOf } from "@creel/shared";
@@ -130,13 +130,7 @@ export class MembershipFiles {
   #write(name: string, content: object): void {
     const path = join(this.dir, name);
     mkdirSync(this.dir, { recursive: true, mode: 0o700 });
-    const file = openSync(`${path}.tmp`, "w", 0o600);
-    try {
-      writeFileSync(file, JSON.stringify(content, undefined, 2));
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
+    writeFileSync(`${path}.tmp`, JSON.stringify(content, undefined, 2), { mode: 0o600, flush: true });
     renameSync(`${path}.tmp`, path);
   }
 }

@@ -53,26 +53,14 @@ export async function crossSign(
   now: Millis,
   random: Random,
 ): Promise<string> {
-  const issuer = new x509.X509Certificate(current.certificate);
-  const subject = new x509.X509Certificate(next);
-  const { key, algorithm } = await importKey(current.key);
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: serialNumber(random),
-    subject: subject.subjectName.toJSON(),
-    issuer: issuer.subjectName.toJSON(),
-    notBefore: new Date(now - BACKDATE_MS),
-    notAfter: issuer.notAfter,
-    publicKey: subject.publicKey,
-    signingKey: key,
-    signingAlgorithm: algorithm,
-    extensions: [
-      new x509.BasicConstraintsExtension(true, 0, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
-      await x509.SubjectKeyIdentifierExtension.create(subject.publicKey),
-      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
-    ],
-  });
-  return `${certificate.toString("pem")}\n`;
+  const { subjectName, publicKey } = new x509.X509Certificate(next);
+  const extensions = [
+    new x509.BasicConstraintsExtension(true, 0, true),
+    new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
+    await x509.SubjectKeyIdentifierExtension.create(publicKey),
+  ];
+  const { notAfter } = new x509.X509Certificate(current.certificate);
+  return await sign(current, { subject: subjectName.toJSON(), publicKey, extensions, notAfter }, now, random);
 }
 
 /** A new key (PEM) and the signing request for it (DER). The key never leaves the node. */
@@ -112,33 +100,35 @@ export async function issueCertificate(
   return await signLeaf(root, { ...leaf, extensions, notAfter: new Date(now + lifeMs) }, now, random);
 }
 
+/** What a certificate says. */
+interface Content {
+  subject: string | x509.JsonName;
+  publicKey: CryptoKey | x509.PublicKey;
+  extensions: x509.Extension[];
+  notAfter: Date;
+}
+
 /** Signs a certificate that can sign no other, and returns PEM. */
-export async function signLeaf(
-  ca: RootKeys,
-  leaf: {
-    subject: string | x509.JsonName;
-    publicKey: CryptoKey;
-    extensions: x509.Extension[];
-    notAfter: Date;
-  },
-  now: Millis,
-  random: Random,
-): Promise<string> {
+export function signLeaf(ca: RootKeys, leaf: Content, now: Millis, random: Random): Promise<string> {
+  const extensions = [
+    new x509.BasicConstraintsExtension(false, undefined, true),
+    new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+    ...leaf.extensions,
+  ];
+  return sign(ca, { ...leaf, extensions }, now, random);
+}
+
+async function sign(ca: RootKeys, content: Content, now: Millis, random: Random): Promise<string> {
   const issuer = new x509.X509Certificate(ca.certificate);
   const { key: signingKey, algorithm: signingAlgorithm } = await importKey(ca.key);
   const certificate = await x509.X509CertificateGenerator.create({
-    ...leaf,
+    ...content,
     serialNumber: serialNumber(random),
     issuer: issuer.subjectName.toJSON(),
     notBefore: new Date(now - BACKDATE_MS),
     signingKey,
     signingAlgorithm,
-    extensions: [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      ...leaf.extensions,
-      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
-    ],
+    extensions: [...content.extensions, await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey)],
   });
   return `${certificate.toString("pem")}\n`;
 }

@@ -20,12 +20,9 @@ const reported = new WeakMap<NodeDescription, Map<string, number>>();
 /** When the node's volume of this name was created; undefined if the node reports none. */
 export function createdOn({ description }: Node, name: string): number | undefined {
   if (!description) return undefined;
-  let times = reported.get(description);
-  if (!times) {
-    times = new Map(description.volumes.map((each, i) => [each, description.volumesCreatedAt[i] ?? UNKNOWN]));
-    reported.set(description, times);
-  }
-  return times.get(name);
+  const read = () =>
+    new Map(description.volumes.map((each, i) => [each, description.volumesCreatedAt[i] ?? UNKNOWN]));
+  return reported.getOrInsertComputed(description, read).get(name);
 }
 
 /** Whether the node may have volumes that it does not report. */

@@ -32,11 +32,7 @@ export class SlotFinder {
 
   /** All tasks in the task's slot, oldest first. */
   slotOf(service: Service, task: TaskRecord): TaskRecord[] {
-    let slots = this.known.get(service.id);
-    if (!slots) {
-      slots = slotsOf(this.view, service);
-      this.known.set(service.id, slots);
-    }
+    const slots = this.known.getOrInsertComputed(service.id, () => slotsOf(this.view, service));
     return slots.get(slotKey(service, task)) ?? [];
   }
 }

@@ -49,7 +49,7 @@ export interface Requirements extends Reservation {
 }
 
 const reservationCache = new WeakMap<TaskTemplate, Reservation>();
-const constraintCache = new WeakMap<TaskSpec, { constraints: Constraint[] | undefined }>();
+const constraintCache = new WeakMap<TaskSpec, Constraint[] | undefined>();
 
 /** The parts of a task group that determine its requirements. */
 export type TaskTemplate = Pick<TaskGroup, "serviceId" | "spec" | "ports">;
@@ -73,30 +73,23 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
 
 /** The spec's constraints; undefined if one of them is invalid. */
 export function constraintsOf(spec: TaskSpec): Constraint[] | undefined {
-  let known = constraintCache.get(spec);
-  if (!known) {
+  return constraintCache.getOrInsertComputed(spec, () => {
     const parsed = (spec.placement?.constraints ?? []).map(parseConstraint);
-    const good = parsed.filter((c): c is Constraint => "key" in c);
-    known = { constraints: good.length === parsed.length ? good : undefined };
-    constraintCache.set(spec, known);
-  }
-  return known.constraints;
+    return parsed.every((c) => "key" in c) ? parsed : undefined;
+  });
 }
 
 /** What each task of the group reserves; the result is cached. */
 export function reservationOf(group: TaskTemplate): Reservation {
-  let known = reservationCache.get(group);
-  if (!known) {
+  return reservationCache.getOrInsertComputed(group, () => {
     const all = amountsOf(group.spec);
     const devices = all.filter(({ resource }) => isDeviceKind(resource));
-    known = {
+    return {
       amounts: all.filter((amount) => !devices.includes(amount)),
       devices,
       hostPorts: hostPortsOf(group.ports),
     };
-    reservationCache.set(group, known);
-  }
-  return known;
+  });
 }
 
 function amountsOf({ reservations }: TaskSpec): ResourceAmount[] {

@@ -1,6 +1,6 @@
 import type { Millis } from "@creel/shared";
+import { Heap } from "@creel/shared/heap";
 import { filters } from "./filters.ts";
-import { Heap } from "./heap.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { type Branch, Fork, type Leaf, type Pool } from "./pool.ts";
 import type { Requirements } from "./requirements.ts";
@@ -56,11 +56,11 @@ export function spreadOver(
     const leaf = pool.candidateOf(info)?.leaf;
     const failing = info.manyFailures(requirements.serviceId, now) > 0 ? 1 : 0;
     for (let branch: Branch | undefined = leaf; branch; branch = branch.parent) {
-      let known = context.serviceNodes.get(branch);
-      if (!known) {
-        known = { tasks: 0, failing: 0, infos: [] };
-        context.serviceNodes.set(branch, known);
-      }
+      const known = context.serviceNodes.getOrInsertComputed(branch, () => ({
+        tasks: 0,
+        failing: 0,
+        infos: [],
+      }));
       known.tasks += info.tasksOf(requirements.serviceId);
       known.failing += failing;
       if (branch === leaf) known.infos.push(info);

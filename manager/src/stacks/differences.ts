@@ -1,4 +1,5 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isObject } from "@creel/shared/objects";
 import { labelsFor } from "@creel/shared/service-facts";
 import { withRequestedPorts } from "../store/mod.ts";
 
@@ -120,7 +121,7 @@ function canonical(value: unknown, key = ""): unknown {
     const items = value.map((item) => JSON.stringify(canonical(item)) ?? "");
     return items.length === 0 ? undefined : SETS.has(key) ? items.sort() : items;
   }
-  if (!isPlain(value)) return value || undefined;
+  if (!isObject(value)) return value || undefined;
   const entries = Object.keys(value)
     .sort()
     .map((name) => [name, canonical(value[name], name)])
@@ -134,12 +135,8 @@ function compare(a: unknown, b: unknown, path: string[]): string[] {
   const [left, right] = [a ?? {}, b ?? {}];
   const isOtherMode =
     path.length === 1 && path[0] === "mode" && `${Object.keys(left)}` !== `${Object.keys(right)}`;
-  if (!isPlain(left) || !isPlain(right) || path.length === 3 || isOtherMode)
+  if (!isObject(left) || !isObject(right) || path.length === 3 || isOtherMode)
     return [path.map((key) => API_NAMES[key] ?? key.charAt(0).toUpperCase() + key.slice(1)).join(".")];
   const keys = new Set([...Object.keys(left), ...Object.keys(right)]);
   return [...keys].flatMap((key) => compare(left[key], right[key], [...path, key]));
-}
-
-function isPlain(value: unknown): value is Plain {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -1,5 +1,6 @@
-import { mkdir, open, readFile, rename } from "node:fs/promises";
+import { mkdir, open, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
+import { unless } from "@creel/shared/local-files";
 
 /** Access to a manager's small files; a simulation brings its own. */
 export interface Files {
@@ -10,26 +11,14 @@ export interface Files {
 }
 
 /** Files on the disk, readable only by their owner. */
-export const diskFiles: Files = { read: readIfExists, write: writeDurably };
-
-async function readIfExists(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, "utf8");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw error;
-  }
-}
+export const diskFiles: Files = {
+  read: (path) => readFile(path, "utf8").catch(unless("ENOENT")),
+  write: writeDurably,
+};
 
 async function writeDurably(path: string, data: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  const file = await open(`${path}.new`, "w", 0o600);
-  try {
-    await file.writeFile(data);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await writeFile(`${path}.new`, data, { mode: 0o600, flush: true });
   await rename(`${path}.new`, path);
   const directory = await open(dirname(path), "r");
   try {

@@ -58,12 +58,7 @@ export class AcknowledgedChanges {
   }
 
   #record(id: string): ServiceRecord {
-    let record = this.#services.get(id);
-    if (!record) {
-      record = { version: 0, removing: false, removed: false };
-      this.#services.set(id, record);
-    }
-    return record;
+    return this.#services.getOrInsert(id, { version: 0, removing: false, removed: false });
   }
 }
 

@@ -1,13 +1,7 @@
-import { Command, InvalidArgumentError } from "commander";
+import { Command } from "commander";
+import { upTo } from "../count-option.ts";
 import { Lab } from "./lab.ts";
 import { isUp } from "./state.ts";
-
-function count(text: string): number {
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 1 || value > 200)
-    throw new InvalidArgumentError("a number from 1 to 200");
-  return value;
-}
 
 const program = new Command("tools/lab")
   .enablePositionalOptions()
@@ -16,8 +10,8 @@ const withDir = (name: string, description: string) =>
   program.command(name).description(description).requiredOption("--dir <dir>", "the lab's folder");
 
 withDir("up", "make a lab and form a cluster of it")
-  .option("--nodes <n>", "hosts", count, 3)
-  .option("--managers <n>", "how many of them are managers", count)
+  .option("--nodes <n>", "hosts", upTo(200), 3)
+  .option("--managers <n>", "how many of them are managers", upTo(200))
   .option(
     "--join [bool]",
     "form one cluster (--join=false: leave the hosts alone)",

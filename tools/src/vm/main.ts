@@ -1,17 +1,11 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { Command, InvalidArgumentError } from "commander";
+import { Command } from "commander";
+import { upTo } from "../count-option.ts";
 import { root } from "../root.ts";
 import { VmCluster } from "./machines.ts";
 
 const DIR = "/var/tmp/creel-vm";
-
-function count(text: string): number {
-  const value = Number(text);
-  if (!Number.isInteger(value) || value < 1 || value > 50)
-    throw new InvalidArgumentError("a number from 1 to 50");
-  return value;
-}
 
 /** The newest Debian package that `npm run package` has made. */
 function newestPackage(): string {
@@ -30,8 +24,8 @@ const withDir = (name: string, description: string) =>
   program.command(name).description(description).option("--dir <dir>", "the machines' folder", DIR);
 
 withDir("up", "create machines, and a cluster of them")
-  .option("--nodes <n>", "machines", count, 3)
-  .option("--managers <n>", "how many of them are managers (default: 3; 1 without KVM)", count)
+  .option("--nodes <n>", "machines", upTo(50), 3)
+  .option("--managers <n>", "how many of them are managers (default: 3; 1 without KVM)", upTo(50))
   .option("--package <file>", "Debian package to install (default: the newest in build/packages)")
   .option("--memory <size>", "memory of each machine", "1G")
   .action(async (o: { dir: string; nodes: number; managers?: number; package?: string; memory: string }) => {

@@ -8,6 +8,7 @@ import type {
   TaskApiChunk,
   TaskLogsRequest,
 } from "@creel/shared/gen/cluster/v1/control.ts";
+import { firstOf } from "@creel/shared/streams";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { EngineClient } from "./client.ts";
@@ -92,7 +93,7 @@ async function sendLogs(
   call.on("cancelled", () => socket.destroy());
   if (call.cancelled) socket.destroy();
   for await (const data of socket) {
-    if (!call.write({ data: data as Buffer, raw })) await waitForDrain(call);
+    if (!call.write({ data: data as Buffer, raw })) await firstOf(call, ["drain", "cancelled", "close"]);
     if (call.cancelled) return;
   }
 }
@@ -109,19 +110,5 @@ function open(path: string): Promise<Socket> {
     socket.once("error", (error) =>
       reject(new CreelError("internal", { message: `could not open the log stream: ${error.message}` })),
     );
-  });
-}
-
-function waitForDrain(call: ServerWritableStream<TaskLogsRequest, Chunk>): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      call.off("drain", done);
-      call.off("cancelled", done);
-      call.off("close", done);
-      resolve();
-    };
-    call.on("drain", done);
-    call.on("cancelled", done);
-    call.on("close", done);
   });
 }

@@ -1,5 +1,6 @@
 import { constants, type Stats } from "node:fs";
 import * as fs from "node:fs/promises";
+import { unless } from "@creel/shared/local-files";
 
 const { O_RDONLY, O_WRONLY, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = constants;
 /** Opens a file without its content, so also a device or a link. Node has no name for it. */
@@ -121,11 +122,3 @@ export class Folder {
 }
 
 const pathOf = ({ fd }: fs.FileHandle) => `/proc/self/fd/${fd}`;
-
-/** A handler of errors that ignores those with these codes. */
-function unless(...codes: string[]): (error: NodeJS.ErrnoException) => undefined {
-  return (error) => {
-    if (!codes.includes(error.code ?? "")) throw error;
-    return undefined;
-  };
-}

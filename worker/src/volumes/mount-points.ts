@@ -1,7 +1,9 @@
 // Folders that are mount points, or have some in them.
-import { readFileSync, statSync } from "node:fs";
+
+import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import { isWithin } from "@creel/shared/data-files";
+import { mountPoints } from "@creel/shared/remove-tree";
 
 /** The names of what a restore keeps in a mount point, as patterns of the shell. They are no part of its data. */
 export const OWN_ENTRIES = [".creel-replaced-[0-9]*", ".creel-creel-scratch-[0-9]*"];
@@ -26,11 +28,4 @@ export function mountPointsIn(folder: string): string[] {
 /** A mount point that is this folder or file, or in it. Its path has no links. */
 export function mountPointWithin(path: string): string | undefined {
   return mountPoints().find((each) => isWithin(path, each));
-}
-
-function mountPoints(): string[] {
-  const unescaped = (path: string) =>
-    path.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
-  const lines = readFileSync("/proc/self/mountinfo", "utf8").trimEnd().split("\n");
-  return lines.map((line) => unescaped(line.split(" ")[4] ?? ""));
 }

@@ -1,7 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
-import { existsSync } from "node:fs";
 import { hostname } from "node:os";
-import { delimiter, join } from "node:path";
+import { findProgram } from "@creel/shared/local-files";
 import { failure, type StepContext } from "./environment.ts";
 
 const MAX_OUTPUT = 32 << 20;
@@ -35,7 +34,7 @@ export interface Ended {
 
 /** Whether this node has the program. */
 export function isInstalled(program: string): boolean {
-  return PATH.split(delimiter).some((dir) => existsSync(join(dir, program)));
+  return findProgram(program, PATH) !== undefined;
 }
 
 /** Throws unless this node has the program. */

@@ -1,4 +1,5 @@
 import type { Readable } from "node:stream";
+import type { ProgressLine } from "@creel/shared/api/images";
 import { invalid } from "@creel/shared/errors";
 import { logOutput } from "../../output/log-output.ts";
 import { StatusLines } from "../../output/status-lines.ts";
@@ -6,14 +7,7 @@ import { hasColour, paint } from "../../output/style.ts";
 import { jsonLines } from "../../rest/client.ts";
 
 /** A message of `POST /build`. */
-interface BuildMessage {
-  stream?: string;
-  status?: string;
-  id?: string;
-  progress?: string;
-  aux?: { ID?: string };
-  error?: string;
-}
+type BuildMessage = ProgressLine & { aux?: { ID?: string } };
 
 /** How much of a step's output is shown if it fails, in lines. */
 const MAX_OUTPUT = 200;

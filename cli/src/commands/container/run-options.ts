@@ -1,15 +1,8 @@
 import { type Command, Option } from "commander";
 import { type HealthcheckOptions, healthcheckOptions } from "../../options/healthcheck.ts";
 import { collectExposedPorts, collectPorts, type PublishedPort } from "../../options/ports.ts";
-import {
-  collect,
-  parseCpus,
-  parseInteger,
-  parseSize,
-  parseSizeOrUnlimited,
-  parseWholeNumber,
-} from "../../options/values.ts";
-import type { LimitOptions } from "./limits.ts";
+import { collect, parseInteger, parseSize } from "../../options/values.ts";
+import { type LimitOptions, limitOptions } from "./limits.ts";
 
 /** When `run` and `create` pull the image. */
 const PULL_POLICIES = ["always", "missing", "never"] as const;
@@ -195,18 +188,7 @@ function confinement(command: Command): void {
 }
 
 function limits(command: Command): void {
-  command
-    .option("-m, --memory <bytes>", "memory limit", parseSize)
-    .option(
-      "--memory-reservation <bytes>",
-      "soft memory limit, which applies when the machine is short of memory",
-      parseSize,
-    )
-    .option(
-      "--memory-swap <bytes>",
-      "limit of memory and swap together; -1: unlimited swap",
-      parseSizeOrUnlimited,
-    )
+  limitOptions(command)
     .option(
       "--kernel-memory <bytes>",
       "limit of kernel memory, which today's kernels do not apply",
@@ -216,21 +198,11 @@ function limits(command: Command): void {
     .option("--oom-kill-disable", "pause processes at the memory limit instead of killing one")
     .option("--oom-score-adj <n>", "adjustment of the out-of-memory score, -1000 to 1000", parseInteger)
     .option("--shm-size <bytes>", "size of /dev/shm", parseSize)
-    .option("--cpus <cores>", "CPU limit, such as 1.5", parseCpus)
-    .option("-c, --cpu-shares <n>", "relative CPU weight", parseWholeNumber)
-    .option("--cpu-period <µs>", "length of a CPU period", parseWholeNumber)
-    .option("--cpu-quota <µs>", "CPU time that can be used in a period", parseInteger)
-    .option("--cpu-rt-period <µs>", "length of a real-time CPU period", parseWholeNumber)
-    .option("--cpu-rt-runtime <µs>", "real-time CPU time that can be used in a period", parseWholeNumber)
-    .option("--cpuset-cpus <cpus>", "CPUs that can be used, such as 0-3,5")
-    .option("--cpuset-mems <nodes>", "memory nodes that can be used, such as 0-1")
-    .option("--blkio-weight <n>", "block I/O weight, 10 to 1000", parseWholeNumber)
     .option("--blkio-weight-device <device:weight>", "block I/O weight for one device", collect)
     .option("--device-read-bps <device:bytes>", "limit of bytes read from a device per second", collect)
     .option("--device-write-bps <device:bytes>", "limit of bytes written to a device per second", collect)
     .option("--device-read-iops <device:n>", "limit of reads from a device per second", collect)
-    .option("--device-write-iops <device:n>", "limit of writes to a device per second", collect)
-    .option("--pids-limit <n>", "maximum number of processes; -1: unlimited", parseInteger);
+    .option("--device-write-iops <device:n>", "limit of writes to a device per second", collect);
 }
 
 function life(command: Command): void {

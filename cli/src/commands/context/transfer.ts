@@ -1,5 +1,6 @@
 import { createReadStream, writeFileSync } from "node:fs";
 import { invalid } from "@creel/shared/errors";
+import { readAll } from "@creel/shared/streams";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { MAX_ARCHIVE, packContext, unpackContext } from "../../config/context-archive.ts";
@@ -41,7 +42,13 @@ export function importContext(command: Command, bind: Bind): void {
         checkName(name);
         if (store.find(name) !== undefined) throw invalid(`context "${name}" already exists`);
         const source = file === "-" ? "standard input" : file;
-        const { context, tls } = await unpackContext(await readArchive(file, source), source);
+        const tooLarge = invalid(`${source} is not a context's file: it has more than 10 MiB`);
+        const archive = await readAll(
+          file === "-" ? process.stdin : createReadStream(file),
+          MAX_ARCHIVE,
+          tooLarge,
+        );
+        const { context, tls } = await unpackContext(archive, source);
         for (const address of hostsOf(context)) parseAddress(address);
         store.save({ ...context, Name: name }, tls);
         print(name);
@@ -49,15 +56,4 @@ export function importContext(command: Command, bind: Bind): void {
       }),
     );
   examples(command, "creel context import prod ci.context");
-}
-
-async function readArchive(file: string, source: string): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of file === "-" ? process.stdin : createReadStream(file)) {
-    size += chunk.length;
-    if (size > MAX_ARCHIVE) throw invalid(`${source} is not a context's file: it has more than 10 MiB`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
 }

@@ -1,9 +1,10 @@
 // The folders of a node in which services keep data. Unlike volumes, Creel does not move them.
+
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath, isWithin } from "@creel/shared/data-files";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
+import { unlessOlderDaemon } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
-import { unlessOlderDaemon } from "../stack/files.ts";
 
 /** A path of a node that a service uses. */
 export interface NodeFolder {

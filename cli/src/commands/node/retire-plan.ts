@@ -2,7 +2,7 @@ import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
-import type { DaemonError } from "../../error.ts";
+import { unlessOlderDaemon } from "../../error.ts";
 import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
 import type { Host } from "../../rest/address.ts";
@@ -76,11 +76,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
 
 /** Every node answers visitors, and the cluster cannot know to which ones DNS or a load balancer sends them. */
 async function visitorNotes(client: Client, { Description, Status }: Node): Promise<string[]> {
-  const routes = await client.call("GET /creel/routes").catch((error: DaemonError) => {
-    // Managers of older releases have no routes.
-    if (error.status !== 404 && error.status !== 501) throw error;
-    return [];
-  });
+  const routes = (await client.call("GET /creel/routes").catch(unlessOlderDaemon)) ?? [];
   const hosts = [...new Set(routes.map(({ Host }) => Host))];
   const services = hosts.length > 0 ? [] : await client.call("GET /services");
   if (hosts.length === 0 && !services.some(({ Endpoint }) => Endpoint?.Ports?.length)) return [];

@@ -5,17 +5,10 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { DaemonError, Exit } from "../../error.ts";
+import { DaemonError, Exit, unlessOlderDaemon } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { confirm } from "../prune.ts";
-import {
-  type FileOptions,
-  loadFiles,
-  projectOptions,
-  stackName,
-  unlessOlderDaemon,
-  validStackName,
-} from "./files.ts";
+import { type FileOptions, loadFiles, projectOptions, stackName, validStackName } from "./files.ts";
 import { findServices } from "./objects.ts";
 import { removeServices, removeStack } from "./remove.ts";
 import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";

@@ -1,8 +1,10 @@
 // Reads a stack's files with placeholders for the values that its cluster keeps.
+
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import type { LoadedStack, LoadOptions } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
-import { type FileOptions, loadFiles, projectOf, unlessOlderDaemon } from "./files.ts";
+import { unlessOlderDaemon } from "../../error.ts";
+import { type FileOptions, loadFiles, projectOf } from "./files.ts";
 import { explainNoManager } from "./prepare.ts";
 
 /** The stacks whose values a stack takes: its own, and for a preview then those of all previews. */

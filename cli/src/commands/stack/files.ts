@@ -8,6 +8,7 @@ import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../.
 import type { Context } from "../../context.ts";
 import { loadEnvironment, refuseToGuess } from "../../environments/load.ts";
 import { environmentOption } from "../../environments/option.ts";
+import { unlessOlderDaemon } from "../../error.ts";
 import { collect } from "../../options/values.ts";
 import { stackFilter } from "./objects.ts";
 
@@ -126,12 +127,6 @@ export async function stackName(
     `.env names the stack ${wanted}, but it was deployed as ${own} and keeps that name: for a second stack, use --project ${wanted}`,
   );
   return own;
-}
-
-/** Ignores the error of a daemon that does not have the route. */
-export function unlessOlderDaemon(error: unknown): undefined {
-  if (![404, 501].includes((error as { status?: number }).status ?? 0)) throw error;
-  return undefined;
 }
 
 /** Throws if a stack's name, which begins the names of its objects, is invalid. */

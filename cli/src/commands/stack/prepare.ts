@@ -15,15 +15,14 @@ import { stackSpecs } from "../../compose/convert/stack.ts";
 import { shareVolumes } from "../../compose/convert/volumes-from.ts";
 import { joinedBy } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import { boundPaths } from "../../compose/paths/mounted.ts";
+import { boundPaths, type Mounting } from "../../compose/paths/mounted.ts";
 import { type Place, type PlaceOptions, placePaths } from "../../compose/paths/places.ts";
 import { Credentials } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { DaemonError, unlessOlderDaemon } from "../../error.ts";
 import { registryAuthOf } from "../image/pull.ts";
 import { type BuildOptions, type Built, buildImages, builtAs } from "./builds.ts";
 import { clusterPaths } from "./cluster-paths.ts";
-import { unlessOlderDaemon } from "./files.ts";
 import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
 import { ImageLookups } from "./images.ts";
@@ -49,7 +48,7 @@ export interface Prepared {
 export async function askForPaths(
   context: Context,
   name: string,
-  stack: LoadedStack,
+  stack: Mounting,
 ): Promise<StackPaths | undefined> {
   const bound = [...boundPaths(stack).keys()];
   const Paths = (bound.length > 0 ? [...bound, stack.folder] : []).filter((path) => path.startsWith("/"));

@@ -2,9 +2,9 @@ import { factsIn } from "@creel/shared/service-facts";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError, Exit } from "../../error.ts";
+import { DaemonError, Exit, unlessOlderDaemon } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
-import { unlessOlderDaemon, validStackName } from "./files.ts";
+import { validStackName } from "./files.ts";
 import { fetchStackObjects, findServices, stackFilter } from "./objects.ts";
 import { reportHooks, tasksWithHooks } from "./stop-hooks.ts";
 

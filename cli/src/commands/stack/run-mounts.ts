@@ -1,4 +1,5 @@
 // The mounts of `creel stack run -v`. They show a task the stack's data, or a copy of the client's files, and change neither.
+
 import { existsSync } from "node:fs";
 import { relative, sep } from "node:path";
 import type { ServiceSpec } from "@creel/shared/api/services";
@@ -8,8 +9,9 @@ import { usePlaces, Values } from "../../compose/convert/places.ts";
 import type { MountSpec, StackServiceSpec } from "../../compose/convert/specs.ts";
 import { stackNames } from "../../compose/convert/stack.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import type { Model, Mount } from "../../compose/model.ts";
+import type { Mount } from "../../compose/model.ts";
 import type { ClusterPaths } from "../../compose/paths/known.ts";
+import type { Mounting } from "../../compose/paths/mounted.ts";
 import { type Place, placePaths } from "../../compose/paths/places.ts";
 import { Problems } from "../../compose/problems.ts";
 import { parseShortForm } from "../../compose/read/mounts.ts";
@@ -26,15 +28,15 @@ export async function withMounts(
   spec: ServiceSpec,
   given: string[],
 ): Promise<ServiceSpec> {
-  const project = projectWith(key, given, files);
-  const { model } = project;
-  const mounts = model.services[key]?.volumes ?? [];
+  const project = readMounts(key, given, files?.folder);
+  const volumes = { ...files?.model.volumes };
+  const mounts = project.model.services[key]?.volumes ?? [];
   const paths = await askForPaths(context, stack, project);
   if (!paths) throw invalid("for creel stack run, all managers need release 0.3.0 or newer");
   for (const { type, source } of mounts) {
-    if (type !== "volume" || !source || Object.hasOwn(model.volumes, source)) continue;
+    if (type !== "volume" || !source || Object.hasOwn(volumes, source)) continue;
     const own = `${stack}_${source}`;
-    model.volumes[source] = { external: true, name: paths.Volumes.includes(own) ? own : source };
+    volumes[source] = { external: true, name: paths.Volumes.includes(own) ? own : source };
   }
   // no deployment records these paths, so the task needs constraints to find them
   const Memory = paths.Memory && { ...paths.Memory, Recording: false };
@@ -57,7 +59,9 @@ export async function withMounts(
     Mode: {},
     TaskTemplate: {
       Placement: { Constraints: Placement?.Constraints ?? [] },
-      ContainerSpec: { Mounts: mountsOf({ volumes: own }, model, stackNames(stack, model)) as MountSpec[] },
+      ContainerSpec: {
+        Mounts: mountsOf({ volumes: own }, { volumes }, stackNames(stack, { volumes })) as MountSpec[],
+      },
     },
   } as StackServiceSpec;
   const values = new Values(stack);
@@ -90,9 +94,8 @@ const READ_ONLY =
 
 const cleaned = (target: string): string => target.replace(/(?<=.)\/$/, "");
 
-/** The project as if it had one service with only these mounts. Relative paths begin at the current folder. */
-function projectWith(key: string, given: string[], files: LoadedStack | undefined): LoadedStack {
-  const folder = files?.folder ?? process.cwd();
+/** The given mounts, as those of the service. Relative paths begin at the current folder. */
+function readMounts(key: string, given: string[], folder = process.cwd()): Mounting {
   const localPaths = new Map<string, string>();
   const home = process.env.HOME ?? process.env.USERPROFILE;
   const scope = new Scope(new Problems(), { folder: process.cwd(), home, localPaths });
@@ -105,36 +108,11 @@ function projectWith(key: string, given: string[], files: LoadedStack | undefine
     if (mount.source.startsWith(".")) localPaths.set(source, relative(folder, source).split(sep).join("/"));
     return { ...mount, source };
   });
-  const model: Model = {
-    services: { [key]: { volumes } },
-    volumes: { ...files?.model.volumes },
-    networks: {},
-    secrets: {},
-    configs: {},
-  };
-  return {
-    model,
-    folder,
-    localPaths,
-    contents: { secrets: new Map(), configs: new Map() },
-    files: [],
-    nameInEnvFile: undefined,
-    lookup: () => undefined,
-    inactive: [],
-    variables: new Map(),
-    positions: new Map(),
-    warnings: [],
-    ignored: new Map(),
-  };
+  return { model: { services: { [key]: { volumes } } }, folder, localPaths, positions: new Map() };
 }
 
 /** Where the paths are. Data is mounted as it is, and none is created: a volume that no stack records would be lost from sight. */
-function placesOf(
-  stack: string,
-  project: LoadedStack,
-  key: string,
-  cluster: ClusterPaths,
-): Map<string, Place> {
+function placesOf(stack: string, project: Mounting, key: string, cluster: ClusterPaths): Map<string, Place> {
   const isOnNode = (path: string) => cluster.Nodes.some(({ Paths }) => Paths?.includes(path));
   const volumes = (project.model.services[key]?.volumes ?? []).map((mount) => {
     const { type, source = "" } = mount;
@@ -143,8 +121,7 @@ function placesOf(
     // what is only read is sent as a copy, unless the stack has it as data
     return { ...mount, read_only: true };
   });
-  const model = { ...project.model, services: { [key]: { volumes } } };
-  const places = placePaths(stack, { ...project, model }, cluster);
+  const places = placePaths(stack, { ...project, model: { services: { [key]: { volumes } } } }, cluster);
   for (const [path, place] of places) {
     const { Volume } = place.record;
     if (!Volume) continue;

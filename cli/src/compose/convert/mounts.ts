@@ -4,12 +4,16 @@ import { bytes } from "../read/values.ts";
 import type { StackNames } from "./names.ts";
 
 /** A service's mounts, including its `tmpfs`, in the API's format. */
-export function mountsOf({ volumes, tmpfs }: Service, model: Model, names: StackNames): object[] | undefined {
+export function mountsOf(
+  { volumes, tmpfs }: Service,
+  model: Pick<Model, "volumes">,
+  names: StackNames,
+): object[] | undefined {
   if (volumes === undefined && tmpfs === undefined) return undefined;
   return [...(volumes ?? []).map((mount) => mountOf(mount, model, names)), ...(tmpfs ?? []).map(tmpfsOf)];
 }
 
-function mountOf(mount: Mount, model: Model, names: StackNames): object {
+function mountOf(mount: Mount, model: Pick<Model, "volumes">, names: StackNames): object {
   const { type, source, target, read_only, bind, volume, tmpfs } = mount;
   const result = {
     Type: type,

@@ -5,13 +5,14 @@ import { serviceSpec } from "./service.ts";
 import { type FileSpec, NAMESPACE, type NetworkSpec, type StackSpecs } from "./specs.ts";
 
 /** What a stack's objects are called in the cluster, and their labels. */
-export function stackNames(name: string, model: Model): StackNames {
+export function stackNames(name: string, model: Partial<Model>): StackNames {
   return {
     stack: name,
     labels: (own = {}) => ({ ...own, [NAMESPACE]: name }),
     of: (kind, key) => {
-      if (model[kind][key]?.external) return externalName(model[kind], key);
-      return model[kind][key]?.name ?? (kind === "networks" ? clusterName(name, key) : `${name}_${key}`);
+      const { external, name: given } = model[kind]?.[key] ?? {};
+      if (external) return given ?? key;
+      return given ?? (kind === "networks" ? clusterName(name, key) : `${name}_${key}`);
     },
   };
 }

@@ -3,11 +3,10 @@ import { posix } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
-import type { LoadedStack } from "../load.ts";
 import { trackedFiles } from "./git.ts";
 import { type ClusterPaths, type KnownData, volumeName } from "./known.ts";
 import { isLocalData, pathWithin } from "./local.ts";
-import type { MountedPath } from "./mounted.ts";
+import type { MountedPath, Mounting } from "./mounted.ts";
 
 /** What a path is, and where. */
 export interface Decision {
@@ -22,7 +21,7 @@ export interface Decision {
 /** What the decisions go by. */
 export interface Facts {
   name: string;
-  stack: LoadedStack;
+  stack: Mounting;
   cluster: ClusterPaths;
   known: KnownData;
   /** The paths that are to be decided anew, as they are shown. */

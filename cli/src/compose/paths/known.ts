@@ -7,9 +7,8 @@ import type { StackPaths } from "@creel/shared/api/stacks";
 import { isWithin } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
-import type { LoadedStack } from "../load.ts";
 import { isPlaceholder, pathWithin } from "./local.ts";
-import { MountedPath } from "./mounted.ts";
+import { MountedPath, type Mounting } from "./mounted.ts";
 import { lastFolder } from "./moved.ts";
 
 /** A mount of a service that is deployed. */
@@ -46,13 +45,13 @@ export function volumeName(stack: string, shown: string, isSent = false): string
 /** Finds the places of a stack's data. */
 export class KnownData {
   readonly #name: string;
-  readonly #stack: LoadedStack;
+  readonly #stack: Mounting;
   readonly #cluster: ClusterPaths;
   readonly #records: RecordedPath[];
   /** The records of data by their paths on this machine, if the last deployment's compose file was in another folder. */
   readonly #moved: Map<string, RecordedPath>;
 
-  constructor(name: string, stack: LoadedStack, cluster: ClusterPaths) {
+  constructor(name: string, stack: Mounting, cluster: ClusterPaths) {
     this.#name = name;
     this.#stack = stack;
     this.#cluster = cluster;

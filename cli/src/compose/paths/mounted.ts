@@ -1,13 +1,18 @@
 import { posix } from "node:path";
 import { isSystemPath } from "@creel/shared/data-files";
 import type { LoadedStack } from "../load.ts";
-import type { Mount } from "../model.ts";
+import type { Model, Mount } from "../model.ts";
 import { trackedFiles } from "./git.ts";
 import { findData, isLocalData, isPlaceholder, type LocalKind, localKind, pathWithin } from "./local.ts";
 
 /** The keys of a mount with which the file says what its path is, and that it is not to be sent. */
 export const KIND_KEY = "x-creel-kind";
 export const SEND_KEY = "x-creel-send";
+
+/** What the places of paths depend on: the services' mounts, and the folder of their project. */
+export interface Mounting extends Pick<LoadedStack, "folder" | "localPaths" | "positions"> {
+  model: Pick<Model, "services">;
+}
 
 /** A mount of a service, with its key in the file. */
 export interface Use {
@@ -17,7 +22,7 @@ export interface Use {
 }
 
 /** The paths that the stack's services mount, with the uses of each. */
-export function boundPaths({ model }: LoadedStack): Map<string, Use[]> {
+export function boundPaths({ model }: Mounting): Map<string, Use[]> {
   const found = new Map<string, Use[]>();
   for (const [service, { volumes = [] }] of Object.entries(model.services))
     for (const [i, mount] of volumes.entries())
@@ -41,10 +46,10 @@ export class MountedPath {
   /** Whether the file has it as an absolute path. */
   readonly isAbsolute: boolean;
   readonly isWritten: boolean;
-  readonly #stack: LoadedStack;
+  readonly #stack: Mounting;
   #local: LocalKind | undefined;
 
-  constructor(stack: LoadedStack, path: string, uses: Use[], shown?: string) {
+  constructor(stack: Mounting, path: string, uses: Use[], shown?: string) {
     const inProject = pathWithin(stack.folder, path);
     const written = stack.localPaths.get(path);
     const isInProject = inProject !== undefined && (written !== undefined || stack.folder !== "/");

@@ -2,12 +2,11 @@ import { posix, resolve } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { invalid } from "@creel/shared/errors";
 import { fileErrorText } from "../environment.ts";
-import type { LoadedStack } from "../load.ts";
 import { didYouMean, Problems, positionOf } from "../problems.ts";
 import { type Decision, decide } from "./decide.ts";
 import { type ClusterPaths, KnownData } from "./known.ts";
 import { newBudget } from "./local.ts";
-import { boundPaths, MountedPath, SEND_KEY } from "./mounted.ts";
+import { boundPaths, MountedPath, type Mounting, SEND_KEY } from "./mounted.ts";
 import { type DataNotice, type Sending, type SendOptions, sendingOf, WouldDestroy } from "./send.ts";
 
 const CANNOT_SEND = `put it into the image, or onto the nodes; if it is data, give its mount ${SEND_KEY}: false`;
@@ -41,7 +40,7 @@ export interface PlaceOptions {
 /** Decides for each path what it is and where, and reads what has to be sent. Throws one error with all problems. */
 export function placePaths(
   name: string,
-  stack: LoadedStack,
+  stack: Mounting,
   cluster: ClusterPaths,
   { keys = Object.keys(stack.model.services), ...o }: PlaceOptions = {},
 ): Map<string, Place> {
@@ -110,7 +109,7 @@ function neededBy(decisions: Decision[], isDeployed: (mounted: MountedPath) => b
 }
 
 /** The path that the value of an option means: as the file has it, or from the working directory. */
-function pathNamed(text: string, { folder }: LoadedStack, all: MountedPath[]): string {
+function pathNamed(text: string, { folder }: Mounting, all: MountedPath[]): string {
   const at = (path: string) => all.find((each) => each.path === path);
   const found = all.find(({ shown }) => shown === text) ?? at(resolve(folder, text)) ?? at(resolve(text));
   if (found) return found.shown;

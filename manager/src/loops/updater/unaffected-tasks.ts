@@ -22,11 +22,9 @@ export function findUnaffectedTasks(view: StoreView, service: Service): string[]
     if (task.specVersion === service.specVersion || !isLive(task)) continue;
     const hasImage = task.state >= TaskState.TASK_STATE_READY;
     const same = hasImage ? pulled : notPulled;
-    let runsTheSame = same.get(task.group);
-    if (runsTheSame === undefined) {
-      runsTheSame = isSame(task.group, hasImage ? withCredentialsOf(requested, task.spec) : requested);
-      same.set(task.group, runsTheSame);
-    }
+    const runsTheSame = same.getOrInsertComputed(task.group, () =>
+      isSame(task.group, hasImage ? withCredentialsOf(requested, task.spec) : requested),
+    );
     if (runsTheSame && canKeepNode(view, service, task)) ids.push(task.id);
   }
   return ids;

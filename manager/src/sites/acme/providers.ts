@@ -1,9 +1,10 @@
 // Which DNS providers the manager's lego has.
+
 import { execFile } from "node:child_process";
-import { createReadStream, existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { createReadStream } from "node:fs";
 import { promisify } from "node:util";
 import { invalid } from "@creel/shared";
+import { findProgram } from "@creel/shared/local-files";
 import { nearest } from "@creel/shared/text";
 
 const TIMEOUT_MS = 30_000;
@@ -30,8 +31,7 @@ export interface DnsProviders {
 export type FindDnsProviders = () => Promise<DnsProviders | undefined>;
 
 export const legoProviders: FindDnsProviders = async () => {
-  const programs = (process.env.PATH ?? "").split(delimiter).map((dir) => join(dir, "lego"));
-  const program = programs.find(existsSync);
+  const program = findProgram("lego");
   if (program === undefined) return undefined;
   const { stdout } = await promisify(execFile)(program, ["dnshelp"], { timeout: TIMEOUT_MS });
   const [, codes] = /^(?:All DNS codes|Supported DNS providers):\n(.*)/m.exec(stdout) ?? [];
