@@ -13,6 +13,7 @@ import { disturbanceNote, disturbedSamples } from "./steal-time.ts";
 const BENCHES: Record<string, () => Promise<Bench>> = {
   start: async () => (await import("./start/bench.ts")).start,
   scale: async () => (await import("./scale.ts")).scale,
+  surge: async () => (await import("./surge.ts")).surge,
   network: async () => (await import("./network/bench.ts")).network,
   http: async () => (await import("./http/bench.ts")).http,
   density: async () => (await import("./density/bench.ts")).density,

@@ -11,7 +11,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { validRoutesOf } from "@creel/shared/route-labels";
-import { floorOf, ruleOf, type ScalingRule, withinRule } from "@creel/shared/scale-labels";
+import { floorOf, goesOnText, ruleOf, type ScalingRule, withinRule } from "@creel/shared/scale-labels";
 import { dataMounts } from "./locations/mod.ts";
 
 /** How many changes a service remembers. */
@@ -73,12 +73,14 @@ export function withReplicas(spec: ServiceSpec, replicas: number): ServiceSpec {
 }
 
 /**
- * A spec from a file or from earlier, as the service gets it. If it has a rule, its own number counts only for a new service. One
- * that was stopped starts, as it would without a rule.
+ * A spec from a file or from earlier, as the service gets it. If it has a rule, its own number counts only for a new service, or
+ * if it is 0, which stops any service. One that was stopped starts, as it would without a rule.
  */
 export function withKeptReplicas(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
   const rule = ruleInForce(spec);
-  return rule ? withReplicas(spec, withinRule(rule, replicasIn(current ?? spec))) : spec;
+  return rule && replicasIn(spec) > 0
+    ? withReplicas(spec, withinRule(rule, replicasIn(current ?? spec)))
+    : spec;
 }
 
 /** The spec of an update with the number that its rule allows. Refuses a number that was set against the rule. */
@@ -89,26 +91,27 @@ export function withRuledReplicas(
 ): { spec: ServiceSpec; warnings: string[] } {
   const rule = ruleInForce(spec);
   if (!rule) return { spec, warnings: [] };
+  if (intent === undefined) return { spec: withKeptReplicas(spec, current), warnings: [] };
+  if (intent === "kept")
+    return { spec: withKeptReplicas(withReplicas(spec, replicasIn(current)), current), warnings: [] };
   const [{ name }, asked] = [spec, replicasIn(spec)];
   const range = `between ${rule.min} and ${rule.max}`;
-  if (intent === "set" && asked === 0) {
-    const text = `${name} is stopped, and neither load nor a request starts it: its rule applies again after creel service scale ${name}=${floorOf(rule)}`;
+  if (asked === 0) {
+    const text = `${name} is stopped, as it is given 0 replicas: neither load nor a request starts it until creel service scale ${name}=${floorOf(rule)}`;
     return { spec, warnings: [text] };
   }
-  if (intent === "set") {
-    if (asked !== withinRule(rule, asked))
-      throw invalid(
-        `${name} cannot have ${plural(asked, "replica")}, as its rule keeps it ${range}: change the rule with creel service scale ${name} ${asked > rule.max ? "--max" : "--min"} ${asked}, or remove it with --no-rule`,
-      );
-    const text = `${name} has a scaling rule, which goes on from ${plural(asked, "replica")} and keeps it ${range}: for a fixed number, use creel service scale ${name}=${asked} --no-rule`;
-    return { spec, warnings: [text] };
+  if (intent === "declared") {
+    const kept = withKeptReplicas(spec, current);
+    // 1 is also what a client sends that has no number
+    const isOverruled = ![1, rule.min, replicasIn(kept)].includes(asked);
+    const text = `${name} has ${plural(replicasIn(kept), "replica")}, not ${asked}: its scaling rule decides, ${range}`;
+    return { spec: kept, warnings: isOverruled ? [text] : [] };
   }
-  if (intent === "kept" && replicasIn(current) === 0) return { spec: withReplicas(spec, 0), warnings: [] };
-  const kept = withKeptReplicas(spec, current);
-  // 1 is also what a client sends that has no number
-  const isOverruled = intent === "declared" && asked !== 1 && asked !== replicasIn(kept);
-  const text = `${name} has ${plural(replicasIn(kept), "replica")}, not ${asked}: its scaling rule decides, ${range}`;
-  return { spec: kept, warnings: isOverruled ? [text] : [] };
+  if (asked !== withinRule(rule, asked))
+    throw invalid(
+      `${name} cannot have ${plural(asked, "replica")}, as its rule keeps it ${range}: change the rule with creel service scale ${name} ${asked > rule.max ? "--max" : "--min"} ${asked}, or remove it with --no-rule`,
+    );
+  return { spec, warnings: [goesOnText(name, asked, rule)] };
 }
 
 /** Why the number of replicas changes. */

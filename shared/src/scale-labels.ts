@@ -119,6 +119,11 @@ export function namesLoad(rule: ScalingRule | undefined): boolean {
   return (rule?.requests ?? rule?.cpu ?? rule?.metric) !== undefined;
 }
 
+/** What a user is told who sets the number of replicas of a service with this rule. */
+export function goesOnText(name: string, replicas: number, { min, max }: ScalingRule): string {
+  return `${name} has a scaling rule, which goes on from ${replicas} and keeps it between ${min} and ${max}: for a fixed number, use creel service scale ${name}=${replicas} --no-rule`;
+}
+
 function wrong(key: string, problem: string): Error {
   return invalid(`${SCALE_LABEL}${key} ${problem}`);
 }

@@ -82,6 +82,9 @@ export class Machine {
   /** Called when the worker stops or removes a container that runs. */
   onStop: (container: Container) => void = () => {};
 
+  /** Called when the daemon starts, to serve more, or to replace a service. */
+  onServe: (server: SimulatedServer) => void = () => {};
+
   /** Creates a cluster. */
   async create(cluster: NewCluster): Promise<void> {
     this.#identity = new LiveIdentity(cluster.identity);
@@ -178,6 +181,7 @@ export class Machine {
     this.#worker = worker;
     servePaths(server, this.#env, () => worker.connected());
     serveAnnouncements(server, (addrs) => worker.addManagers(addrs));
+    this.onServe(server);
     const peers = this.#env.rpc.peers(process, () => identity.current());
     // it ends with the process, whose clock stops
     void announce(() => this.#manager, peers, process.clock, new AbortController().signal);

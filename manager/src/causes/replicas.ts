@@ -71,7 +71,11 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
   const sleep = view.of(SLEEPS).get(service.id);
   // slots for which the leader has not created a task yet
   if (replicas.desired < expected) {
-    const since = Math.max(service.meta?.updatedAt ?? now, sleep?.since ?? 0);
+    const since = Math.max(
+      service.meta?.updatedAt ?? now,
+      sleep?.since ?? 0,
+      service.scaling?.changes.at(-1)?.at ?? 0,
+    );
     replicas.missing.push({ since, isStarting: true, lostNodeId: "" });
   }
   // a failed wake is one problem, through all further attempts

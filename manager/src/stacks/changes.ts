@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import { append } from "@creel/shared";
 import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deployment,
@@ -11,6 +12,7 @@ import {
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
 import { sentParts } from "@creel/shared/stack";
+import { withRuledReplicas } from "../scaling-rule.ts";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
 import { isJob, type StoreView } from "../store/mod.ts";
 import { composeKeys } from "./compose-keys.ts";
@@ -89,7 +91,14 @@ export function objectChanges({
 }
 
 /** What happens to the services of the content. */
-export function serviceChanges({ view, deployment, content, values, steps }: Comparison): StackChange[] {
+export function serviceChanges({
+  view,
+  deployment,
+  content,
+  values,
+  steps,
+  warnings,
+}: Comparison): StackChange[] {
   const newValues: NewValues = (kind, name) => values.get(`${kind.name} ${name}`);
   const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
   const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
@@ -98,6 +107,9 @@ export function serviceChanges({ view, deployment, content, values, steps }: Com
     const reason = isRecreated(service.spec) ? "is recreated" : reruns.get(service.spec.name);
     const { step, change } = stepOf(view, service, newValues, steps, reason);
     steps.push(step);
+    const current = view.serviceByName(step.service)?.spec ?? service.spec;
+    if (!deployment.rollbackTo)
+      append(warnings, withRuledReplicas(service.spec, current, "declared").warnings);
     return change ? StackChange.fromPartial({ kind: "service", name: step.service, ...change }) : [];
   });
 }

@@ -171,7 +171,9 @@ export function scaleService(tx: Transaction, action: ScaleService): Outcome {
     replicas === undefined
       ? existing.spec
       : { ...existing.spec, mode: { $case: "replicated", value: { replicas } } };
-  tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), spec, scaling }));
+  // no update: what counts from the last one, such as the idle time, goes on
+  const meta = { ...metaOf(tx, existing), updatedAt: existing.meta?.updatedAt ?? tx.time };
+  tx.putService(freeze({ ...existing, meta, spec, scaling }));
 }
 
 export function removeService(tx: Transaction, id: string): Outcome {

@@ -1,13 +1,9 @@
 // The flags of `creel service scale` that write a service's scaling rule into its labels.
+
 import type { ServiceSpec } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
-import {
-  DEFAULT_REQUESTS,
-  RULE_LABELS,
-  ruleOf,
-  SCALE_LABEL,
-  type ScalingRule,
-} from "@creel/shared/scale-labels";
+import type { LabelledSpec } from "@creel/shared/route-labels";
+import { DEFAULT_REQUESTS, RULE_LABELS, SCALE_LABEL, type ScalingRule } from "@creel/shared/scale-labels";
 import type { Command } from "commander";
 
 /** As a flag's value: removes that part of the rule. */
@@ -80,12 +76,9 @@ export function withRuleChanges(spec: ServiceSpec, changes: Map<string, string |
   return { ...result, Labels: labels };
 }
 
-/** Throws if the labels are wrong. */
-export function ruleIn({ Labels, TaskTemplate }: ServiceSpec): ScalingRule | undefined {
-  return ruleOf({
-    labels: Labels ?? {},
-    task: { container: { labels: TaskTemplate.ContainerSpec.Labels ?? {} } },
-  });
+/** The labels of a spec, as rules are read from them. */
+export function labelled({ Labels, TaskTemplate }: ServiceSpec): LabelledSpec {
+  return { labels: Labels ?? {}, task: { container: { labels: TaskTemplate.ContainerSpec.Labels ?? {} } } };
 }
 
 /** A rule in a sentence, without its subject. */

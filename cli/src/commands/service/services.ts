@@ -1,15 +1,16 @@
 import type { ImageQuery, Service, ServiceNotes, ServiceSpec } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
+import { goesOnText, ruleOf, validRuleOf } from "@creel/shared/scale-labels";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import {
+  labelled,
   type RuleOptions,
   ruleChanges,
-  ruleIn,
   ruleOptions,
   ruleText,
   withRuleChanges,
@@ -141,9 +142,13 @@ async function scaleServices(context: Context, args: string[], o: WaitOptions & 
       await applyOptions(service.Spec, { replicas, healthcheck: true }, noLookup),
       changes,
     );
-    const rule = changes.size > 0 ? ruleText(ruleIn(spec)) : undefined;
+    const rule = changes.size > 0 ? ruleText(ruleOf(labelled(spec))) : undefined;
     showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
     ids.push(service.ID);
+    // the managers cannot tell this from an update that leaves the number alone
+    const kept =
+      replicas && replicas === service.Spec.Mode.Replicated?.Replicas && validRuleOf(labelled(spec));
+    if (kept && !rule) context.warn(goesOnText(name, replicas, kept));
     const stack = spec.Labels?.["com.docker.stack.namespace"];
     if (rule && stack !== undefined)
       context.warn(

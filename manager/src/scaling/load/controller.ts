@@ -2,12 +2,13 @@ import { isDeepStrictEqual } from "node:util";
 import { isCreelError, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoadValues } from "@creel/shared/gen/cluster/v1/load.ts";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { namesLoad, type ScalingRule } from "@creel/shared/scale-labels";
 import { LOAD_NAMES } from "@creel/shared/usage-series";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { byAge } from "../../loops/slots.ts";
-import { type ChangeSet, type StoreView, servingTasks } from "../../store/mod.ts";
-import { scaledOf, scaledServices } from "../replicas.ts";
+import { type ChangeSet, changesOf, type StoreView, servingTasks } from "../../store/mod.ts";
+import { type Scaled, scaledOf, scaledServices } from "../replicas.ts";
 import { advance, type Course, NEW_COURSE, standingOf } from "./course.ts";
 import { isUrgent } from "./decide.ts";
 import { type Answers, type Measured, outcomeOf } from "./readings.ts";
@@ -30,11 +31,13 @@ export class LoadScaler implements Controller {
     this.#sources = sources;
   }
 
-  concerns({ services, tasks, nodes }: ChangeSet): boolean {
+  concerns(changes: ChangeSet): boolean {
+    const { services, tasks, nodes } = changes;
     const awaited = this.#awaited;
     if (!awaited) return false;
     if (services.values().some(({ after }) => scaledOf(after))) return true;
     if (awaited.size === 0) return false;
+    if (changesOf(SLEEPS, changes).length > 0) return true;
     return nodes.size > 0 || tasks.values().some(({ after }) => after && awaited.has(after.serviceId));
   }
 
@@ -72,7 +75,7 @@ export class LoadScaler implements Controller {
     for (const asked of measured) {
       const { id } = asked.service;
       const scaled = scaledOf(view.service(id));
-      if (!scaled || scaled.replicas === 0 || !isDeepStrictEqual(scaled.rule, asked.rule)) continue;
+      if (!scaled || !isAwake(view, scaled) || !isDeepStrictEqual(scaled.rule, asked.rule)) continue;
       const known = earlier.get(id);
       const before = known && isDeepStrictEqual(known.rule, scaled.rule) ? known.course : NEW_COURSE;
       const outcome = outcomeOf(view, asked, answers, this.#before);
@@ -87,10 +90,15 @@ export class LoadScaler implements Controller {
   }
 }
 
+/** Neither stopped, nor on its way into or out of a sleep, which a change of the service would end. */
+function isAwake(view: StoreView, { service, replicas }: Scaled): boolean {
+  return replicas > 0 && !view.of(SLEEPS).get(service.id);
+}
+
 /** Requests that wait for a service without a ready task are no reason for more tasks that may not get ready either. */
 function measuredServices(view: StoreView): Measured[] {
   return scaledServices(view).flatMap((scaled) => {
-    if (!namesLoad(scaled.rule) || scaled.replicas === 0) return [];
+    if (!namesLoad(scaled.rule) || !isAwake(view, scaled)) return [];
     const tasks = servingTasks(view, scaled.service).toSorted(byAge);
     return tasks.length > 0 ? [{ ...scaled, tasks }] : [];
   });

@@ -1,0 +1,62 @@
+import { once } from "node:events";
+import { Agent, get, type IncomingMessage } from "node:http";
+import { text } from "node:stream/consumers";
+
+const TIMEOUT_MS = 100_000;
+
+/** Callers who each keep one request to a route in flight, by HTTP. */
+export class Callers {
+  /** The requests that have not got status 200. */
+  readonly failures: string[] = [];
+  readonly #addresses: string[];
+  readonly #url: URL;
+  readonly #agent = new Agent({ keepAlive: true });
+  readonly #calling = new Map<number, Promise<void>>();
+  #count = 0;
+
+  /** The callers are spread over the nodes at these addresses. */
+  constructor(addresses: string[], url: string) {
+    this.#addresses = addresses;
+    this.#url = new URL(url);
+  }
+
+  setCount(count: number): void {
+    this.#count = count;
+    for (let i = 0; i < count; i++) if (!this.#calling.has(i)) this.#calling.set(i, this.#call(i));
+  }
+
+  /** Whether one request through each node succeeds. */
+  async areServed(): Promise<boolean> {
+    const failures = await Promise.all(this.#addresses.map((address) => this.#failureAt(address)));
+    return failures.every((failure) => failure === undefined);
+  }
+
+  async stop(): Promise<void> {
+    this.#count = 0;
+    await Promise.all(this.#calling.values());
+    this.#agent.destroy();
+  }
+
+  /** A caller gives up after a failure: a closed port must not be asked without pause. */
+  async #call(caller: number): Promise<void> {
+    const address = this.#addresses[caller % this.#addresses.length] ?? "";
+    let failure: string | undefined;
+    while (caller < this.#count && failure === undefined) failure = await this.#failureAt(address);
+    if (failure !== undefined) this.failures.push(failure);
+    this.#calling.delete(caller);
+  }
+
+  async #failureAt(address: string): Promise<string | undefined> {
+    const { host, pathname, search } = this.#url;
+    const options = { host: address, path: pathname + search, headers: { host }, agent: this.#agent };
+    // later errors show in the answer's body
+    const request = get({ ...options, signal: AbortSignal.timeout(TIMEOUT_MS) }).on("error", () => {});
+    try {
+      const [response] = (await once(request, "response")) as [IncomingMessage];
+      const body = await text(response);
+      return response.statusCode === 200 ? undefined : `${response.statusCode} ${body}`;
+    } catch (error) {
+      return String(error);
+    }
+  }
+}
