@@ -26,6 +26,10 @@ export function suitableRuleOf(spec: ServiceSpec): ScalingRule | undefined {
     throw refusal(
       "cannot have a scaling rule: only a service with the mode replicated has replicas to scale",
     );
+  if (spec.task?.members)
+    throw refusal(
+      "cannot have a scaling rule: its members count on each other, so set their number yourself",
+    );
   const isRouted = validRoutesOf(spec).some(({ redirect }) => redirect === "");
   if (rule.min === 0 && !isRouted)
     throw refusal("has no route, so no request could wake it: give it a route, or a minimum of 1");

@@ -1,6 +1,6 @@
 // Services whose replicas are the members of a cluster of their own, such as etcd or Patroni.
-import { invalid } from "./errors/error.ts";
-import type { Members, TaskSpec } from "./gen/creel/cluster/v1/objects.ts";
+import { invalid, isCreelError } from "./errors/error.ts";
+import type { Members, ServiceSpec, TaskSpec } from "./gen/creel/cluster/v1/objects.ts";
 import type { LabelledSpec } from "./route-labels.ts";
 import { STACK_LABEL } from "./stack.ts";
 
@@ -16,10 +16,28 @@ export const CHECK_FAILURES = { timeout: -1, notStarted: -2 } as const;
 /** Leaves room for the number in a host name. */
 const MAX_NAME_LENGTH = 56;
 
-/** Reads the labels of a service or its containers; undefined if its replicas are no members. Throws if they are wrong. */
+/** The labels about members, of a service and its containers. */
+export function memberLabels(spec: LabelledSpec): Record<string, string> {
+  const all = Object.entries({ ...spec.task?.container?.labels, ...spec.labels });
+  return Object.fromEntries(all.filter(([name]) => `${name}.`.startsWith(`${MEMBERS_LABEL}.`)));
+}
+
+/** The spec with what its labels say about members. */
+export function withMembers(spec: ServiceSpec): ServiceSpec {
+  try {
+    const members = spec.mode?.$case === "replicated" ? membersIn(spec) : undefined;
+    return members ? { ...spec, task: { ...spec.task, members } } : spec;
+  } catch (error) {
+    // the leader refuses wrong labels, unless an earlier release has accepted them
+    if (isCreelError(error, "invalid_parameter")) return spec;
+    throw error;
+  }
+}
+
+/** Undefined if the labels do not make the replicas members. Throws if they are wrong. */
 export function membersIn(spec: LabelledSpec): Members | undefined {
-  const labels = { ...spec.task?.container?.labels, ...spec.labels };
-  const given = Object.keys(labels).filter((name) => `${name}.`.startsWith(`${MEMBERS_LABEL}.`));
+  const labels = memberLabels(spec);
+  const given = Object.keys(labels);
   const unknown = given.find((name) => !LABELS.includes(name));
   if (unknown) throw invalid(`unknown label ${unknown}: use ${LABELS.join(", ")}`);
   const value = labels[MEMBERS_LABEL] ?? "false";

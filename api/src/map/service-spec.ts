@@ -6,7 +6,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { membersIn } from "@creel/shared/members";
+import { withMembers } from "@creel/shared/members";
 import { factsIn } from "@creel/shared/service-facts";
 import { unlessEmpty } from "./empty.ts";
 import { fromReservedGeneric } from "./generic-resources.ts";
@@ -24,16 +24,11 @@ const unsupported = (message: string) => new CreelError("unsupported", { message
  * node's network `host`, by which clients name that of all nodes.
  */
 export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceSpec {
-  const labels = body.Labels ?? {};
-  const facts = factsIn(labels);
-  const task = withHostNetwork(fromTemplate(body.TaskTemplate ?? {}, body.Networks), body, hostNetwork);
-  // a single run of a service has its containers' labels, and is none of its members
-  const members = facts.runOf ? undefined : membersIn({ labels, task });
-  return {
+  return withMembers({
     name: body.Name ?? "",
-    labels,
-    facts,
-    task: members ? { ...task, members } : task,
+    labels: body.Labels ?? {},
+    facts: factsIn(body.Labels),
+    task: withHostNetwork(fromTemplate(body.TaskTemplate ?? {}, body.Networks), body, hostNetwork),
     mode: modeOf(body.Mode),
     update: fromUpdateConfig(body.UpdateConfig),
     rollback: fromUpdateConfig(body.RollbackConfig),
@@ -41,7 +36,7 @@ export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceS
     imageByTag: false,
     absentSections: absentSections(body),
     emptySections: emptySections(body),
-  };
+  });
 }
 
 function absentSections({ TaskTemplate }: ServiceBody): string[] {

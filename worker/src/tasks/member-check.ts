@@ -10,7 +10,13 @@ const HANG_MS = { first: 2 * TIMEOUT_MS, most: 3_600_000 };
 
 /** Runs a member's check again and again until `ended` aborts, and tells each exit status. Never rejects. */
 export async function watchMember(
-  { engine, calls, clock, logger, signal }: RunnerEnvironment,
+  {
+    engine,
+    calls,
+    clock,
+    logger,
+    signal,
+  }: Pick<RunnerEnvironment, "engine" | "calls" | "clock" | "logger" | "signal">,
   containerId: string,
   command: string[],
   ended: AbortSignal,
