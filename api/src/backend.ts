@@ -6,22 +6,13 @@ import type {
   NewClusterOptions,
   StoreView,
 } from "@creel/manager";
-import type { Plan, PromiseClient } from "@creel/shared";
+import type { DistributionProgress, EngineServices, Plan } from "@creel/shared";
 import type { SwarmInfo } from "@creel/shared/api/system";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
-import type { BuildsServer } from "@creel/shared/gen/engine/v1/build.ts";
-import type {
-  ContainersServer,
-  EngineServer,
-  ImagesServer,
-  NetworksServer,
-  ResolveReply,
-  VolumesServer,
-} from "@creel/shared/gen/engine/v1/engine.ts";
-import type { PluginsServer } from "@creel/shared/gen/engine/v1/plugin.ts";
+import type { ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 
 /** This node's place in a cluster, at one moment. The texts are empty while it is `inactive`. */
 export interface LocalNode {
@@ -80,18 +71,6 @@ export interface DistributeImageRequest {
   nodeLabels: Record<string, string>;
 }
 
-/** One node's progress in fetching the image. */
-export interface ImageDistributionProgress {
-  nodeId: string;
-  hostname: string;
-  state: "fetching" | "present" | "fetched" | "failed";
-  /** Bytes received. */
-  current: number;
-  /** Bytes of the layers whose download has begun. */
-  total: number;
-  error: string;
-}
-
 /** An image on a node. */
 export interface NodeImage extends Omit<FoundImage, "image"> {
   image: ResolveReply;
@@ -131,10 +110,7 @@ export interface ClusterBackend {
   /** The images that a name may mean on this node, and for a manager on all nodes. */
   findImages(ref: string): Promise<NodeImages>;
   /** Makes all nodes, or those with the given labels, fetch an image from this node. Ends when `signal` aborts. */
-  distributeImage(
-    request: DistributeImageRequest,
-    signal: AbortSignal,
-  ): AsyncIterable<ImageDistributionProgress>;
+  distributeImage(request: DistributeImageRequest, signal: AbortSignal): AsyncIterable<DistributionProgress>;
   /**
    * Reserves an address for a container of this node on a cluster network (id or name) and sets the network up on this
    * node. An empty `address` stands for any. Call `release` once the container is connected, or will not be.
@@ -175,13 +151,5 @@ export interface MetricsBackend {
   render(): Promise<{ contentType: string; text: string }>;
 }
 
-/** The gRPC services of creel-engine that the API uses. All methods reject with Creel's errors. */
-export interface EngineBackend {
-  engine: PromiseClient<EngineServer>;
-  images: PromiseClient<ImagesServer>;
-  containers: PromiseClient<ContainersServer>;
-  networks: PromiseClient<NetworksServer>;
-  volumes: PromiseClient<VolumesServer>;
-  builds: PromiseClient<BuildsServer>;
-  plugins: PromiseClient<PluginsServer>;
-}
+/** What the API uses of creel-engine. */
+export type EngineBackend = EngineServices;

@@ -16,7 +16,6 @@ export type {
   ClusterView,
   DistributeImageRequest,
   EngineBackend,
-  ImageDistributionProgress,
   LocalNode,
   ManagerBackend,
   MembershipBackend,

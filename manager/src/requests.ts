@@ -105,12 +105,8 @@ export class Control {
     // an older leader would drop what it does not know, and store any object
     checkKnown(request, { view: replica.view(), clock });
     const role = NodeRole.NODE_ROLE_MANAGER;
-    const peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
-    try {
-      return await peer.calls.do(request);
-    } finally {
-      peer.close();
-    }
+    using peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
+    return await peer.calls.do(request);
   }
 
   #carryOut(request: ControlRequest): Promise<ControlReply> {

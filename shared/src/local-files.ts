@@ -8,11 +8,3 @@ export function findProgram(name: string, path = process.env.PATH ?? ""): string
     .flatMap((dir) => (dir === "" ? [] : join(dir, name)))
     .find((file) => existsSync(file));
 }
-
-/** For `catch`: throws an error of the file system again, unless it has one of these codes. */
-export function unless(...codes: string[]): (error: NodeJS.ErrnoException) => undefined {
-  return (error) => {
-    if (!codes.includes(error.code ?? "")) throw error;
-    return undefined;
-  };
-}

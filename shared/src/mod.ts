@@ -2,6 +2,7 @@ export type { NodeCheck, PathCheck } from "./api/nodes.ts";
 export type { PlannedAction } from "./api/plan.ts";
 export { Backoff, backoff, retryOutOfSequence } from "./backoff.ts";
 export { type Clock, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
+export type { DistributionProgress, EngineServices } from "./engine-services.ts";
 export * from "./errors/mod.ts";
 export { newId } from "./ids.ts";
 export { append, dropOldest, isNonEmpty, maxOf, minOf, type NonEmpty } from "./lists.ts";

@@ -273,7 +273,7 @@ export class Machine {
     const peers = this.#env.rpc.peers(this.#process!, () => this.#identity?.current());
     let last: unknown = new CreelError("no_leader");
     for (const addr of this.#managers) {
-      const peer = peers.open<CaServer>(CaService, addr, { role: NodeRole.NODE_ROLE_MANAGER }, CALL_MS);
+      using peer = peers.open<CaServer>(CaService, addr, { role: NodeRole.NODE_ROLE_MANAGER }, CALL_MS);
       try {
         const csr = Buffer.alloc(0);
         const reply = await peer.calls.issue({ csr, token, availability: Availability.AVAILABILITY_ACTIVE });
@@ -281,8 +281,6 @@ export class Machine {
         return { nodeId, role, clusterId, certificate: "", key: "", root: "" };
       } catch (error) {
         last = error;
-      } finally {
-        peer.close();
       }
     }
     throw last;

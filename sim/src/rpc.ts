@@ -160,7 +160,7 @@ export class RpcTransport {
           }
           calls[name] = method.responseStream ? stream : call;
         }
-        return { calls, close: () => {} } as unknown as NodeConnection<Server>;
+        return { calls, close() {}, [Symbol.dispose]() {} } as unknown as NodeConnection<Server>;
       },
     };
   }

@@ -12,7 +12,7 @@ export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
 export { nodeStreams } from "./engine/streams.ts";
 export { FastNodeImagesService } from "./images/content-codec.ts";
-export { type DistributionProgress, distributeImageTo } from "./images/distribution.ts";
+export { distributeImageTo } from "./images/distribution.ts";
 export { ImageFetcher, type ImageFetcherOptions } from "./images/fetcher.ts";
 export { findImages } from "./images/find.ts";
 export { ClusterPeers } from "./images/peers.ts";

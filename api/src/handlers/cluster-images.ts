@@ -1,7 +1,6 @@
-import { invalid } from "@creel/shared";
+import { type DistributionProgress, invalid } from "@creel/shared";
 import { type NodeProgress, PushToNodesSchema } from "@creel/shared/api/images";
 import { withoutTag } from "@creel/shared/image-reference";
-import type { ImageDistributionProgress } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal, errorMessageLine, openStream, writeLine } from "../http/stream.ts";
@@ -35,7 +34,7 @@ export function clusterImageHandlers(rest: RestTable, { cluster, engine }: ApiCo
   });
 }
 
-function toLine({ nodeId, hostname, state, current, total, error }: ImageDistributionProgress): NodeProgress {
+function toLine({ nodeId, hostname, state, current, total, error }: DistributionProgress): NodeProgress {
   return {
     Node: { ID: nodeId, Hostname: hostname },
     State: state,

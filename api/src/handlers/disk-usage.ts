@@ -1,4 +1,4 @@
-import { invalid, isCreelError } from "@creel/shared";
+import { invalid, unless } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 import { texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
@@ -60,21 +60,12 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
 
 /** The disk space of a container's own files; nothing if it was removed meanwhile. */
 async function sizeOf({ engine }: ApiContext, id: string) {
-  try {
-    const { own, rootFs } = await engine.containers.size({ id });
-    return { SizeRw: own, SizeRootFs: rootFs };
-  } catch (error) {
-    if (isCreelError(error, "no_such_container")) return {};
-    throw error;
-  }
+  const size = await engine.containers.size({ id }).catch(unless("no_such_container"));
+  return size ? { SizeRw: size.own, SizeRootFs: size.rootFs } : {};
 }
 
 async function buildCache({ engine }: ApiContext) {
-  try {
-    return await engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
-  } catch (error) {
-    // an engine that has not been restarted since an upgrade may not have a build cache
-    if (isCreelError(error, "peer_outdated")) return { records: [] };
-    throw error;
-  }
+  const usage = engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
+  // an engine that has not been restarted since an upgrade may not have a build cache
+  return (await usage.catch(unless("peer_outdated"))) ?? { records: [] };
 }

@@ -2,10 +2,9 @@ import { closeSync, fstatSync, mkdirSync, openSync, renameSync, writeSync } from
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { AuditTopic } from "@creel/api";
-import { type Logger, messageOf } from "@creel/shared";
+import { type Logger, messageOf, unless } from "@creel/shared";
 import type { AuditEntry } from "@creel/shared/api/users";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
-import { unless } from "@creel/shared/local-files";
 
 /** Each topic has a file of this size and the one before it: more than 10,000 entries. */
 const MAX_BYTES = 2 << 20;

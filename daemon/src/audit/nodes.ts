@@ -67,7 +67,7 @@ async function readNode(
   const addr = nodeAddress(node);
   if (node.status?.state === NodeState.NODE_STATE_DOWN || addr === "") return "it is down";
   if (levelOf(node) < 2) return "its release keeps none";
-  const client = connect(NodeAuditClient, addr, identity, { nodeId: node.id });
+  using client = connect(NodeAuditClient, addr, identity, { nodeId: node.id });
   try {
     const { entries } = await createPromiseClient<NodeAuditServer>(
       client,
@@ -78,7 +78,5 @@ async function readNode(
     return entries.slice(-request.limit).flatMap((line) => parseEntry(line) ?? []);
   } catch (error) {
     return messageOf(error);
-  } finally {
-    client.close();
   }
 }

@@ -89,15 +89,13 @@ export function isSameMachine({ machine }: NodeAddresses): boolean {
 /** Whether a manager with this identity runs at the address. */
 export async function answersAs(identity: Identity, addr: string): Promise<boolean> {
   const peers = tlsNodeConnector(new LiveIdentity(identity));
-  const peer = peers.open<NodePathsServer>(NodePathsService, addr, { nodeId: identity.nodeId }, ANSWER_MS);
+  using peer = peers.open<NodePathsServer>(NodePathsService, addr, { nodeId: identity.nodeId }, ANSWER_MS);
   try {
     await peer.calls.clock({});
     return true;
   } catch {
     // nobody is there, or another node
     return false;
-  } finally {
-    peer.close();
   }
 }
 

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { DistributeImageRequest, NodeImage, NodeImages } from "@creel/api";
 import { type Manager, nodeAddress } from "@creel/manager";
-import { append, CreelError, invalid, isCreelError } from "@creel/shared";
+import { append, CreelError, type DistributionProgress, invalid, isCreelError } from "@creel/shared";
 import { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StackResourcesService } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
@@ -10,7 +10,6 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { AuthenticatedCall, IdentitySource, NodeServer } from "@creel/shared/tls";
 import {
   ClusterPeers,
-  type DistributionProgress,
   distributeImageTo,
   type Engine,
   FastNodeImagesService,

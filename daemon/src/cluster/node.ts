@@ -1,13 +1,13 @@
-import type {
-  ClusterBackend,
-  ClusterView,
-  DistributeImageRequest,
-  ImageDistributionProgress,
-  LocalNode,
-  NodeImages,
-} from "@creel/api";
+import type { ClusterBackend, ClusterView, DistributeImageRequest, LocalNode, NodeImages } from "@creel/api";
 import type { ClusterEvent, Manager } from "@creel/manager";
-import { CreelError, isCreelError, messageOf, messageWithHint, type Timer } from "@creel/shared";
+import {
+  CreelError,
+  type DistributionProgress,
+  isCreelError,
+  messageOf,
+  messageWithHint,
+  type Timer,
+} from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import {
@@ -205,7 +205,7 @@ export class ClusterNode implements ClusterBackend {
   async *distributeImage(
     request: DistributeImageRequest,
     signal: AbortSignal,
-  ): AsyncGenerator<ImageDistributionProgress> {
+  ): AsyncGenerator<DistributionProgress> {
     const manager = await this.requireManager();
     yield* this.#member!.images.distributeImage(manager, request, signal);
   }

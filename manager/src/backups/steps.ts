@@ -29,19 +29,15 @@ export async function doStep(
 ): Promise<StepResult> {
   requireSteps(node);
   const addr = nodeAddress(node);
-  const peer = peers.open<NodeVolumesServer>(NodeVolumesService, addr, { nodeId: node.id }, STEP_TIMEOUT_MS);
-  try {
-    const request = { operationId: "", version: 0, repository: undefined, ...step };
-    for await (const { progress, result } of peer.calls.do(request, {
-      timeoutMs: STEP_TIMEOUT_MS,
-      ...options,
-    })) {
-      if (result) return result;
-      onProgress?.(progress);
-    }
-    options.signal?.throwIfAborted();
-    throw new CreelError("remote_unreachable", { addr, message: "the step has ended without a result" });
-  } finally {
-    peer.close();
+  using peer = peers.open<NodeVolumesServer>(NodeVolumesService, addr, { nodeId: node.id }, STEP_TIMEOUT_MS);
+  const request = { operationId: "", version: 0, repository: undefined, ...step };
+  for await (const { progress, result } of peer.calls.do(request, {
+    timeoutMs: STEP_TIMEOUT_MS,
+    ...options,
+  })) {
+    if (result) return result;
+    onProgress?.(progress);
   }
+  options.signal?.throwIfAborted();
+  throw new CreelError("remote_unreachable", { addr, message: "the step has ended without a result" });
 }

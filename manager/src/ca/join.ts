@@ -69,13 +69,9 @@ export async function renewIdentity(
 ): Promise<Identity> {
   const { key, csr } = await newCertificateRequest();
   return await callLeader({ managers, clock, retryForMs: 0 }, async (addr) => {
-    const client = connect(CaClient, addr, source, { role: NodeRole.NODE_ROLE_MANAGER });
-    try {
-      const reply = await callsTo(client, addr).issue({ csr: Buffer.from(csr), token: "", availability: 0 });
-      return identityFrom(reply, key);
-    } finally {
-      client.close();
-    }
+    using client = connect(CaClient, addr, source, { role: NodeRole.NODE_ROLE_MANAGER });
+    const reply = await callsTo(client, addr).issue({ csr: Buffer.from(csr), token: "", availability: 0 });
+    return identityFrom(reply, key);
   });
 }
 
@@ -89,13 +85,9 @@ export async function recertify(
   const { key, csr } = await newCertificateRequest();
   const credentials = oneWayTlsCredentials(expired.root, { role: NodeRole.NODE_ROLE_MANAGER });
   return await callLeader({ managers, clock, retryForMs: 0 }, async (addr) => {
-    const client = openClient(CaClient, addr, credentials);
-    try {
-      const request = recertifyRequest(expired, csr, token.trim());
-      return identityFrom(await callsTo(client, addr).recertify(request), key);
-    } finally {
-      client.close();
-    }
+    using client = openClient(CaClient, addr, credentials);
+    const request = recertifyRequest(expired, csr, token.trim());
+    return identityFrom(await callsTo(client, addr).recertify(request), key);
   });
 }
 
@@ -112,16 +104,12 @@ function callsTo(client: CaClient, addr: string): PromiseClient<CaServer> {
 }
 
 async function fetchRoot(addr: string, expected: string, clock: Clock): Promise<string> {
-  const client = openClient(CaClient, addr, unverifiedCredentials());
-  try {
-    const { certificate, time } = await callsTo(client, addr).getRoot({});
-    const found = rootDigest(certificate);
-    if (found !== expected) throw new CreelError("wrong_ca", { expected, found });
-    if (time !== 0) checkClockSkew(clock.now() - time, addr);
-    return Buffer.from(certificate).toString();
-  } finally {
-    client.close();
-  }
+  using client = openClient(CaClient, addr, unverifiedCredentials());
+  const { certificate, time } = await callsTo(client, addr).getRoot({});
+  const found = rootDigest(certificate);
+  if (found !== expected) throw new CreelError("wrong_ca", { expected, found });
+  if (time !== 0) checkClockSkew(clock.now() - time, addr);
+  return Buffer.from(certificate).toString();
 }
 
 /** With more skew than certificates are backdated, one node's new certificates are not yet valid on the other. */
@@ -133,15 +121,11 @@ function checkClockSkew(skew: number, addr: string): void {
 
 async function requestWithToken(addr: string, root: string, options: JoinOptions): Promise<JoinResult> {
   const { key, csr } = await newCertificateRequest();
-  const client = openClient(CaClient, addr, oneWayTlsCredentials(root, { role: NodeRole.NODE_ROLE_MANAGER }));
-  try {
-    const { availability } = options;
-    const request = { csr: Buffer.from(csr), token: options.token.trim(), availability };
-    const reply = await callsTo(client, addr).issue(request);
-    return { identity: identityFrom(reply, key), dataPathPort: reply.dataPathPort };
-  } finally {
-    client.close();
-  }
+  using client = openClient(CaClient, addr, oneWayTlsCredentials(root, { role: NodeRole.NODE_ROLE_MANAGER }));
+  const { availability } = options;
+  const request = { csr: Buffer.from(csr), token: options.token.trim(), availability };
+  const reply = await callsTo(client, addr).issue(request);
+  return { identity: identityFrom(reply, key), dataPathPort: reply.dataPathPort };
 }
 
 /** The identity with an issued certificate and its `key`. */

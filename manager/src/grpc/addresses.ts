@@ -1,4 +1,6 @@
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
+import type { ServiceDefinition } from "@grpc/grpc-js";
 
 const DEFAULT_PORT = 2377;
 
@@ -17,4 +19,14 @@ export function nodeAddress(node: Node): string {
   const host = node.status?.addr ?? "";
   if (host === "") return "";
   return `${host.includes(":") ? `[${host}]` : host}:${node.description?.port || DEFAULT_PORT}`;
+}
+
+/** Connects to a service of a node, at its address. */
+export function openNode<Server>(
+  peers: NodeConnector,
+  service: ServiceDefinition,
+  node: Node,
+  timeoutMs: number,
+): NodeConnection<Server> {
+  return peers.open(service, nodeAddress(node), { nodeId: node.id }, timeoutMs);
 }

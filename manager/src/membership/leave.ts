@@ -50,10 +50,6 @@ export async function leaveRaftGroup(
 async function requestLeave(address: string | undefined, peers: NodeConnector): Promise<void> {
   if (address === undefined) throw new CreelError("no_leader");
   const expected = { role: NodeRole.NODE_ROLE_MANAGER };
-  const peer = peers.open<MembershipServer>(MembershipService, address, expected, LEAVE_TIMEOUT_MS);
-  try {
-    await peer.calls.leave({});
-  } finally {
-    peer.close();
-  }
+  using peer = peers.open<MembershipServer>(MembershipService, address, expected, LEAVE_TIMEOUT_MS);
+  await peer.calls.leave({});
 }

@@ -54,7 +54,7 @@ export class RemovalCheck {
     const other = others[this.#attempts++ % others.length];
     if (!other) return;
     const expected = { role: NodeRole.NODE_ROLE_MANAGER };
-    const peer = peers.open<MembershipServer>(MembershipService, other.address, expected, CALL_TIMEOUT_MS);
+    using peer = peers.open<MembershipServer>(MembershipService, other.address, expected, CALL_TIMEOUT_MS);
     try {
       const { removed } = await peer.calls.standing({ raftId: id });
       if (!removed || this.#stopped) return;
@@ -65,8 +65,6 @@ export class RemovalCheck {
         { manager: other.address, error: messageOf(error) },
         "cannot check whether this manager was removed from the Raft group",
       );
-    } finally {
-      peer.close();
     }
   }
 }

@@ -47,7 +47,7 @@ export async function tryPaths(
     if (!up.includes(node)) return { Error: "it is down" };
     if (!(await isReachable(addr, CONNECT_TIMEOUT_MS)))
       return { Error: `this manager cannot connect to ${addr}` };
-    const client = connect(NodePathsClient, addr, identity, { nodeId: node.id });
+    using client = connect(NodePathsClient, addr, identity, { nodeId: node.id });
     try {
       const calls = createPromiseClient<NodePathsServer>(client, NodePathsService, addr, TIMEOUT_MS);
       const reply = await calls.try({ addrs: up.filter((other) => other !== node).map(nodeAddress) });
@@ -62,8 +62,6 @@ export async function tryPaths(
     } catch (error) {
       const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
       return code === status.UNIMPLEMENTED ? { Unsupported: true } : { Error: messageOf(error) };
-    } finally {
-      client.close();
     }
   }
 

@@ -11,7 +11,7 @@ import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../causes/format.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { acceptsTraffic, type ChangeSet, changesOf, isDown, type StoreView } from "../store/mod.ts";
 import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
 import { type Counts, ErrorStreak } from "./error-streak.ts";
@@ -123,7 +123,7 @@ export class FailureWatch implements Controller {
     const key = keyOf(node);
     const connection =
       this.#connections.get(key) ??
-      this.#peers.open<NodeProxyServer>(NodeProxyService, nodeAddress(node), { nodeId: node.id }, TIMEOUT_MS);
+      openNode<NodeProxyServer>(this.#peers, NodeProxyService, node, TIMEOUT_MS);
     this.#connections.set(key, connection);
     try {
       const { metrics, problems } = await connection.calls.report({});

@@ -94,15 +94,11 @@ async function reach(
   checks: Check[],
 ): Promise<string> {
   const node = view().node(nodeId);
-  const peer = peers.open<NodeChecksServer>(
+  using peer = peers.open<NodeChecksServer>(
     NodeChecksService,
     node ? nodeAddress(node) : "",
     { nodeId },
     TIMEOUT_MS,
   );
-  try {
-    return (await peer.calls.reach({ taskId, checks })).obstacle;
-  } finally {
-    peer.close();
-  }
+  return (await peer.calls.reach({ taskId, checks })).obstacle;
 }

@@ -109,13 +109,11 @@ export class RouteQueries {
       const addr = nodeAddress(node);
       if (isDown(node) || addr === "") return { error: "it is down" };
       if (!node.description?.proxyKey) return { error: "its release has no proxy: upgrade it" };
-      const client = connect(NodeProxyClient, addr, this.#parts.identity, { nodeId: node.id });
+      using client = connect(NodeProxyClient, addr, this.#parts.identity, { nodeId: node.id });
       try {
         return { value: await call(createPromiseClient(client, NodeProxyService, addr, TIMEOUT_MS)) };
       } catch (error) {
         return { error: `it does not answer (${messageOf(error)})` };
-      } finally {
-        client.close();
       }
     };
     const view = await this.#parts.replica.linearizableView();

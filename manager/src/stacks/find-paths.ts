@@ -1,7 +1,7 @@
 import { DEPLOYING, levelOf } from "@creel/shared/features";
 import { type NodeStacksServer, NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -17,15 +17,9 @@ export async function findPaths(
     .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= DEPLOYING.level);
   const answers = await Promise.all(
     nodes.map(async (node) => {
-      const peer = peers.open<NodeStacksServer>(
-        NodeStacksService,
-        nodeAddress(node),
-        { nodeId: node.id },
-        TIMEOUT_MS,
-      );
+      using peer = openNode<NodeStacksServer>(peers, NodeStacksService, node, TIMEOUT_MS);
       // a node that does not answer is left out, and so counts as unknown
       const answer = await peer.calls.findPaths({ paths }).catch(() => undefined);
-      peer.close();
       return answer ? [[node.id, answer.paths] as const] : [];
     }),
   );

@@ -1,4 +1,5 @@
 import { levelOf, STACK_RESOURCES } from "@creel/shared/features";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ImageHistories,
   type StackResourcesServer,
@@ -7,7 +8,7 @@ import {
   type WantedVolume,
 } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
 
 const COMPARE_TIMEOUT_MS = 10_000;
@@ -20,11 +21,11 @@ export async function compareVolumes(
   volumes: WantedVolume[],
 ): Promise<Map<string, VolumeComparison[]>> {
   const answers = await Promise.all(
-    connect(view, peers, COMPARE_TIMEOUT_MS).map(async ({ id, peer }) => {
+    nodesIn(view).map(async (node) => {
+      using peer = openNode<StackResourcesServer>(peers, StackResourcesService, node, COMPARE_TIMEOUT_MS);
       // the caller goes by what such a node has reported before
       const answer = await peer.calls.compareVolumes({ volumes }).catch(() => undefined);
-      peer.close();
-      return answer ? [[id, answer.volumes] as const] : [];
+      return answer ? [[node.id, answer.volumes] as const] : [];
     }),
   );
   return new Map(answers.flat());
@@ -38,25 +39,16 @@ export async function removeOldImages(
   signal: AbortSignal,
 ): Promise<void> {
   await Promise.all(
-    connect(view, peers, REMOVE_TIMEOUT_MS).map(async ({ peer }) => {
+    nodesIn(view).map(async (node) => {
+      using peer = openNode<StackResourcesServer>(peers, StackResourcesService, node, REMOVE_TIMEOUT_MS);
       // a node that misses the call catches up with the next one
       await peer.calls.removeOldImages(histories, { signal }).catch(() => undefined);
-      peer.close();
     }),
   );
 }
 
-function connect(view: StoreView, peers: NodeConnector, timeoutMs: number) {
+function nodesIn(view: StoreView): Node[] {
   return view
     .nodes()
-    .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= STACK_RESOURCES.level)
-    .map((node) => ({
-      id: node.id,
-      peer: peers.open<StackResourcesServer>(
-        StackResourcesService,
-        nodeAddress(node),
-        { nodeId: node.id },
-        timeoutMs,
-      ),
-    }));
+    .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= STACK_RESOURCES.level);
 }

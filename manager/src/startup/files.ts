@@ -1,6 +1,6 @@
 import { mkdir, open, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { unless } from "@creel/shared/local-files";
+import { unless } from "@creel/shared";
 
 /** Access to a manager's small files; a simulation brings its own. */
 export interface Files {

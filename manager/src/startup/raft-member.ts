@@ -93,12 +93,8 @@ async function requestJoin(options: ManagerOptions, managers: string[], raftId: 
   const role = NodeRole.NODE_ROLE_MANAGER;
   const retry = { managers, clock, retryForMs: JOIN_TIMEOUT_MS, retryUnreachable: true };
   return await callLeader(retry, async (manager) => {
-    const peer = peers.open<MembershipServer>(MembershipService, manager, { role }, CALL_TIMEOUT_MS);
-    try {
-      return await peer.calls.join({ addr, raftId, featureLevel: FEATURE_LEVEL });
-    } finally {
-      peer.close();
-    }
+    using peer = peers.open<MembershipServer>(MembershipService, manager, { role }, CALL_TIMEOUT_MS);
+    return await peer.calls.join({ addr, raftId, featureLevel: FEATURE_LEVEL });
   });
 }
 

@@ -13,7 +13,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { hasLeft, type Store, type StoreView } from "../store/mod.ts";
 import type { ClusterUsage } from "../usage/cluster-usage.ts";
 import { clusterSubject } from "./nodes.ts";
@@ -29,7 +29,7 @@ export async function silentManagers(
   const silent = await Promise.all(
     view.nodes().map(async ({ id, manager }) => {
       if (!manager || id === selfId) return [];
-      const peer = peers.open<CaServer>(CaService, manager.addr, { nodeId: id }, TIMEOUT_MS);
+      using peer = peers.open<CaServer>(CaService, manager.addr, { nodeId: id }, TIMEOUT_MS);
       try {
         // only a node that runs its manager serves this call
         await peer.calls.getRoot({});
@@ -37,8 +37,6 @@ export async function silentManagers(
       } catch {
         // not answering is what is asked about
         return [id];
-      } finally {
-        peer.close();
       }
     }),
   );
@@ -55,7 +53,7 @@ export async function othersHaveLeader(
     const { id, manager } = node;
     if (id === selfId) return false;
     if (!manager) return await hasSession(node, peers);
-    const peer = peers.open<MembershipServer>(MembershipService, manager.addr, { nodeId: id }, TIMEOUT_MS);
+    using peer = peers.open<MembershipServer>(MembershipService, manager.addr, { nodeId: id }, TIMEOUT_MS);
     try {
       // it is answered only after a read from the leader
       await peer.calls.standing({ raftId: manager.raftId });
@@ -63,8 +61,6 @@ export async function othersHaveLeader(
     } catch {
       // not answering is what is asked about
       return false;
-    } finally {
-      peer.close();
     }
   });
   return (await Promise.all(answers)).includes(true);
@@ -72,19 +68,12 @@ export async function othersHaveLeader(
 
 async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {
   if (hasLeft(node) || nodeAddress(node) === "") return false;
-  const peer = peers.open<NodePathsServer>(
-    NodePathsService,
-    nodeAddress(node),
-    { nodeId: node.id },
-    TIMEOUT_MS,
-  );
+  using peer = openNode<NodePathsServer>(peers, NodePathsService, node, TIMEOUT_MS);
   try {
     return (await peer.calls.session({})).connected;
   } catch {
     // it is out of reach, or of an earlier release
     return false;
-  } finally {
-    peer.close();
   }
 }
 

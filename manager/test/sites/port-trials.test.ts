@@ -47,7 +47,7 @@ class Site extends Cluster {
       if (this.isSilent) throw new Error("no connection");
       return { obstacle: checks.every(({ port }) => [80, 82].includes(port)) ? "" : "it listens on port 80" };
     };
-    const peers = { open: () => ({ calls: { reach }, close: () => {} }) } as unknown as NodeConnector;
+    const peers = { open: () => ({ calls: { reach }, [Symbol.dispose]() {} }) } as unknown as NodeConnector;
     const context: Partial<ControllerContext> = {
       view: () => this.view,
       propose: async (actions) => void this.apply(...actions),

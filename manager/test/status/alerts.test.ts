@@ -236,6 +236,7 @@ describe("alerts", () => {
     const peers = {
       open: (_: unknown, addr: string) => ({
         calls: { getRoot: async () => assert.ok(!addr.startsWith("m1")) },
+        [Symbol.dispose]() {},
         close() {},
       }),
     } as unknown as NodeConnector;
@@ -267,7 +268,9 @@ describe("alerts", () => {
     const worker = cluster.view.node("w");
     cluster.setNode("w", worker?.status && { ...worker.status, addr: "10.9.0.4" }, worker?.description);
     let connected = true;
-    const peers = { open: () => ({ calls: { session: async () => ({ connected }) }, close() {} }) };
+    const peers = {
+      open: () => ({ calls: { session: async () => ({ connected }) }, [Symbol.dispose]() {} }),
+    };
     const alone = new DirectAlerts({
       replica: { view: () => cluster.view },
       raftFacts: () => cluster.raftFacts("m3"),

@@ -39,3 +39,11 @@ export function invalid(message: string, cause?: unknown): CreelError {
 export function isCreelError(error: unknown, code?: ErrorCode): error is CreelError {
   return error instanceof CreelError && (code === undefined || error.code === code);
 }
+
+/** For `catch`: throws an error again, unless it has one of these codes, which are Creel's or the system's. */
+export function unless(...codes: (ErrorCode | `E${Uppercase<string>}`)[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!codes.some((code) => (error as { code?: unknown } | undefined)?.code === code)) throw error;
+    return undefined;
+  };
+}

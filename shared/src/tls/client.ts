@@ -24,14 +24,15 @@ const CLIENT_OPTIONS = {
   "grpc.use_local_subchannel_pool": 1,
 } as const;
 
-/** Creates a client for `addr` (host:port) with additional channel options. The caller must close it. */
+/** Creates a client for `addr` (host:port) with additional channel options. The caller closes it, or declares it with `using`. */
 export function openClient<C extends Client>(
   ctor: ClientConstructor<C>,
   addr: string,
   credentials: ChannelCredentials,
   more: Partial<ClientOptions> = {},
-): C {
-  return new ctor(addr, credentials, { ...CLIENT_OPTIONS, ...more });
+): C & Disposable {
+  const client = new ctor(addr, credentials, { ...CLIENT_OPTIONS, ...more });
+  return Object.assign(client, { [Symbol.dispose]: () => client.close() });
 }
 
 /** Creates a client for another node over mutual TLS. The server must match `expected`. */
@@ -41,7 +42,7 @@ export function connect<C extends Client>(
   identity: IdentitySource,
   expected: ExpectedPeer = {},
   more: Partial<ClientOptions> = {},
-): C {
+): C & Disposable {
   return openClient(ctor, addr, mutualTlsCredentials(identity, expected), more);
 }
 

@@ -5,14 +5,14 @@ import { type ExpectedPeer, mutualTlsCredentials } from "./credentials.ts";
 import type { IdentitySource } from "./identity.ts";
 
 /** A client of one gRPC service on another node. */
-export interface NodeConnection<Server> {
+export interface NodeConnection<Server> extends Disposable {
   readonly calls: PromiseClient<Server>;
   close(): void;
 }
 
 /** Connects to other nodes: {@link tlsNodeConnector} in production, a simulated network in simulations. */
 export interface NodeConnector {
-  /** Connects to `service` at `addr`, which must match `expected`. The caller must close the connection. */
+  /** Connects to `service` at `addr`, which must match `expected`. The caller closes the connection, or declares it with `using`. */
   open<Server>(
     service: ServiceDefinition,
     addr: string,
@@ -29,6 +29,7 @@ export function tlsNodeConnector(identity: IdentitySource): NodeConnector {
       return {
         calls: createPromiseClient<Server>(client, service, addr, timeoutMs),
         close: () => client.close(),
+        [Symbol.dispose]: () => client.close(),
       };
     },
   };

@@ -1,4 +1,10 @@
-import { CreelError, createPromiseClient, fromGrpc, type PromiseClient } from "@creel/shared";
+import {
+  CreelError,
+  createPromiseClient,
+  type EngineServices,
+  fromGrpc,
+  type PromiseClient,
+} from "@creel/shared";
 import { type BuildsServer, BuildsService } from "@creel/shared/gen/engine/v1/build.ts";
 import {
   EngineClient as Channel,
@@ -19,15 +25,8 @@ import { ContainerListDecoder } from "./container-list.ts";
 import { Suspension } from "./suspension.ts";
 
 /** A client of creel-engine's gRPC services. */
-export interface EngineClient {
+export interface EngineClient extends EngineServices {
   readonly socket: string;
-  engine: PromiseClient<EngineServer>;
-  images: PromiseClient<ImagesServer>;
-  containers: PromiseClient<ContainersServer>;
-  networks: PromiseClient<NetworksServer>;
-  volumes: PromiseClient<VolumesServer>;
-  builds: PromiseClient<BuildsServer>;
-  plugins: PromiseClient<PluginsServer>;
   /** Resolves when the engine responds, also while calls are suspended; rejects with `timeout` or the transport's error. */
   ready(ms: number, signal?: AbortSignal): Promise<void>;
   /** Makes all calls fail with `error`, including those in progress, until `resume`: for an engine that hangs. */

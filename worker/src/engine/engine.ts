@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep, unless } from "@creel/shared";
 import { countedNames, type NamedDevice, namesByKind } from "@creel/shared/devices";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import {
@@ -57,10 +57,7 @@ export function workerEngine(
   const { engine, containers, networks } = client;
   const disk = new DiskWatch();
   const findVolume: Engine["findVolume"] = (name) =>
-    client.volumes.inspect({ name }).catch((error: unknown) => {
-      if (!isCreelError(error, "no_such_volume")) throw error;
-      return undefined;
-    });
+    client.volumes.inspect({ name }).catch(unless("no_such_volume"));
   return {
     async describe() {
       const limit = { timeoutMs: 10_000 };

@@ -1,4 +1,4 @@
-import { type CallOptions, messageOf } from "@creel/shared";
+import { type CallOptions, type DistributionProgress, messageOf } from "@creel/shared";
 import type { FetchImageProgress } from "@creel/shared/gen/cluster/v1/images.ts";
 
 /** Nodes that fetch an image at the same time. */
@@ -10,16 +10,6 @@ export interface DistributionTarget {
   hostname: string;
   unable: string;
   fetch(request: { ref: string }, limits: CallOptions): AsyncIterable<FetchImageProgress>;
-}
-
-/** A node's progress. */
-export interface DistributionProgress {
-  nodeId: string;
-  hostname: string;
-  state: "fetching" | "present" | "fetched" | "failed";
-  current: number;
-  total: number;
-  error: string;
 }
 
 /** Makes nodes fetch an image, and yields their progress until all have it or have failed. */

@@ -1,6 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { type Clock, CreelError, isCreelError, type Logger, messageOf, type Random } from "@creel/shared";
+import { type Clock, CreelError, type Logger, messageOf, type Random, unless } from "@creel/shared";
 import type { Progress, RegistryAuth, RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, hasRegistry, isImageId, repositoryOf } from "@creel/shared/image-reference";
 import { removeTreeSync } from "@creel/shared/remove-tree";
@@ -87,13 +87,7 @@ export class ImageFetcher {
   /** Whether this node has the image with that digest, or with that name if the reference has no digest. */
   async #isPresent(ref: string): Promise<boolean> {
     const { images } = this.#options.client;
-    try {
-      await images.inspect({ ref });
-      return true;
-    } catch (error) {
-      if (isCreelError(error, "no_such_image")) return false;
-      throw error;
-    }
+    return (await images.inspect({ ref }).catch(unless("no_such_image"))) !== undefined;
   }
 
   /**

@@ -1,4 +1,4 @@
-import { isCreelError } from "@creel/shared";
+import { unless } from "@creel/shared";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import { ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, repositoryOf, withDefaultTag, withoutTag } from "@creel/shared/image-reference";
@@ -19,13 +19,13 @@ export async function findImages(images: Images, ref: string, used?: UsedTags): 
 
 /** The image that has this tag or digest, with the digest under which it was pulled or pushed, or else that of its manifest. */
 async function findImage(images: Images, ref: string): Promise<FoundImage | undefined> {
-  const image = await images.inspect({ ref }).catch(unlessMissing);
+  const image = await images.inspect({ ref }).catch(unless("no_such_image"));
   if (!image) return undefined;
   const pulledAs = image.repoDigests.find((name) => repositoryOf(name) === repositoryOf(ref));
   const digest = digestOf(ref) ?? (pulledAs && digestOf(pulledAs));
   const manifest = await images
     .getManifest({ ref: digest ? `${withoutTag(ref)}@${digest}` : image.id })
-    .catch(unlessMissing);
+    .catch(unless("no_such_image"));
   if (!manifest && !digest) return undefined;
   const { os, architecture, variant, createdNanos, config } = image;
   // of an index, this node knows only its own platform
@@ -43,9 +43,4 @@ async function findImage(images: Images, ref: string): Promise<FoundImage | unde
     since: Number(BigInt(image.taggedNanos) / 1_000_000_000n),
     pulled: pulledAs !== undefined,
   };
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (!isCreelError(error, "no_such_image")) throw error;
-  return undefined;
 }

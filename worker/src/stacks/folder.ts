@@ -1,6 +1,6 @@
 import { constants, type Stats } from "node:fs";
 import * as fs from "node:fs/promises";
-import { unless } from "@creel/shared/local-files";
+import { unless } from "@creel/shared";
 
 const { O_RDONLY, O_WRONLY, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = constants;
 /** Opens a file without its content, so also a device or a link. Node has no name for it. */

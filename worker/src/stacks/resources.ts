@@ -1,5 +1,5 @@
 import { readFile, rename, writeFile } from "node:fs/promises";
-import { isCreelError, type Logger, messageOf, Semaphore, unary } from "@creel/shared";
+import { isCreelError, type Logger, messageOf, Semaphore, unary, unless } from "@creel/shared";
 import type {
   ImageHistories,
   StackResourcesServer,
@@ -38,9 +38,7 @@ export function stackResourcesService(
 
 async function compare({ volumes }: EngineClient, wanted: WantedVolume): Promise<VolumeComparison[]> {
   const { name, options } = wanted;
-  const volume = await volumes.inspect({ name }).catch((error: unknown) => {
-    if (!isCreelError(error, "no_such_volume")) throw error;
-  });
+  const volume = await volumes.inspect({ name }).catch(unless("no_such_volume"));
   if (!volume) return [];
   const driverOf = ({ driver }: { driver: string }) => driver.replace(/:latest$/, "") || "local";
   // a plugin's volume that another node has created has no options here

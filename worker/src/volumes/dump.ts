@@ -2,7 +2,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { isCreelError } from "@creel/shared";
+import { unless } from "@creel/shared";
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -36,35 +36,31 @@ export async function writeDump(
   const { id } = await engine.containers.execCreate(
     ExecCreateRequest.fromPartial({ containerId, cmd, stdout: true, stderr: true }),
   );
-  const file = await open(path, "w", 0o600);
+  await using file = await open(path, "w", 0o600);
   let [size, end, errors, heardAt] = [0, "", "", clock.now()];
   const check = () => {
     if (clock.now() - heardAt > SILENCE_MS)
       throw failure("the dump command has printed nothing for 10 minutes");
   };
-  try {
-    const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
-    await watched(context, SILENCE_MS / 10, check, async ({ signal }) => {
-      for await (const [stream, data] of framesOf(socket, signal)) {
-        heardAt = clock.now();
-        if (stream !== STDOUT) errors = (errors + data).slice(-4096);
-        else {
-          await file.writeFile(data);
-          size += data.length;
-          end = (end + data.subarray(-mark.length).toString("latin1")).slice(-mark.length);
-        }
+  const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
+  await watched(context, SILENCE_MS / 10, check, async ({ signal }) => {
+    for await (const [stream, data] of framesOf(socket, signal)) {
+      heardAt = clock.now();
+      if (stream !== STDOUT) errors = (errors + data).slice(-4096);
+      else {
+        await file.writeFile(data);
+        size += data.length;
+        end = (end + data.subarray(-mark.length).toString("latin1")).slice(-mark.length);
       }
-    });
-    if (end !== mark) {
-      const { exitCode, running } = await engine.containers.execInspect({ id });
-      const how = running || exitCode === 0 ? "was cut off" : `failed with exit ${exitCode}`;
-      throw failure(`the dump command ${how}${errors && `: ${lastLines(errors)}`}`);
     }
-    if (size === mark.length) throw failure("the dump command has printed nothing: its output is the backup");
-    await file.truncate(size - mark.length);
-  } finally {
-    await file.close();
+  });
+  if (end !== mark) {
+    const { exitCode, running } = await engine.containers.execInspect({ id });
+    const how = running || exitCode === 0 ? "was cut off" : `failed with exit ${exitCode}`;
+    throw failure(`the dump command ${how}${errors && `: ${lastLines(errors)}`}`);
   }
+  if (size === mark.length) throw failure("the dump command has printed nothing: its output is the backup");
+  await file.truncate(size - mark.length);
 }
 
 /** What is stored with a dump. It leaves out the environment, which has passwords, since every node can read it. */
@@ -162,9 +158,7 @@ export async function lastOutput({ engine, signal }: StepContext, id: string): P
 export async function removeRestoreContainer(context: StepContext): Promise<void> {
   await context.engine.containers
     .remove({ id: restoreContainerName(context), force: true, volumes: true })
-    .catch((error: unknown) => {
-      if (!isCreelError(error, "no_such_container")) throw error;
-    });
+    .catch(unless("no_such_container"));
 }
 
 /** The name of the container in which the operation runs a restore command, or tries a service. */

@@ -2,7 +2,7 @@
 import { closeSync, existsSync, fsyncSync, opendirSync, openSync, renameSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
-import { isCreelError } from "@creel/shared";
+import { unless } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -22,10 +22,7 @@ type WithEngine = Pick<VolumeEnvironment, "engine">;
 
 /** The volume; undefined if the node has none of that name. */
 export function findVolume({ engine }: WithEngine, name: string): Promise<Volume | undefined> {
-  return engine.volumes.inspect({ name }).catch((error: unknown) => {
-    if (!isCreelError(error, "no_such_volume")) throw error;
-    return undefined;
-  });
+  return engine.volumes.inspect({ name }).catch(unless("no_such_volume"));
 }
 
 /** The volume that was created at this time (0: at any), which has to be a folder of this node. */

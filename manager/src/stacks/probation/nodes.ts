@@ -8,7 +8,7 @@ import {
   type Visits,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
-import { nodeAddress } from "../../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../../grpc/addresses.ts";
 import { canAskTasks, isDown } from "../../store/mod.ts";
 
 /** A series takes a second, and its last request may time out by each of two protocols. */
@@ -54,12 +54,7 @@ export class NodeConnections implements Nodes {
       const key = `${node.id} ${nodeAddress(node)}`;
       const connection =
         this.#open.get(key) ??
-        this.#peers.open<NodeChecksServer>(
-          NodeChecksService,
-          nodeAddress(node),
-          { nodeId: node.id },
-          ASK_TIMEOUT_MS,
-        );
+        openNode<NodeChecksServer>(this.#peers, NodeChecksService, node, ASK_TIMEOUT_MS);
       this.#open.set(key, connection);
       return await call(connection.calls);
     } catch (error) {
