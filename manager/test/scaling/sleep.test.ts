@@ -153,6 +153,31 @@ describe("a service with a minimum of 0", function () {
     assert.equal(starts(sim), 1);
   });
 
+  it("keeps one stopped container with its volume, also through a failed wake and a failed update", async () => {
+    const container = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
+    const more = { container, update: { parallelism: 1, failureAction: "rollback", monitor: 5_000 } };
+    const sim = await sleeping(site("web", "web:1", {}, more));
+    const isKept = async (): Promise<void> => {
+      await sim.asleep("web");
+      await sim.pass(1_000);
+      assert.deepEqual(
+        sim.tasks("web").map(({ state }) => state),
+        [TaskState.TASK_STATE_SHUTDOWN],
+      );
+    };
+    await isKept();
+    assert.equal(sim.status("web"), "asleep");
+    sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
+    await sim.until("it fails", () => sim.visit("web") === "wake-crashed");
+    await isKept();
+    sim.broken.delete("web:1");
+    await served(sim);
+    await isKept();
+    update(sim, "web", site("web", "broken:1", {}, more));
+    await sim.until("it goes back", () => sim.images("web") === "web:1");
+    await isKept();
+  });
+
   it("is not woken once a user has scaled it to 0", async () => {
     const sim = await sleeping(site("web"));
     update(

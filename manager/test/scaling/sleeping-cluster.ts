@@ -21,6 +21,7 @@ import { DemandWatch } from "../../src/scaling/sleep/demand-watch.ts";
 import { IdleWatch } from "../../src/scaling/sleep/idle-watch.ts";
 import { RoutingTable } from "../../src/sites/table.ts";
 import { serviceHealth } from "../../src/status/services.ts";
+import { isFinished } from "../../src/store/mod.ts";
 import { Cluster } from "../stacks/cluster.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
@@ -183,7 +184,8 @@ export class SleepingCluster extends Cluster {
   }
 
   async asleep(...keys: string[]): Promise<number> {
-    const sleeps = (key: string): boolean => this.phase(key) === "asleep" && this.tasks(key).length === 0;
+    const sleeps = (key: string): boolean =>
+      this.phase(key) === "asleep" && this.tasks(key).every(isFinished);
     return await this.until(`${keys} fall asleep`, () => keys.every(sleeps));
   }
 }

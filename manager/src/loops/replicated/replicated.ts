@@ -17,6 +17,7 @@ import { fillSlots, maxWaitingTasks, roomForTasks } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { endedByItself, mayRestart } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
+import { stopForSleep } from "./asleep.ts";
 
 /** Keeps as many slots filled as the service has replicas. */
 export function replicated(): Loop {
@@ -41,6 +42,7 @@ export function replicated(): Loop {
 }
 
 function reconcile(view: StoreView, service: Service, context: LoopContext, heldBack: Set<string>): Action[] {
+  if (isAsleep(view, service)) return stopForSleep(view, service);
   const replicas = wantedReplicas(view, service);
   const filled = new Map<number, TaskRecord[]>();
   const empty = new Map<number, TaskRecord[]>();
@@ -64,10 +66,9 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
   const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
     .filter((t) => t.desiredState < TaskState.TASK_STATE_REMOVE)
     .map((t) => t.id);
-  const detail = isAsleep(view, service) ? "the service sleeps" : "";
   for (const slot of surplus) filled.delete(slot);
   return [
-    ...setDesiredState(remove, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE, { detail })),
+    ...setDesiredState(remove, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE)),
     ...setDesiredState(
       duplicates(view, filled),
       TaskState.TASK_STATE_SHUTDOWN,

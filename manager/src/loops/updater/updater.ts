@@ -16,6 +16,7 @@ import {
   isGlobal,
   isReplicated,
   isUpdating,
+  isWanted,
   probationOf,
   type StoreView,
   servingTasks,
@@ -26,6 +27,7 @@ import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "..
 import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { memberWait, rosterOf } from "../member-turns.ts";
+import { endedByItself } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 import { type Failure, faultOf, isBadEnd, withdraw } from "./failures.ts";
 import { failureOfTrial, trialUntil, withoutOpenPorts } from "./port-trial.ts";
@@ -69,7 +71,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const sleep = view.of(SLEEPS).get(service.id);
   if (sleep && !updating && sleep.specVersion !== service.specVersion)
     return { actions: [start(service, context.now)] };
-  if (sleep && updating && view.recordsOfService(service.id).every(isRemoved)) return { actions: [] };
+  if (sleep && updating && view.recordsOfService(service.id).every(isPutAway)) return { actions: [] };
   const since = updating ? status!.startedAt : context.now;
   const probation = probationOf(view, service);
   const settings = updateSettings(service, probation);
@@ -107,7 +109,9 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   return updateSlots(view, service, settings, slots, outdated, context);
 }
 
-const isRemoved = ({ desiredState }: TaskRecord): boolean => desiredState === TaskState.TASK_STATE_REMOVE;
+/** Whether the task was stopped for a sleep, or before it. */
+const isPutAway = (task: TaskRecord): boolean =>
+  task.desiredState === TaskState.TASK_STATE_REMOVE || (!isWanted(task) && !endedByItself(task));
 
 /** The first failure of a new task, if more slots have one than the settings allow. */
 function failureOfSlots(
