@@ -107,6 +107,7 @@ const serviceRestart = lazy(() => import("./commands/service/restart.ts"));
 const services = lazy(() => import("./commands/service/services.ts"));
 const serviceStats = lazy(() => import("./commands/service/stats.ts"));
 const env = lazy(() => import("./commands/env/env.ts"));
+const init = lazy(() => import("./commands/init.ts"));
 const stackDeploy = lazy(() => import("./commands/stack/deploy.ts"));
 const stackDown = lazy(() => import("./commands/stack/down.ts"));
 const stackExec = lazy(() => import("./commands/stack/exec.ts"));
@@ -228,6 +229,7 @@ export const topLevelCommands: CommandEntry[] = [
   command("login", "log in to a registry", login.login),
   command("logout", "remove the credentials for a registry", login.logout),
   command("search", "search images in a registry", registrySearch.search),
+  command("init", "write what a project lacks: a route, environments, a workflow for CI", init.init),
   command("up", "deploy a compose file to the cluster", stackDeploy.up),
   command("down", "remove a deployed compose file", stackDown.down),
   nearMiss(

@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import { type Bind, fullName, loadCommand, loadLater } from "./command.ts";
 import { type CommandEntry, type CommandGroup, groups, topLevelCommands } from "./command-tree.ts";
 import { enableDebugging } from "./debug.ts";
+import { environmentOption } from "./environments/option.ts";
 import type { GlobalOptions } from "./global-options.ts";
 import { addForeignOptions } from "./options/foreign.ts";
 import { DockerCommand } from "./options/switches.ts";
@@ -87,6 +88,9 @@ function addCommand(parent: Command, entry: CommandEntry, bind: Bind): Command {
   loadLater(command, async () => {
     const define = await entry.load();
     define(command, bind);
+    const hasEnvironment = command.options.some(({ long }) => long === "--environment");
+    if (!hasEnvironment && (await import("./short-names.ts")).takesShortNames(command))
+      environmentOption(command);
     addForeignOptions(command);
     // commander sets these defaults before it calls the hook that loads the command
     for (const option of command.options)

@@ -1,7 +1,7 @@
 // In a project's folder, commands take the names of the compose file: `web` for `shop_web`.
 
 import { invalid } from "@creel/shared/errors";
-import type { Command } from "commander";
+import type { Argument, Command } from "commander";
 import { clusterName } from "./compose/convert/names.ts";
 import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
@@ -37,6 +37,18 @@ const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
   config: async (client) => (await client.call("GET /configs")).map(({ Spec }) => Spec.Name),
 };
 
+function kindOf(command: Command, argument: Argument): Kind | undefined {
+  return [command, command.parent].reduce(
+    (found: Kind | undefined, each) => found ?? KINDS[`${each?.name()} ${argument.name()}`],
+    KINDS[argument.name()],
+  );
+}
+
+/** Whether an argument of the command names something of a stack. */
+export function takesShortNames(command: Command): boolean {
+  return command.registeredArguments.some((argument) => kindOf(command, argument));
+}
+
 /** The arguments of a command's action, with the names that the cluster has for those of the project in this folder. */
 export async function withFullNames<A extends unknown[]>(
   context: Context,
@@ -47,10 +59,7 @@ export async function withFullNames<A extends unknown[]>(
   if (command.options.some(({ long }) => long === "--project")) return args;
   const result = [...args] as A;
   for (const [i, argument] of command.registeredArguments.entries()) {
-    const kind = [command, command.parent].reduce(
-      (found: Kind | undefined, each) => found ?? KINDS[`${each?.name()} ${argument.name()}`],
-      KINDS[argument.name()],
-    );
+    const kind = kindOf(command, argument);
     const given = [args[i] ?? []].flat() as string[];
     if (!kind || given.length === 0) continue;
     const mayBeOther = !KINDS[argument.name()];

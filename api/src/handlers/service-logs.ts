@@ -2,8 +2,11 @@ import { messageOf, sleep } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
+import { hiding, valuesInUse } from "@creel/shared/kinds/stack-env";
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
+import { flag } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal, MULTIPLEXED_STREAM, openStream, RAW_STREAM, write } from "../http/stream.ts";
 import { isBefore, versionOf } from "../http/version.ts";
@@ -34,7 +37,10 @@ export function serviceLogHandlers(rest: RestTable, context: ApiContext): void {
     const task = findTask(view, request.params.id);
     const once = [task];
     const tasks = async () => (once.length > 0 ? once.splice(0) : undefined);
-    await sendLogs(context, reply, options, task.spec?.container?.tty ?? false, tasks);
+    const hide = flag(request.query, "hideValues")
+      ? hiding(valuesInUse(view, task.serviceLabels[STACK_LABEL]))
+      : undefined;
+    await sendLogs(context, reply, options, task.spec?.container?.tty ?? false, tasks, hide);
   });
 }
 
@@ -48,6 +54,7 @@ async function sendLogs(
   options: LogsRequest,
   tty: boolean,
   tasks: () => Promise<Task[] | undefined>,
+  hide?: (text: string) => string,
 ): Promise<void> {
   const type = tty || isBefore(versionOf(reply.request.raw), "1.42") ? RAW_STREAM : MULTIPLEXED_STREAM;
   const response = openStream(reply, type);
@@ -55,7 +62,14 @@ async function sendLogs(
   const merger = new LogMerger(context.clock, options.follow);
   const finding = findTasks(context, options, tasks, merger, signal).finally(() => merger.close());
   for await (const batch of merger.batches(signal)) {
-    const lines = batch.map(([line, { details }]) => render(line, details, options.timestamps, tty));
+    const lines = batch.map(([line, { details }]) =>
+      render(
+        hide ? { ...line, text: Buffer.from(hide(line.text.toString())) } : line,
+        details,
+        options.timestamps,
+        tty,
+      ),
+    );
     if (!(await write(response, Buffer.concat(lines)))) break;
   }
   await finding;

@@ -19,7 +19,7 @@ export async function lastLogLines(
     },
   });
   try {
-    const query = { stdout: true, stderr: true, tail: `${LINES}` };
+    const query = { stdout: true, stderr: true, tail: `${LINES}`, hideValues: true };
     const stream = await client.open("GET /tasks/:id/logs", {
       params: { id },
       query,

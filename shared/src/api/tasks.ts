@@ -48,7 +48,8 @@ export interface TaskMove {
 export interface TaskApi {
   "GET /tasks": { query: FilterQuery; response: Task[] };
   "GET /tasks/:id": { response: Task };
-  "GET /tasks/:id/logs": { query: LogQuery; media: Output };
+  /** `hideValues`: without the values of `creel env`, for lines that become part of an error. */
+  "GET /tasks/:id/logs": { query: LogQuery & { hideValues?: boolean }; media: Output };
   /** Makes the connection one to the API of the task's node, for requests about the task's container. */
   "POST /creel/tasks/:id/connect": { status: 101 };
   /** Makes the connection one to the API of a node, for requests about the container creel-copy-NAME, which has the volume at /volume. */

@@ -1,23 +1,20 @@
 // Where `creel env set` gets its values from. No error quotes one.
+
 import type { Readable } from "node:stream";
 import { MAX_ENV_VALUE_BYTES } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
+import { readAll } from "@creel/shared/streams";
 import { readText } from "@creel/shared/text";
 import { parseEnvFile } from "../../compose/env-file.ts";
 import { Problems } from "../../compose/problems.ts";
 
 /** All of a stream. A single line loses its line break, as `echo` adds one; a key of several lines keeps it. */
 export async function valueOfStream(name: string, input: Readable): Promise<string> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of input) {
-    size += chunk.length;
-    // UTF-16 takes twice the room
-    if (size > 2 * MAX_ENV_VALUE_BYTES + 8)
-      throw invalid(`the value of ${name} has more than ${MAX_ENV_VALUE_BYTES >> 10} KiB: use a secret`);
-    chunks.push(chunk);
-  }
-  const found = readText(Buffer.concat(chunks));
+  const tooLarge = invalid(
+    `the value of ${name} has more than ${MAX_ENV_VALUE_BYTES >> 10} KiB: use a secret`,
+  );
+  // UTF-16 takes twice the room
+  const found = readText(await readAll(input, 2 * MAX_ENV_VALUE_BYTES + 8, tooLarge));
   if (!("text" in found)) throw invalid(`the value of ${name} is no text: encode it, such as in base 64`);
   return /^([^\n]*?)\r?\n$/.exec(found.text)?.[1] ?? found.text;
 }

@@ -1,7 +1,9 @@
+import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { environmentOption } from "../../environments/option.ts";
 import { DaemonError, Exit, unlessOlderDaemon } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { validStackName } from "./files.ts";
@@ -13,15 +15,20 @@ const GIVE_UP_MS = 120_000;
 const TERMINAL_STATES = ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
 
 export function rm(command: Command, bind: Bind): void {
-  command
-    .argument("<stack...>")
+  environmentOption(command)
+    .argument("[stack...]", "default: that of the environment")
     .option("-d, --detach", "do not wait until the tasks have ended")
     .action(
       bind(async (context: Context, names: string[], o: { detach?: boolean }) => {
-        for (const name of names.map(validStackName)) await removeStack(context, name, o.detach ?? false);
+        const { environment } = context;
+        if (names.length === 0 && !environment) throw invalid("name a stack, or an environment with -e");
+        if (names.length === 0 && environment?.preview)
+          throw invalid("remove a preview with creel down --preview NAME");
+        const stacks = names.length === 0 && environment ? [environment.stack] : names;
+        for (const name of stacks.map(validStackName)) await removeStack(context, name, o.detach ?? false);
       }),
     );
-  examples(command, "creel stack rm shop");
+  examples(command, "creel stack rm shop", "creel stack rm -e staging");
 }
 
 /** Removes all objects of a stack, and waits until its tasks have ended unless `detach` is set. Returns false if a `pre_stop` has failed. */

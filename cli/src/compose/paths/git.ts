@@ -40,6 +40,24 @@ export function repositoryOf(folder: string): string | undefined {
   return within ? `${name}${FOLDER}${within}` : name;
 }
 
+/** The root of the checkout that a folder is in, the folder's path from there, and the branch that others are merged into. */
+export function checkoutOf(
+  folder: string,
+): { root: string; within: string; mainBranch: string | undefined } | undefined {
+  const [root, within = ""] =
+    git(folder, ["rev-parse", "--show-toplevel", "--show-prefix"])?.split("\n") ?? [];
+  if (!root) return undefined;
+  const remote = git(folder, ["symbolic-ref", "--short", "refs/remotes/origin/HEAD"])?.trim();
+  const local = git(folder, ["branch", "--list", "--format=%(refname:short)", "main", "master"])?.split(
+    "\n",
+  )[0];
+  return {
+    root,
+    within: within.replace(/\/$/, ""),
+    mainBranch: remote?.replace("origin/", "") || local || undefined,
+  };
+}
+
 /** The two parts of what {@link repositoryOf} returns. */
 export function splitRepository(text: string): { name: string; within: string } {
   const [name = "", ...within] = text.split(FOLDER);

@@ -1,0 +1,165 @@
+// The compose file that `creel init` adds to a project's own: a route, and the cluster's values in place of files that CI lacks.
+import { existsSync, readFileSync } from "node:fs";
+import { ENV_NAME } from "@creel/shared/env-placeholders";
+import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import { readText } from "@creel/shared/text";
+import { parseEnvFile } from "../compose/env-file.ts";
+import type { Model, Service } from "../compose/model.ts";
+import { trackedFiles } from "../compose/paths/git.ts";
+import { Problems } from "../compose/problems.ts";
+import type { Answers } from "./answers.ts";
+import { HOST_VARIABLE, HOSTS_LABEL, type ProjectFiles } from "./project.ts";
+import { overriding, type Tree, yamlOf } from "./yaml.ts";
+
+const HEADING =
+  "Creel merges this into the other compose files: see creel.yaml. docker compose does not read it.";
+const TLS_PORT = 443;
+
+/** What a project's compose files lack. */
+export interface Additions {
+  /** A compose file; undefined if nothing is missing. */
+  text: string | undefined;
+  /** The variable that has each environment's host name. */
+  hostVariable: string | undefined;
+  /** For the user: what is different from running the files on this machine. */
+  notes: string[];
+}
+
+type IsLocal = (path: string) => boolean;
+
+/** Finds what these files of the project lack. No value of a variable or secret gets into the result. */
+export function additionsFor(project: ProjectFiles, files: string[], answers: Answers): Additions {
+  const { model } = project.load(files, { namesOnly: true });
+  const tracked = new Set(trackedFiles(project.folder));
+  const isLocal: IsLocal = (path) => !tracked.has(project.pathOf(path));
+  const route = routeOf(project, files, model, answers);
+  const services = Object.entries(model.services).map(([key, service]): [string, Tree] => [
+    key,
+    { ...(key === answers.service && route.keys), ...withoutLocalEnvFiles(project, service, isLocal) },
+  ]);
+  const secrets = localSecrets(model, isLocal);
+  const replaced = [
+    ...Object.values(model.services).flatMap(({ env_file = [] }) =>
+      env_file.map(({ path }) => path).filter(isLocal),
+    ),
+    ...secrets.map(({ file }) => file),
+  ].map((path) => project.pathOf(path));
+  const changed = services.filter(([, keys]) => Object.keys(keys).length > 0);
+  const tree = {
+    ...(changed.length > 0 && { services: Object.fromEntries(changed) }),
+    ...(secrets.length > 0 && {
+      secrets: Object.fromEntries(secrets.map(({ key, variable }) => [key, { environment: variable }])),
+    }),
+  };
+  const notes = [
+    ...route.notes,
+    ...(replaced.length > 0
+      ? [
+          `Git does not have ${[...new Set(replaced)].join(", ")}, so the services get those values from the cluster.`,
+        ]
+      : []),
+  ];
+  const text = Object.keys(tree).length > 0 ? yamlOf(tree, HEADING) : undefined;
+  return { text, hostVariable: route.variable, notes };
+}
+
+function routeOf(
+  project: ProjectFiles,
+  files: string[],
+  model: Model,
+  { service: key, port, hostname, stagingHostname }: Answers,
+): { keys: Tree; variable: string | undefined; notes: string[] } {
+  const service = model.services[key ?? ""];
+  if (!service) return { keys: {}, variable: undefined, notes: [] };
+  const written = project.sites(files).find((site) => site.service === key)?.hosts;
+  const [, bare, braced] = /^\$(?:(\w+)|\{(\w+)(?::?[-?][^$}]*)?\})$/.exec(written ?? "") ?? [];
+  const isEnough = written === hostname && stagingHostname === undefined;
+  const own = bare ?? braced;
+  const variable = own ?? (isEnough ? undefined : HOST_VARIABLE);
+  const labels = {
+    ...(own === undefined && !isEnough && { [HOSTS_LABEL]: `\${${HOST_VARIABLE}:?}` }),
+    ...(port !== undefined && { [`${ROUTE_LABEL}port`]: `${port}` }),
+  };
+  const { ports = [] } = service;
+  // two environments on one cluster could not both publish it
+  const kept = ports.filter(
+    ({ target }) => written !== undefined || (target !== port && target !== TLS_PORT),
+  );
+  const isUnpublished = kept.length < ports.length;
+  return {
+    keys: {
+      ...(isUnpublished && { ports: overriding(kept) }),
+      // without its ports, and without a policy, it would count as a job
+      ...(isUnpublished &&
+        !service.restart &&
+        !service.deploy?.restart_policy && { restart: "unless-stopped" }),
+      ...(Object.keys(labels).length > 0 && { deploy: { labels } }),
+    },
+    variable,
+    notes: isUnpublished ? [`Visitors reach ${key} by its host name, in place of its published port.`] : [],
+  };
+}
+
+/** Each variable of an `env_file` that git does not have becomes one that needs a value. */
+function withoutLocalEnvFiles(
+  project: ProjectFiles,
+  { env_file = [], environment = {} }: Service,
+  isLocal: IsLocal,
+): Tree {
+  const local = env_file.filter(({ path }) => isLocal(path));
+  if (local.length === 0) return {};
+  const variables = local
+    .flatMap(({ path }) => [...parseEnvFile(path, textIn(path) ?? "", () => "", new Problems())])
+    .filter(
+      ([name]) => ENV_NAME.test(name) && !name.startsWith("COMPOSE_") && !Object.hasOwn(environment, name),
+    )
+    // the cluster keeps no empty value
+    .map(([name, value]) => [
+      name,
+      value === null ? null : `\${${name}${value ? ":?see creel env set" : ":-"}}`,
+    ]);
+  const kept = env_file
+    .filter(({ path }) => !isLocal(path))
+    .map(({ path, ...rest }) => ({ path: project.pathOf(path), ...rest }));
+  return {
+    env_file: overriding(kept),
+    ...(variables.length > 0 && { environment: Object.fromEntries(variables) }),
+  };
+}
+
+/** The secrets of services whose files git does not have, and whose text can be a value. */
+function localSecrets(
+  { secrets, services }: Model,
+  isLocal: IsLocal,
+): { key: string; file: string; variable: string }[] {
+  const all = Object.values(services);
+  const isIn = (uses: ({ source: string }[] | undefined)[], key: string) =>
+    uses.some((each) => each?.some(({ source }) => source === key));
+  return Object.entries(secrets).flatMap(([key, { file }]) => {
+    if (file === undefined || !isLocal(file) || (existsSync(file) && textIn(file) === undefined)) return [];
+    if (
+      !isIn(
+        all.map((each) => each.secrets),
+        key,
+      ) ||
+      isIn(
+        all.map(({ build }) => build?.secrets),
+        key,
+      )
+    )
+      return [];
+    return {
+      key,
+      file,
+      variable: key
+        .toUpperCase()
+        .replace(/\W/g, "_")
+        .replace(/^(?=\d)/, "_"),
+    };
+  });
+}
+
+function textIn(path: string): string | undefined {
+  const found = existsSync(path) ? readText(readFileSync(path)) : undefined;
+  return found && "text" in found ? found.text : undefined;
+}

@@ -1,0 +1,71 @@
+// Which CI a project uses, where its workflow goes, and what the user has to set there.
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { VERSION } from "@creel/shared/version";
+import { checkoutOf, repositoryOf } from "../compose/paths/git.ts";
+import type { Environments } from "../environments/file.ts";
+import { type Ask, answerTo, type InitOptions, must } from "./answers.ts";
+import { githubPlace, githubWorkflow } from "./github.ts";
+import { gitlabPlace, gitlabWorkflow } from "./gitlab.ts";
+import { CLIENT_VARIABLE, commandsToAdd, type Deployer, pipelineOf } from "./pipeline.ts";
+
+const GITLAB_FILE = ".gitlab-ci.yml";
+
+/** A workflow's file, and the steps that make it work. */
+export interface Workflow {
+  /** Absolute. */
+  path: string;
+  text: string;
+  steps: string[];
+}
+
+/** Asks for the CI and the branch. Undefined if the user wants no workflow. */
+export async function askForWorkflow(
+  folder: string,
+  environments: Environments,
+  o: InitOptions,
+  ask: Ask,
+): Promise<Workflow | undefined> {
+  const { root = folder, within = "", mainBranch } = checkoutOf(folder) ?? {};
+  const has = (path: string) => existsSync(join(root, path));
+  const byRemote = /^[^/]*(github|gitlab)/.exec(repositoryOf(folder) ?? "")?.[1];
+  const ci = await answerTo(
+    {
+      option: "--ci",
+      text: "CI that deploys: github, gitlab or none",
+      given: o.ci,
+      usual: has(GITLAB_FILE) ? "gitlab" : has(".github") ? "github" : byRemote,
+      check: must((name) => name === "github" || name === "gitlab", "github, gitlab or none"),
+    },
+    ask,
+  );
+  if (ci === undefined) return undefined;
+  const branch = await answerTo(
+    {
+      option: "--branch",
+      text: "Branch that goes to production",
+      given: o.branch,
+      usual: mainBranch ?? "main",
+      isRequired: true,
+      check: must((name) => /^\w[\w./-]*$/.test(name), "a branch's name of letters, digits and . _ / -"),
+    },
+    ask,
+  );
+  const pipeline = pipelineOf(environments, branch ?? "", within);
+  const place = ci === "github" ? githubPlace : gitlabPlace;
+  const stepFor = (deployer: Deployer): string =>
+    `Make a deployer, and store what this prints as ${deployer.secret}, ${place(deployer === pipeline.previews, pipeline.branch)}:\n    ${commandsToAdd(deployer)}`;
+  const steps = [
+    ...[...pipeline.deploy.deployers, pipeline.previews ?? []].flat().map(stepFor),
+    `Set CI's variable ${CLIENT_VARIABLE} to a URL of creel-client-${VERSION}.tgz, or to its path in the repository, such as ./ci/creel-client-${VERSION}.tgz.`,
+  ];
+  const file = within ? `creel-${pipeline.name}.yml` : "creel.yml";
+  if (ci === "github")
+    return { path: join(root, ".github/workflows", file), text: githubWorkflow(pipeline), steps };
+  const text = gitlabWorkflow(pipeline);
+  const existing = has(GITLAB_FILE) ? readFileSync(join(root, GITLAB_FILE), "utf8") : undefined;
+  if (existing === undefined || existing.includes(`\ndeploy-${pipeline.name}:`))
+    return { path: join(root, GITLAB_FILE), text, steps };
+  const include = `Add the jobs to ${GITLAB_FILE}, which needs the stage deploy:\n    include: [{local: .gitlab/${file}}]`;
+  return { path: join(root, ".gitlab", file), text, steps: [include, ...steps] };
+}

@@ -1,0 +1,96 @@
+// The creel.yaml that `creel init` writes, and what its environments still need.
+import { isCreelError } from "@creel/shared/errors";
+import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import type { Answers } from "./answers.ts";
+import type { ProjectFiles } from "./project.ts";
+import { inline, yamlOf } from "./yaml.ts";
+
+const HEADING =
+  "Where this project is deployed, and from what: creel up -e NAME. No secret belongs here: see creel env set.";
+/** With `-preview`, it has the 30 characters that the previews' stack may have. */
+const MAX_PREFIX = 22;
+
+/** The files of an environment, and the variable that has its host name. */
+export interface Sources {
+  files: string[];
+  hostVariable: string | undefined;
+}
+
+/** The text of creel.yaml. Previews are made of staging's files. */
+export function environmentsText(answers: Answers, production: Sources, staging: Sources): string {
+  const { stack, context, hostname, stagingContext, stagingHostname, previewDomain } = answers;
+  const from = ({ files, hostVariable }: Sources, host: string | undefined) => ({
+    files: inline(files),
+    variables: hostVariable && { [hostVariable]: host },
+  });
+  const words =
+    stack
+      .toLowerCase()
+      .slice(0, MAX_PREFIX)
+      .match(/[a-z0-9]+/g) ?? [];
+  const tree = {
+    environments: {
+      production: { context, stack, ...from(production, hostname) },
+      staging: stagingHostname && {
+        context: stagingContext,
+        stack: `${stack}-staging`,
+        ...from(staging, stagingHostname),
+      },
+    },
+    previews: previewDomain && {
+      context: stagingContext,
+      stack: [...words, "preview"].join("-"),
+      host: `{name}.${previewDomain}`,
+      ...from(staging, "{host}"),
+    },
+  };
+  return yamlOf(tree, HEADING);
+}
+
+/** The variables of these files that had a value from `.env`, or need one. `open`: where the cluster's values cannot stand. */
+export function variablesToSet(
+  project: ProjectFiles,
+  { files, hostVariable }: Sources,
+): { kept: string[]; open: string[] } {
+  const { model, lookup } = project.load(files, { namesOnly: true });
+  const { variables } = project.load(files, { namesOnly: true, raw: true });
+  const hasValue = (name: string) => Boolean(lookup(name));
+  const names = new Set([
+    ...[...variables.values()]
+      .filter(({ Name, Required }) => Required || hasValue(Name))
+      .map(({ Name }) => Name),
+    ...Object.values(model.services).flatMap(({ environment = {} }) =>
+      Object.keys(environment).filter((name) => environment[name] === null && hasValue(name)),
+    ),
+    ...[model.secrets, model.configs].flatMap((all) =>
+      Object.values(all).flatMap(({ environment }) => environment ?? []),
+    ),
+  ]);
+  const wanted = [...names].filter((name) => name !== hostVariable && !name.startsWith("COMPOSE_")).sort();
+  const canBeKept = (name: string): boolean => {
+    try {
+      return Boolean(project.load(files, { namesOnly: true, clusterValues: new Set([name]) }));
+    } catch (error) {
+      if (!isCreelError(error, "invalid_stack_file")) throw error;
+      return false;
+    }
+  };
+  const { kept = [], open = [] } = Object.groupBy(wanted, (name) => (canBeKept(name) ? "kept" : "open"));
+  return { kept, open };
+}
+
+/** What staging and production cannot both have on one cluster: published ports, and hosts that are written out. */
+export function exclusiveParts(project: ProjectFiles, files: string[]): string[] {
+  const written = project.load(files, { namesOnly: true, raw: true }).model.services;
+  return Object.entries(project.load(files, { namesOnly: true }).model.services).flatMap(
+    ([key, { ports = [] }]) => [
+      ...ports.flatMap(({ published }) => (published ? `port ${published} of ${key}` : [])),
+      ...Object.entries({ ...written[key]?.labels, ...written[key]?.deploy?.labels })
+        .filter(
+          ([label, hosts]) =>
+            label.startsWith(ROUTE_LABEL) && label.endsWith(".hosts") && !hosts.includes("$"),
+        )
+        .map(([, hosts]) => `the host ${hosts}`),
+    ],
+  );
+}

@@ -1,0 +1,109 @@
+// What CI does for a project, whichever CI it is. No name of a branch gets into a command: previews are named by numbers.
+import { invalid } from "@creel/shared/errors";
+import { checkName } from "../config/contexts.ts";
+import type { Environments } from "../environments/file.ts";
+import type { StackEnvironment } from "../stack-environment.ts";
+
+/** A user for CI on one cluster. */
+export interface Deployer {
+  name: string;
+  /** Undefined: the cluster that is selected. */
+  context: string | undefined;
+  stacks: string[];
+  /** The secret of CI that has the user's file. */
+  secret: string;
+}
+
+/** The jobs of a workflow. */
+export interface Pipeline {
+  /** Production's stack, which tells projects of one repository apart. */
+  name: string;
+  branch: string;
+  /** The project's folder within the repository; empty at its root. */
+  folder: string;
+  deploy: { deployers: Deployer[]; commands: string[] };
+  /** Previews have a user of their own, as whoever can push a branch can use it. */
+  previews: Deployer | undefined;
+}
+
+/** The variable of CI that says where the client's package is. */
+export const CLIENT_VARIABLE = "CREEL_CLIENT";
+
+/** Installs the client. A package of this name in a public registry would be somebody else's. */
+export const INSTALL = `npm install --global "\${${CLIENT_VARIABLE}:?set this variable to the URL or path of creel-client-VERSION.tgz}"`;
+
+/** The main branch goes to staging, if there is one, and from there to production. */
+export function pipelineOf(environments: Environments, branch: string, folder: string): Pipeline {
+  const [only] = environments.size === 1 ? environments.values() : [];
+  const production = environments.get("production") ?? environments.get("prod") ?? only;
+  if (!production)
+    throw invalid("creel.yaml has no environment production, to which CI would deploy the main branch");
+  const staging = production.name === "staging" ? undefined : environments.get("staging");
+  // the projects of one repository share its secrets
+  const suffix = folder && `_${production.stack.toUpperCase().replace(/\W/g, "_")}`;
+  const deployer = (
+    purpose: string,
+    name: string,
+    context: string | undefined,
+    stacks: string[],
+  ): Deployer => {
+    if (context !== undefined) checkName(context);
+    return { name, context, stacks, secret: `CREEL_${purpose}${suffix}` };
+  };
+  const of = (purpose: string, first: StackEnvironment, ...more: StackEnvironment[]) =>
+    deployer(
+      purpose,
+      `${first.stack}-ci`,
+      first.context,
+      [first, ...more].map(({ stack }) => stack),
+    );
+  const { previews } = environments;
+  return {
+    name: production.stack,
+    branch,
+    folder,
+    deploy: {
+      deployers:
+        staging && staging.context !== production.context
+          ? [of("PRODUCTION", production), of("STAGING", staging)]
+          : [of("PRODUCTION", production, ...(staging ? [staging] : []))],
+      commands: staging
+        ? ["creel up -e staging", `creel up -e ${production.name} --from staging`]
+        : [`creel up -e ${production.name}`],
+    },
+    previews:
+      previews && deployer("PREVIEWS", `${previews.stack}-ci`, previews.context, [`${previews.stack}-*`]),
+  };
+}
+
+/** The commands that make a job these users. Their keys are outside of the checkout, which is sent to builds, and end with the job. */
+export function signIn(deployers: Deployer[]): string[] {
+  return [
+    'DOCKER_CONFIG="$(mktemp -d)"',
+    "export DOCKER_CONFIG",
+    `trap 'rm -rf "$DOCKER_CONFIG"' EXIT`,
+    ...deployers.flatMap(({ name, context, secret }) => [
+      `test -n "$${secret}" || { echo "the secret ${secret} is not set" >&2; exit 1; }`,
+      `printf %s "$${secret}" | base64 -d | gunzip | creel context import ${context ?? name} -`,
+      ...(context === undefined ? [`creel context use ${name}`] : []),
+    ]),
+    // a compose file could ask for them as variables
+    `unset ${deployers.map(({ secret }) => secret).join(" ")}`,
+  ];
+}
+
+/** Deploys the preview that `$PREVIEW` names, and leaves its address in `$address`. */
+export const PREVIEW_UP = [
+  'creel up --preview="$PREVIEW" --json > "$DOCKER_CONFIG/preview.json"',
+  `address="$(node -p 'require(process.argv[1]).Address ?? ""' "$DOCKER_CONFIG/preview.json")"`,
+];
+
+/** Removes that preview. */
+export const PREVIEW_DOWN = 'creel down --preview="$PREVIEW"';
+
+/** The commands that make a user, and print what its secret has to contain. */
+export function commandsToAdd({ name, context, stacks }: Deployer): string {
+  const options = stacks.map((stack) => `--stack ${stack.includes("*") ? `'${stack}'` : stack}`).join(" ");
+  // GitLab takes only one line of 10,000 characters
+  return `creel ${context ? `--context ${context} ` : ""}user add ${name} --role deployer ${options} --output - | gzip | base64 | tr -d '\\n'`;
+}

@@ -1,0 +1,130 @@
+// What `creel init` writes and says. Nothing here changes a file.
+import { lstatSync } from "node:fs";
+import { join, relative } from "node:path";
+import { invalid } from "@creel/shared/errors";
+import {
+  ALL_PREVIEWS,
+  ENVIRONMENTS_FILE,
+  type Environments,
+  findEnvironments,
+  parseEnvironments,
+} from "../environments/file.ts";
+import { additionsFor } from "./additions.ts";
+import { type Answers, type Ask, askForEnvironments, type InitOptions } from "./answers.ts";
+import { askForWorkflow } from "./ci.ts";
+import { environmentsText, exclusiveParts, type Sources, variablesToSet } from "./environments.ts";
+import { ProjectFiles } from "./project.ts";
+
+/** The outcome of the questions. Paths are from the project's folder. */
+export interface InitPlan {
+  /** The texts of the new files. */
+  files: Map<string, string>;
+  /** The files that would have been written, but exist. */
+  kept: string[];
+  notes: string[];
+  /** What is left for the user. */
+  steps: string[];
+}
+
+/** Also a link that leads nowhere. */
+const isTaken = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+
+/** Asks, and decides on the files. `selected`: the context in use, unless that is the default one. */
+export async function planInit(
+  folder: string,
+  o: InitOptions,
+  selected: string | undefined,
+  ask: Ask,
+): Promise<InitPlan> {
+  const plan: InitPlan = { files: new Map(), kept: [], notes: [], steps: [] };
+  const environments = isTaken(join(folder, ENVIRONMENTS_FILE))
+    ? keepEnvironments(plan, folder, o)
+    : await planEnvironments(plan, new ProjectFiles(folder, o.file), o, selected, ask);
+  const workflow = await askForWorkflow(folder, environments, o, ask);
+  if (workflow && isTaken(workflow.path)) plan.kept.push(relative(folder, workflow.path));
+  else if (workflow) plan.files.set(relative(folder, workflow.path), workflow.text);
+  plan.steps.push(...(workflow?.steps ?? []));
+  return plan;
+}
+
+function keepEnvironments(
+  plan: InitPlan,
+  folder: string,
+  { ci: _ci, branch: _branch, ...others }: InitOptions,
+): Environments {
+  const found = findEnvironments(folder);
+  if (!found)
+    throw invalid(`${ENVIRONMENTS_FILE} exists, but has no environments: add them, or rename the file`);
+  plan.kept.push(ENVIRONMENTS_FILE);
+  if (Object.keys(others).length > 0)
+    plan.notes.push(`Only --ci and --branch count: for anything else, edit ${ENVIRONMENTS_FILE}.`);
+  return found;
+}
+
+async function planEnvironments(
+  plan: InitPlan,
+  project: ProjectFiles,
+  o: InitOptions,
+  selected: string | undefined,
+  ask: Ask,
+): Promise<Environments> {
+  const answers = await askForEnvironments(project, o, selected, ask);
+  const hasOthers = (answers.stagingHostname ?? answers.previewDomain) !== undefined;
+  const production = complete(plan, project, project.production, answers, "compose.creel");
+  const staging =
+    hasOthers && project.staging.join() !== project.production.join()
+      ? complete(plan, project, project.staging, answers, "compose.creel-staging")
+      : production;
+  const text = environmentsText(answers, production, staging);
+  const environments = parseEnvironments(text, project.folder);
+  for (const [path, created] of project.created) plan.files.set(path, created);
+  plan.files.set(ENVIRONMENTS_FILE, text);
+
+  const names = [...environments.keys(), ...(environments.previews ? [ALL_PREVIEWS] : [])];
+  const needed = [...new Set([production, staging])].map((each) => variablesToSet(project, each));
+  const [kept = [], open = []] = (["kept", "open"] as const).map((kind) => [
+    ...new Set(needed.flatMap((each) => each[kind])),
+  ]);
+  if (open.length > 0)
+    plan.steps.push(
+      `Write ${open.join(", ")} under variables in ${ENVIRONMENTS_FILE}: an environment does not read .env.`,
+    );
+  if (kept.length > 0)
+    plan.steps.push(
+      [
+        `Give the cluster the values of ${kept.join(", ")}, one by one or with --from-file:`,
+        ...names.map((name) => `    creel env set -e ${name} ${kept[0]}`),
+      ].join("\n"),
+    );
+  const exclusive =
+    staging === production && answers.stagingHostname ? exclusiveParts(project, staging.files) : [];
+  if (exclusive.length > 0)
+    plan.steps.push(
+      `Staging has ${exclusive.join(", ")}, as production has: on one cluster, each needs its own.`,
+    );
+  const hosts = [
+    answers.hostname,
+    answers.stagingHostname,
+    answers.previewDomain && `*.${answers.previewDomain}`,
+  ];
+  if (answers.hostname) plan.steps.push(`Point ${hosts.filter(Boolean).join(", ")} at the nodes in the DNS.`);
+  plan.steps.push(`Deploy:\n    creel up -e ${environments.has("staging") ? "staging" : "production"}`);
+  return environments;
+}
+
+/** Adds a file with what these lack. It gets the first name that is free. */
+function complete(
+  plan: InitPlan,
+  project: ProjectFiles,
+  files: string[],
+  answers: Answers,
+  name: string,
+): Sources {
+  const { text, hostVariable, notes } = additionsFor(project, files, answers);
+  plan.notes = [...new Set([...plan.notes, ...notes])];
+  if (text === undefined) return { files, hostVariable };
+  let path = `${name}.yaml`;
+  for (let n = 2; isTaken(join(project.folder, path)); n++) path = `${name}-${n}.yaml`;
+  project.created.set(path, text);
+  return { files: [...files, path], hostVariable };
+}

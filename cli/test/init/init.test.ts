@@ -1,0 +1,216 @@
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { placeholderFor } from "@creel/shared/env-placeholders";
+import { parse } from "yaml";
+import type { Model } from "../../src/compose/model.ts";
+import { environmentNamed, previewNamed } from "../../src/environments/file.ts";
+import { loadEnvironment } from "../../src/environments/load.ts";
+import type { Ask, InitOptions } from "../../src/init/answers.ts";
+import { type InitPlan, planInit } from "../../src/init/plan.ts";
+
+const DOCKERFILE = { Dockerfile: "FROM busybox\nEXPOSE 8000\n" };
+const ALL = {
+  hostname: "shop.example",
+  stagingHostname: "staging.example",
+  previewDomain: "preview.example",
+};
+const hasActionlint = spawnSync("actionlint", ["-version"]).status === 0;
+
+describe("creel init", function () {
+  this.timeout(120_000);
+  let root = "";
+  let folder = "";
+  beforeEach(() => {
+    root = realpathSync(mkdtempSync(join(tmpdir(), "creel-init-")));
+    folder = join(root, "shop");
+  });
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  function write(files: Record<string, string>): void {
+    for (const [name, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true });
+      writeFileSync(join(folder, name), text);
+    }
+  }
+  async function init(o: InitOptions, ask?: Ask): Promise<InitPlan> {
+    const plan = await planInit(folder, o, undefined, ask);
+    write(Object.fromEntries(plan.files));
+    return plan;
+  }
+  const modelOf = (name: string, ...values: string[]): Model =>
+    loadEnvironment(environmentNamed(name, folder), { clusterValues: new Set(values) }, { env: {}, folder })
+      .model;
+
+  it("makes a site of a Dockerfile, by its questions", async () => {
+    write(DOCKERFILE);
+    const lines = [
+      "",
+      "prod",
+      "no host",
+      "shop.example",
+      "",
+      "staging.example",
+      "preview.example",
+      "test",
+      "gitlab",
+      "",
+    ];
+    const questions: string[] = [];
+    const { files } = await init(
+      {},
+      async (question) => lines[questions.push(question) - 1] ?? assert.fail(question),
+    );
+    assert.equal(questions.length, lines.length);
+    assert.match(questions[3] ?? "", /^"no host" is not a host name/);
+    assert.deepEqual(
+      [...files.keys()],
+      ["compose.yaml", "compose.creel.yaml", "creel.yaml", ".gitlab-ci.yml"],
+    );
+    const labels = (hosts: string) => ({ "creel.http.hosts": hosts, "creel.http.port": "8000" });
+    assert.deepEqual(modelOf("production").services.web?.deploy?.labels, labels("shop.example"));
+    assert.deepEqual(modelOf("staging").services.web?.deploy?.labels, labels("staging.example"));
+    const { stack, context, variables } = previewNamed("pr-1", folder);
+    assert.deepEqual(
+      [stack, context, variables],
+      ["shop-preview-pr-1", "test", { SITE_HOST: "pr-1.preview.example" }],
+    );
+  });
+
+  it("replaces the files that CI lacks by the cluster's values, and copies none", async () => {
+    write({
+      "docker-compose.yml": `services:
+  app: {image: "app:$TAG", ports: ["80:3000", "2222:22"], env_file: [public.env, .env], secrets: [api-key]}
+  db: {image: postgres, ports: ["5432:5432"], environment: {PASSWORD: "$DB_PASSWORD"}}
+secrets: {api-key: {file: key.txt}}`,
+      "docker-compose.override.yml": "services: {laptop: {image: x}}",
+      ".env": "COMPOSE_PROJECT_NAME=running\nDB_PASSWORD=marker\nTAG=marker\nEMPTY=",
+      "public.env": "COLOUR=red",
+      "key.txt": "marker",
+    });
+    execFileSync("git", ["init", "-q"], { cwd: folder });
+    execFileSync("git", ["add", "public.env"], { cwd: folder });
+    const plan = await init(ALL);
+    assert.doesNotMatch(JSON.stringify([...plan.files, plan]), /marker/);
+    const steps = plan.steps.join("\n");
+    assert.match(
+      steps,
+      /Write TAG under variables[\s\S]*values of API_KEY, DB_PASSWORD,[\s\S]*port 2222 of app, port 5432 of db/,
+    );
+
+    for (const name of [".env", "key.txt"]) rmSync(join(folder, name));
+    write({
+      "creel.yaml": plan.files.get("creel.yaml")?.replace("variables:", "variables:\n      TAG: v1") ?? "",
+    });
+    const { services, secrets } = modelOf("production", "DB_PASSWORD", "API_KEY");
+    assert.equal(environmentNamed("production", folder).stack, "running");
+    assert.deepEqual(Object.keys(services), ["app", "db"]);
+    assert.deepEqual(services.app?.environment, {
+      COLOUR: "red",
+      DB_PASSWORD: placeholderFor("DB_PASSWORD"),
+      TAG: "v1",
+      EMPTY: "",
+    });
+    assert.deepEqual(
+      services.app?.ports?.map(({ published }) => published),
+      [2222],
+    );
+    assert.equal(services.app?.deploy?.labels?.["creel.http.port"], "3000");
+    assert.deepEqual(secrets, { "api-key": { environment: "API_KEY" } });
+  });
+
+  it("takes the route that the files have", async () => {
+    const site = (hosts: string) => `services: {web: {labels: {creel.http.hosts: "${hosts}"}}}`;
+    write({ "compose.yaml": "services: {web: {image: x}}", "compose.prod.yaml": site("$HOST") });
+    await assert.rejects(init({}), /--hostname: this is needed/);
+    assert.deepEqual([...(await init(ALL)).files.keys()], ["creel.yaml"]);
+    assert.equal(modelOf("staging").services.web?.labels?.["creel.http.hosts"], "staging.example");
+
+    rmSync(join(folder, "creel.yaml"));
+    write({ "compose.prod.yaml": site("old.example") });
+    await init({ stagingHostname: "staging.example" });
+    const hosts = ["production", "staging"].map(
+      (name) => modelOf(name).services.web?.deploy?.labels?.["creel.http.hosts"],
+    );
+    assert.deepEqual(hosts, ["old.example", "staging.example"]);
+  });
+
+  it("overwrites nothing, and adds what is missing later", async () => {
+    const own = {
+      "compose.creel.yaml": "mine",
+      ".gitlab-ci.yml": "mine",
+      ".github/workflows/creel.yml": "mine",
+    };
+    write({ ...DOCKERFILE, ...own });
+    const first = await init({ ...ALL, ci: "github" });
+    assert.deepEqual([...first.files.keys()], ["compose.yaml", "compose.creel-2.yaml", "creel.yaml"]);
+    const second = await init({ ci: "gitlab" });
+    assert.deepEqual([[...second.files.keys()], second.kept], [[".gitlab/creel.yml"], ["creel.yaml"]]);
+    assert.equal((await init({ ...ALL, ci: "gitlab" })).files.size, 0);
+    for (const name of Object.keys(own)) assert.equal(readFileSync(join(folder, name), "utf8"), "mine");
+  });
+
+  it("refuses what it cannot use, or would have to guess", async () => {
+    write({ "notes.txt": "" });
+    await assert.rejects(init({}), /neither a compose file nor a Dockerfile/);
+    write({ "compose.yaml": "services: {a: {image: x}, b: {image: x}}" });
+    await assert.rejects(init({ hostname: "shop.example" }), /--service: this is needed/);
+    await assert.rejects(init({ previewDomain: "preview.example" }), /with --hostname/);
+    for (const o of [
+      { stack: "a b" },
+      { context: "$(id)" },
+      { hostname: "https://a" },
+      { ci: "x" },
+      { ci: "github", branch: 'a"b' },
+    ])
+      await assert.rejects(init(o), new RegExp(`--${Object.keys(o).at(-1)}: `));
+  });
+
+  it("lets nothing that a branch's author chooses into a command, and gives previews only their own secret", async () => {
+    write(DOCKERFILE);
+    const { files } = await init({ ...ALL, ci: "github" });
+    const github = parse(files.get(".github/workflows/creel.yml") ?? "").jobs;
+    const gitlab = parse((await init({ ci: "gitlab" })).files.get(".gitlab-ci.yml") ?? "");
+    const steps = Object.values<{ steps: { run?: string }[] }>(github).flatMap((job) => job.steps);
+    assert.doesNotMatch(steps.map(({ run }) => run).join(), /\$\{\{/);
+    assert.doesNotMatch(
+      JSON.stringify([github, gitlab]),
+      /head_ref|head\.ref|ref_name|REF_NAME|SOURCE_BRANCH|title/,
+    );
+    const previews = JSON.stringify([
+      github.preview,
+      github["remove-preview"],
+      gitlab["preview-shop"],
+      gitlab["remove-preview-shop"],
+    ]);
+    assert.deepEqual(new Set(previews.match(/CREEL_\w+/g)), new Set(["CREEL_CLIENT", "CREEL_PREVIEWS"]));
+  });
+
+  (hasActionlint || process.env.CREEL_TEST_LONG ? it : it.skip)(
+    "writes workflows that actionlint accepts",
+    async () => {
+      assert.ok(
+        hasActionlint,
+        "actionlint is missing: micromamba install -c conda-forge actionlint shellcheck",
+      );
+      execFileSync("git", ["init", "-q"], { cwd: root });
+      const variants = {
+        plain: {},
+        all: ALL,
+        two: { ...ALL, context: "prod", stagingContext: "test", branch: "1.0" },
+      };
+      for (const [name, o] of Object.entries(variants)) {
+        folder = join(root, name);
+        write(DOCKERFILE);
+        await init({ ...o, ci: "github" });
+        const { status, stdout, stderr } = spawnSync("actionlint", [`.github/workflows/creel-${name}.yml`], {
+          cwd: root,
+          encoding: "utf8",
+        });
+        assert.equal(status, 0, stdout + stderr);
+      }
+    },
+  );
+});
