@@ -146,7 +146,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
 
 /** Whether the container counts as running. */
 function isLive(container: Container): boolean {
-  return ["running", "paused", "restarting"].includes(container.state!.status);
+  return ["running", "paused", "restarting"].includes(container.state.status);
 }
 
 /** The mounts of other containers, `NAME[:ro|:rw]` each; of two mounts with the same target, the last one. */

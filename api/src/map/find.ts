@@ -13,10 +13,11 @@ export function findOne<T extends { id: string }>(
   const exact = objects.find(({ id }) => id === ref);
   if (exact) return exact;
   const byName = objects.filter((object) => nameOf(object) === ref);
-  const found = byName.length > 0 ? byName : objects.filter(({ id }) => ref !== "" && id.startsWith(ref));
-  if (found.length === 0) throw new CreelError(notFound, { id: ref });
-  if (found.length > 1) throw new CreelError("ambiguous_id", { id: ref });
-  return found[0]!;
+  const [found, other] =
+    byName.length > 0 ? byName : objects.filter(({ id }) => ref !== "" && id.startsWith(ref));
+  if (!found) throw new CreelError(notFound, { id: ref });
+  if (other) throw new CreelError("ambiguous_id", { id: ref });
+  return found;
 }
 
 export const findService = (view: ClusterView, id: string): Service =>

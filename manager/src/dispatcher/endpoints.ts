@@ -270,8 +270,7 @@ export class Endpoints {
 }
 
 function hasSameKey(before: Node | undefined, after: Node | undefined): boolean {
-  const keys = [before, after].map((node) => node?.description?.tunnelKey ?? NO_KEY);
-  return keys[0]!.equals(keys[1]!);
+  return (before?.description?.tunnelKey ?? NO_KEY).equals(after?.description?.tunnelKey ?? NO_KEY);
 }
 
 function balancerOf(service: Service, networkId: string, serving: TaskRecord[], view: StoreView): Balancer {

@@ -25,16 +25,15 @@ const limits = new WeakMap<ServiceSpec, number>();
 
 /** How many tasks of the service may be pending or starting. */
 export function maxWaitingTasks({ spec }: Service): number {
-  if (!limits.has(spec)) {
+  return limits.getOrInsertComputed(spec, () => {
     const mounts = spec.task?.container?.mounts ?? [];
     const templates = mounts.filter(({ source }) => isTemplate(source));
     const others = spec.task.networks.length + (spec.endpoint?.ports.length ?? 0);
     const items = mounts.length + (TEMPLATE_WEIGHT - 1) * templates.length + others;
     const bytes = ServiceSpec.encode(spec).finish().length;
     const most = Math.min(MAX_WAITING, MAX_TOGETHER.bytes / bytes, MAX_TOGETHER.items / items);
-    limits.set(spec, Math.ceil(most));
-  }
-  return limits.get(spec)!;
+    return Math.ceil(most);
+  });
 }
 
 /** How many more tasks the service may get now, beside these. */

@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { isNonEmpty, type Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
@@ -64,8 +64,8 @@ export function handoverOf(
     .slotOf(service, task)
     .filter((t) => isWanted(t) || (since === undefined ? !wasCalledOff(t) : t.createdAt >= since))
     .filter((t) => byAge(t, task) > 0 && !(t.nodeId !== "" && isUnavailable(view.node(t.nodeId))));
-  if (replacements.length === 0) return { replacements, state: "none", until: 0 };
-  const until = replacements[0]!.createdAt + HANDOVER_TIMEOUT;
+  if (!isNonEmpty(replacements)) return { replacements, state: "none", until: 0 };
+  const until = replacements[0].createdAt + HANDOVER_TIMEOUT;
   const readyState = replacementState(service);
   if (replacements.some((t) => t.state >= readyState && !isFinished(t)))
     return { replacements, state: "ready", until };

@@ -125,7 +125,7 @@ interface StartOptions {
   detachKeys?: string;
 }
 
-async function startAll(context: Context, names: string[], o: StartOptions): Promise<void> {
+async function startAll(context: Context, names: [string, ...string[]], o: StartOptions): Promise<void> {
   if (!o.attach && !o.interactive) {
     return forEachName(context, names, async (name) => {
       await context.client.call("POST /containers/:id/start", { params: { id: name } });
@@ -133,8 +133,8 @@ async function startAll(context: Context, names: string[], o: StartOptions): Pro
     });
   }
   if (names.length > 1) throw invalid("you cannot start and attach multiple containers at once");
-  const { Config, HostConfig } = await inspectContainer(context, names[0]!);
-  await foreground(context, names[0]!, {
+  const { Config, HostConfig } = await inspectContainer(context, names[0]);
+  await foreground(context, names[0], {
     stdin: (o.interactive ?? false) && Config.OpenStdin,
     tty: Config.Tty,
     autoRemove: HostConfig.AutoRemove,

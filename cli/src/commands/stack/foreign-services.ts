@@ -35,11 +35,9 @@ export async function foreignServices(
     if (named.length === 1) found.set(mode, named[0]!.Name);
     else {
       const cause = `${named.length || "no"} services have the name or container_name ${name}`;
-      ignored.set(
-        path,
-        `${originOf(path, positions)}: ${path} is ignored, so the task has a namespace of its own: ${cause}`,
-      );
-      warn(ignored.get(path)!);
+      const text = `${originOf(path, positions)}: ${path} is ignored, so the task has a namespace of its own: ${cause}`;
+      ignored.set(path, text);
+      warn(text);
     }
   }
   return found;

@@ -43,15 +43,15 @@ async function copy(
   const root = OF_SENT_PATH.test(volume) ? posix.join(COPY_TARGET, SENT_SUBPATH) : COPY_TARGET;
   const isRoot = remote.path === "/" || remote.path === "/.";
   const on = { client: context.client.ofVolume(volume, NodeID), warn: context.warn };
-  remote.container = copyContainerOf(volume);
+  const container = copyContainerOf(volume);
   // the root has no name of its own, and may be a single file
-  const isFolder = isRoot && (await statInContainer(on.client, { ...remote, path: root })).folder;
-  remote.path = root + (isRoot ? (isFolder ? "/." : "") : remote.path);
-  const copied = await (remote === to ? copyIn(on, from, to, o) : copyOut(on, from, to, o)).catch(
+  const isFolder = isRoot && (await statInContainer(on.client, { container, path: root })).folder;
+  const inside = { container, path: root + (isRoot ? (isFolder ? "/." : "") : remote.path) };
+  const copied = await (remote === to ? copyIn(on, from, inside, o) : copyOut(on, inside, to, o)).catch(
     (error: Error) => {
       error.message = error.message
-        .replaceAll(`container ${remote.container}`, `volume ${volume}`)
-        .replaceAll(`${remote.container}:`, `${volume}:`)
+        .replaceAll(`container ${container}`, `volume ${volume}`)
+        .replaceAll(`${container}:`, `${volume}:`)
         .replaceAll(`${root}/`, "/");
       throw error;
     },

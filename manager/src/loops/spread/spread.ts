@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { backoff, type Millis } from "@creel/shared";
 import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
@@ -37,7 +37,7 @@ export function spread(): Loop {
     const { spec, rebalance } = view.cluster();
     const after = spec?.spreadAfter ?? DEFAULT_SPREAD_AFTER_MS;
     if (!spec || after === 0) return { actions: [] };
-    const dueAt = () => steadySince + after * 2 ** attempts;
+    const dueAt = () => steadySince + backoff(after, Number.POSITIVE_INFINITY, attempts + 1);
     if (now < dueAt()) return { actions: [], wakeAt: dueAt() };
     // the end of either is a change, which brings another round
     if (rebalance || hasNodeHalfThere(view)) return { actions: [] };

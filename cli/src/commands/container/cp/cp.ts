@@ -49,23 +49,24 @@ async function copy(context: Context, source: string, target: string, o: CpOptio
   const name = from.container ?? to.container;
   if (name === undefined) throw invalid("must specify at least one container source");
   const { client, container } = await locateContainer(context, name);
-  for (const path of [from, to]) if (path.container !== undefined) path.container = container;
   const on = { client, warn: context.warn };
   const copied =
-    from.container === undefined ? await copyIn(on, from, to, o) : await copyOut(on, from, to, o);
+    from.container === undefined
+      ? await copyIn(on, from, { ...to, container }, o)
+      : await copyOut(on, { ...from, container }, to, o);
   if (copied !== undefined && !o.quiet) context.warn(`Successfully copied ${humanSize(copied)} to ${target}`);
 }
 
 /** Copies out of a container. Returns the size of the files, or undefined if an archive went to standard output. */
 export async function copyOut(
   { client, warn }: Pick<Context, "client" | "warn">,
-  from: CopyPath,
+  from: Required<CopyPath>,
   to: CopyPath,
   o: CpOptions,
 ): Promise<number | undefined> {
   const path = o.followLink ? await resolveLink(client, from) : from.path;
   const archive = () =>
-    client.open("GET /containers/:id/archive", { params: { id: from.container! }, query: { path } });
+    client.open("GET /containers/:id/archive", { params: { id: from.container }, query: { path } });
   if (to.path === "-") {
     if (process.stdout.isTTY) throw invalid("refusing to write an archive to a terminal: use `>`");
     await pipeline(await archive(), process.stdout, { end: false });
@@ -89,10 +90,10 @@ export async function copyOut(
 export async function copyIn(
   { client, warn }: Pick<Context, "client" | "warn">,
   from: CopyPath,
-  to: CopyPath,
+  to: Required<CopyPath>,
   o: CpOptions,
 ): Promise<number | undefined> {
-  const container = to.container!;
+  const { container } = to;
   const upload = async (path: string, archive: Readable) => {
     const query = { path, noOverwriteDirNonDir: true, ...(o.archive && { copyUIDGID: true }) };
     await readText(

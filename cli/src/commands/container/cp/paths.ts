@@ -36,9 +36,12 @@ export interface PathStat {
 const MODE_DIR = 2 ** 31;
 const MODE_SYMLINK = 2 ** 27;
 
-export async function statInContainer(client: Client, { container, path }: CopyPath): Promise<PathStat> {
+export async function statInContainer(
+  client: Client,
+  { container, path }: Required<CopyPath>,
+): Promise<PathStat> {
   const answer = await client
-    .open("HEAD /containers/:id/archive", { params: { id: container! }, query: { path } })
+    .open("HEAD /containers/:id/archive", { params: { id: container }, query: { path } })
     .catch((error) => {
       // a response to HEAD has no body with an error message
       if (error.status === 404) error.message = `Could not find the file ${path} in container ${container}`;
@@ -58,7 +61,7 @@ export async function statInContainer(client: Client, { container, path }: CopyP
 }
 
 /** The target of a path if it is a symbolic link, else the path. */
-export async function resolveLink(client: Client, from: CopyPath): Promise<string> {
+export async function resolveLink(client: Client, from: Required<CopyPath>): Promise<string> {
   const stat = await statInContainer(client, from).catch((error: { status?: number }) => {
     if (error.status !== 404) throw error;
     return undefined;
