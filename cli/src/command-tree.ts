@@ -82,6 +82,8 @@ const imageVerify = lazy(() => import("./commands/image/verify.ts"));
 const inspect = lazy(() => import("./commands/inspect.ts"));
 const jobList = lazy(() => import("./commands/job/list.ts"));
 const jobPause = lazy(() => import("./commands/job/pause.ts"));
+const previewPreviews = lazy(() => import("./commands/preview/previews.ts"));
+const previewSettings = lazy(() => import("./commands/preview/settings.ts"));
 const jobRun = lazy(() => import("./commands/job/run.ts"));
 const networkList = lazy(() => import("./commands/network/list.ts"));
 const networks = lazy(() => import("./commands/network/networks.ts"));
@@ -451,6 +453,16 @@ export const groups: CommandGroup[] = [
       command("rm", "remove plugins", plugins.rm, "remove"),
       command("set", "change the settings of a disabled plugin", plugins.set),
       command("upgrade", "replace a disabled plugin by another version", pluginPulls.upgrade),
+    ],
+  },
+  {
+    name: "preview",
+    summary: "stacks that show a branch for a while",
+    commands: [
+      command("ls", "list previews with their addresses", previewPreviews.ls, "list"),
+      command("rm", "remove previews with their volumes and images", previewPreviews.rm, "remove"),
+      command("settings", "show the limits of previews", previewSettings.settings),
+      command("update", "change the limits of previews, and what they may copy", previewSettings.update),
     ],
   },
   {

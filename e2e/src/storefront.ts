@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { buildImage } from "../../tools/src/image.ts";
+import { buildImage, type ImageFile } from "../../tools/src/image.ts";
 import { root } from "../../tools/src/root.ts";
 import { busyboxFiles, withLibraries } from "./images.ts";
 
@@ -18,12 +18,16 @@ export function storefrontBase(): Promise<Buffer> {
   const applets = execFileSync("busybox", ["--list"], { encoding: "utf8" }).trim().split("\n");
   return buildImage({
     tag: "shop-base:1",
-    files: [
-      ...busyboxFiles(applets.filter((name) => name !== "busybox")),
-      // Debian's redis-tools has the server under this name.
-      ...withLibraries("/usr/bin/redis-cli", "/usr/bin/redis-check-rdb"),
-      { path: "usr/bin/redis-server", link: "redis-check-rdb" },
-    ],
+    files: [...busyboxFiles(applets.filter((name) => name !== "busybox")), ...redisFiles()],
     cmd: ["/bin/sh"],
   });
+}
+
+/** This machine's Redis and its client. */
+export function redisFiles(): ImageFile[] {
+  return [
+    // Debian's redis-tools has the server under this name.
+    ...withLibraries("/usr/bin/redis-cli", "/usr/bin/redis-check-rdb"),
+    { path: "usr/bin/redis-server", link: "redis-check-rdb" },
+  ];
 }

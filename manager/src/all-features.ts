@@ -5,6 +5,7 @@ import { jobs } from "./jobs/feature.ts";
 import { members } from "./members/feature.ts";
 import { paths } from "./paths/feature.ts";
 import { plugins } from "./plugins/feature.ts";
+import { previews } from "./previews/feature.ts";
 import { scaling } from "./scaling/feature.ts";
 import { sleep } from "./scaling/sleep/feature.ts";
 import { sites } from "./sites/feature.ts";
@@ -19,6 +20,7 @@ export { RoutingTable } from "./sites/table.ts";
 const BY_NAME = {
   paths,
   stacks,
+  previews,
   jobs,
   users,
   sites,

@@ -163,6 +163,17 @@ export function validRoutesOf(spec: LabelledSpec | undefined): LabelledRoute[] {
   }
 }
 
+/** The URLs at which visitors find these services, each host once. Redirects and wildcards are left out. The shortest comes first. */
+export function addressesOf(specs: LabelledSpec[]): string[] {
+  const routes = specs
+    .flatMap(validRoutesOf)
+    .filter(({ host, redirect }) => !host.includes("*") && redirect === "")
+    .sort((a, b) => a.host.length - b.host.length || a.id.length - b.id.length || (a.id < b.id ? -1 : 1));
+  return [...Map.groupBy(routes, ({ host }) => host)].flatMap(([host, [first]]) =>
+    first ? `${first.https === "off" ? "http" : "https"}://${host}${first.path.replace(/^\/$/, "")}` : [],
+  );
+}
+
 /** The names of the secrets that a route reads. */
 export function secretsOfRoute({ basicAuth, certificate }: RouteOptions): string[] {
   return basicAuth === "" ? certificate : [basicAuth, ...certificate];

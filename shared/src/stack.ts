@@ -1,6 +1,6 @@
 // What clients, managers and workers agree on about stacks.
 import type { ContainerSpec, ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
-import { fullName } from "./image-reference.ts";
+import { digestOf, fullName } from "./image-reference.ts";
 
 /** The label with the stack of a service, container, network, volume, secret or config. */
 export const STACK_LABEL = "com.docker.stack.namespace";
@@ -51,4 +51,13 @@ export function credentialsFor(
   const container = service?.task?.container;
   const registryOf = (ref: string) => fullName(ref).split("/")[0];
   return container && registryOf(container.image) === registryOf(image) ? container.registryAuth : undefined;
+}
+
+/** The images with a digest that these services run or mount. */
+export function pinnedImages(specs: (ServiceSpec | undefined)[]): string[] {
+  const images = specs.flatMap((spec) => {
+    const { image = "", mounts = [] } = spec?.task?.container ?? {};
+    return [image, ...mounts.filter(({ type }) => type === "image").map(({ source }) => source)];
+  });
+  return [...new Set(images)].filter((image) => digestOf(image));
 }

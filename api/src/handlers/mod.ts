@@ -26,6 +26,7 @@ import { nodeHandlers } from "./nodes.ts";
 import { planHandlers } from "./plan.ts";
 import { pluginHandlers } from "./plugins.ts";
 import { portForwardHandlers } from "./port-forward.ts";
+import { previewHandlers } from "./previews.ts";
 import { rebalanceHandlers } from "./rebalance.ts";
 import { registryHandlers } from "./registry.ts";
 import { secretAndConfigHandlers } from "./secrets-and-configs.ts";
@@ -72,6 +73,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   stackHandlers(rest, context, lookups);
   stackEnvHandlers(rest, context);
   stackImageHandlers(rest, context);
+  previewHandlers(rest, context);
   portForwardHandlers(rest, context);
   httpRouteHandlers(rest, context);
   serviceLogHandlers(rest, context);

@@ -23,6 +23,7 @@ import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { toChanges, toDeployment } from "../map/deployment.ts";
 import { toPlan } from "../map/plan.ts";
+import { fromOpenPreview } from "../map/preview.ts";
 import { fromBase64 } from "../map/secrets-and-configs.ts";
 import { fromRecord, toMemory } from "../map/stack-record.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
@@ -61,6 +62,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       partial: body.Partial ?? false,
       remove: body.Remove ?? [],
       recreate: body.Recreate ?? [],
+      preview: body.Preview ? fromOpenPreview(stackOf(request), body.Preview) : undefined,
       commit: body.Commit
         ? { id: printable(body.Commit.ID), subject: printable(body.Commit.Subject), dirty: body.Commit.Dirty }
         : undefined,

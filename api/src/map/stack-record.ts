@@ -22,7 +22,7 @@ export function fromRecord(
   given: Static<typeof RecordSchema> | null | undefined,
 ): Pick<Deploy, "record" | "resetPaths"> {
   if (!given) return { record: undefined, resetPaths: [] };
-  const { Files: files, Folder: folder, Repository } = given.Source;
+  const { Files: files, Folder: folder, Repository, Project, Environment } = given.Source;
   const paths = given.Paths.map((each) =>
     StackPath.fromPartial({
       path: each.Path,
@@ -34,7 +34,11 @@ export function fromRecord(
       nodeIds: each.NodeIDs ?? [],
     }),
   );
-  const record = StackRecord.fromPartial({ paths, source: { files, folder, repository: Repository ?? "" } });
+  const names = { project: Project ?? undefined, environment: Environment ?? undefined };
+  const record = StackRecord.fromPartial({
+    paths,
+    source: { files, folder, repository: Repository ?? "", ...names },
+  });
   return { record, resetPaths: given.Reset ?? [] };
 }
 

@@ -3,6 +3,7 @@ import type { ImageContext } from "../image-digest.ts";
 import { checkDeployment, checkStack } from "./deployments.ts";
 import { checkOwnsRoutes } from "./http-routes.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, checkUpdate } from "./objects.ts";
+import { checkNotAmongPreviews, checkPrefix, checkServiceAmongPreviews } from "./previews.ts";
 import type { Scope } from "./scope.ts";
 import { checkEnvChange } from "./stack-env.ts";
 import { checkVolume } from "./volumes.ts";
@@ -16,7 +17,15 @@ export async function checkChange(
   const { view } = scope;
   switch (kind?.$case) {
     case "deploy":
+      checkStack(scope, kind.value.stack);
+      if (kind.value.preview) checkPrefix(scope, kind.value.preview);
+      else checkNotAmongPreviews(scope, kind.value.stack);
       return await checkDeployment(scope, images, kind.value);
+    case "openPreview":
+      checkPrefix(scope, kind.value);
+      return checkStack(scope, kind.value.stack);
+    case "removePreview":
+      return checkStack(scope, kind.value);
     case "storeStackValue":
       return checkStack(scope, kind.value.id.split("/")[0]);
     case "changeStackEnv":
@@ -25,9 +34,11 @@ export async function checkChange(
       return checkStack(scope, kind.value);
     case "createService":
       scope.checkNew("service", kind.value.spec!);
+      checkServiceAmongPreviews(scope, kind.value.spec);
       return await checkService(scope, images, kind.value.spec!, undefined);
     case "updateService":
-      return await checkUpdate(scope, images, kind.value);
+      await checkUpdate(scope, images, kind.value);
+      return checkServiceAmongPreviews(scope, kind.value.spec, view.service(kind.value.id)?.spec);
     case "restartService":
       return scope.checkOwns("restart the service", view.service(kind.value)?.spec);
     case "removeService":

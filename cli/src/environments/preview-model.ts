@@ -10,6 +10,8 @@ import type { PreviewOptions } from "../stack-environment.ts";
 import { hostOf, plainName } from "./preview-names.ts";
 
 const MAX_SITE_NAME = 16;
+const START_PERIOD = "1m";
+const START_INTERVAL = "250ms";
 
 type Labels = Record<string, string>;
 
@@ -19,7 +21,10 @@ export function makePreview(model: Model, stack: string, options: PreviewOptions
   useOwnImages(model, stack);
   useOwnObjects(model);
   referByKeys(model);
-  for (const service of Object.values(model.services)) keepToItself(service);
+  for (const service of Object.values(model.services)) {
+    keepToItself(service);
+    checkEarly(service);
+  }
   useOwnHosts(model, options);
   const sites = Object.keys(model.services).filter((key) => isSite(model.services[key]));
   if (sites.length === 0)
@@ -125,6 +130,13 @@ function keepToItself(service: Service): void {
   if (!isSite(service)) return;
   if (deploy?.replicas) deploy.replicas = 1;
   if (service.scale) service.scale = 1;
+}
+
+/** Each wake starts the services one after the other, and a visitor would wait for the whole interval of each health check. */
+function checkEarly({ healthcheck }: Service): void {
+  if (!healthcheck?.test || healthcheck.disable || healthcheck.test[0] === "NONE") return;
+  healthcheck.start_period ??= START_PERIOD;
+  healthcheck.start_interval ??= START_INTERVAL;
 }
 
 /**

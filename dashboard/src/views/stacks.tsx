@@ -10,6 +10,7 @@ import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { Deployments } from "./deployments.tsx";
+import { Projects } from "./projects.tsx";
 import { ServiceTable } from "./services.tsx";
 
 interface Stack {
@@ -76,6 +77,7 @@ export function StacksView() {
   );
   return (
     <Page title="Stacks" tools={<Search label="Filter stacks" />}>
+      <Projects states={new Map(stacks().map(({ name, state }) => [name, state]))} />
       <Card>
         <Table
           label="stacks"

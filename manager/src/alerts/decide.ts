@@ -2,8 +2,9 @@ import { append, type Millis, minOf } from "@creel/shared";
 import type { AlertProblem, AlertRecord } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ALERT_SILENCES, ALERTS, EVERYTHING, toStoredProblem } from "@creel/shared/kinds/alerts";
+import { previewOf } from "@creel/shared/kinds/previews";
 import { type Finding, toProblem } from "../causes/finding.ts";
-import type { StoreView } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 
 /** What is due within this time after something else goes into the same message. */
 const TOGETHER_MS = 5_000;
@@ -32,6 +33,11 @@ export function isSilenced(view: StoreView, { Subject, silencedWith = [] }: Find
   return [EVERYTHING, Subject.Name, ...silencedWith].some((name) => (silences.get(name)?.until ?? 0) > now);
 }
 
+/** A branch may be broken, and nobody is to be called for that. */
+function isAboutPreview(view: StoreView, { Subject: { Kind, ID } }: Finding): boolean {
+  return previewOf(view, Kind === "stack" ? ID : stackOf(view.service(ID))) !== undefined;
+}
+
 /** Decides when alerts begin and end. It remembers only how long it has waited: a new leader waits again. */
 export class Decider {
   /** By the ids of problems: when the next message about it is due. */
@@ -46,6 +52,7 @@ export class Decider {
       (finding) =>
         finding.Severity !== "pending" &&
         !finding.CausedBy &&
+        !isAboutPreview(view, finding) &&
         records.get(finding.ID)?.endedAt !== 0 &&
         !isSilenced(view, finding, now),
     );

@@ -1,8 +1,9 @@
 import type { Clock, Random } from "@creel/shared";
 import type { Feature } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Move, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { write } from "@creel/shared/kind";
 import type { RaftStatus } from "node-raft-server";
 import type { StoreView } from "../store/mod.ts";
 
@@ -17,10 +18,18 @@ export interface RequestContext {
 
 /** What a feature demands of the core's requests. Each check throws to refuse. */
 export interface RequestChecks {
+  /** Changes a spec before it is checked. A spec that it has returned must stay as it is. */
+  fitService?(spec: ServiceSpec, view: StoreView): Fitted;
   /** `spec` is as it will be stored. Returns warnings. */
   checkService?(spec: ServiceSpec, existing: Service | undefined, context: RequestContext): string[];
   checkSecretValue?(id: string, value: Uint8Array, view: StoreView): void;
   checkSecretRemoval?(id: string, view: StoreView): void;
+}
+
+/** A spec as a feature wants it, and what its user should know of that. */
+export interface Fitted {
+  spec: ServiceSpec;
+  warnings: string[];
 }
 
 type Kind = NonNullable<ControlRequest["kind"]>;
@@ -45,4 +54,14 @@ export interface Proposal {
   warnings: string[];
   /** Only for a rebalance: the tasks that move. */
   moves?: Move[];
+}
+
+/** The proposal with further writes. All of its writes are then made, or none. */
+export function withWrites(proposal: Proposal, writes: ObjectWrite[]): Proposal {
+  if (writes.length === 0) return proposal;
+  const own = proposal.actions.flatMap(({ kind }) =>
+    kind?.$case === "writeObjects" ? kind.value.writes : [],
+  );
+  const others = proposal.actions.filter(({ kind }) => kind?.$case !== "writeObjects");
+  return { ...proposal, actions: [write([...own, ...writes]), ...others] };
 }

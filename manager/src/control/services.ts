@@ -21,7 +21,7 @@ import {
 } from "../store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
 import { withOneModePerPort } from "./port-modes.ts";
-import type { Proposal, RequestContext } from "./proposal.ts";
+import type { Fitted, Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { checkInterfaces, checkStackReferences } from "./task-options.ts";
@@ -32,7 +32,7 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   checkServiceSpec(spec);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
-  const ruled = withRuledReplicas(spec, spec, "declared");
+  const ruled = fitted(withRuledReplicas(spec, spec, "declared"), context);
   const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(ruled.spec, view));
   const more = checks.flatMap((each) => each.checkService?.(resolved, undefined, context) ?? []);
   checkPublishedPorts("", resolved, view);
@@ -78,7 +78,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
   }
   checkHostAccess(requested, existing.spec, view);
   const intent = request.rollback ? undefined : request.replicas;
-  const ruled = withRuledReplicas(requested, existing.spec, intent);
+  const ruled = fitted(withRuledReplicas(requested, existing.spec, intent), context);
   const complete = resolveSpec(withRequestedPorts(ruled.spec), view);
   const pinned = namesRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
   const oneMode = withOneModePerPort(pinned, existing.spec);
@@ -109,6 +109,14 @@ export function updateService(request: UpdateService, context: RequestContext): 
 export function removeService(id: string, { view }: RequestContext): Proposal {
   if (!view.service(id)) throw new CreelError("no_such_service", { id });
   return { actions: [{ kind: { $case: "removeService", value: id } }], id, warnings: [] };
+}
+
+/** The spec as the features want it, with their warnings after the given ones. */
+function fitted(given: Fitted, { view, checks }: RequestContext): Fitted {
+  return checks.reduce((before, each) => {
+    const after = each.fitService?.(before.spec, view);
+    return after ? { spec: after.spec, warnings: [...before.warnings, ...after.warnings] } : before;
+  }, given);
 }
 
 /** Completes the spec for the store: networks by id, secrets and configs with their revision, ports with defaults. */

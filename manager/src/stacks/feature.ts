@@ -2,6 +2,7 @@ import { DEPLOYING } from "@creel/shared/features";
 import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { KEEPING_VALUES } from "@creel/shared/kinds/stack-env";
 import type { ManagerFeature } from "../feature.ts";
+import { withPreview } from "../previews/requests.ts";
 import { cleanup } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
 import { changeStackEnv } from "./env.ts";
@@ -18,7 +19,8 @@ import { deploymentCauses } from "./why.ts";
 export const stacks = {
   requests: {
     deploy: {
-      propose: (request, context) => withRecord(deploy(request, context), request, context.view),
+      propose: (request, context) =>
+        withRecord(withPreview(deploy(request, context), request, context), request, context.view),
       needs: DEPLOYING,
       retries: true,
     },

@@ -1,14 +1,14 @@
 import { backoff, type Millis, messageOf } from "@creel/shared";
 import { DEPLOYING, levelOf } from "@creel/shared/features";
-import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import {
   type Deployment,
   type NodeStacksServer,
   NodeStacksService,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { digestOf } from "@creel/shared/image-reference";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { pinnedImages } from "@creel/shared/stack";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
@@ -88,15 +88,6 @@ function imagesOf(view: StoreView, deployments: Deployment[]): string[] {
     .toSorted((a, b) => b.meta!.createdAt - a.meta!.createdAt)
     .flatMap(({ content }) => contentOf(view, content).services);
   return pinnedImages(services.map(({ spec }) => spec));
-}
-
-/** The images with a digest that these services run or mount. */
-function pinnedImages(specs: (ServiceSpec | undefined)[]): string[] {
-  const images = specs.flatMap((spec) => {
-    const { image = "", mounts = [] } = spec?.task?.container ?? {};
-    return [image, ...mounts.filter(({ type }) => type === "image").map(({ source }) => source)];
-  });
-  return [...new Set(images)].filter((image) => digestOf(image));
 }
 
 function historiesOf(view: StoreView): ImageHistories {

@@ -6,7 +6,7 @@ import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import type { Proposal } from "../control/proposal.ts";
+import { type Proposal, withWrites } from "../control/proposal.ts";
 import { usersOfPath } from "../locations/mod.ts";
 import type { Loop } from "../loops/mod.ts";
 import { changesOf, type StoreView } from "../store/mod.ts";
@@ -15,13 +15,7 @@ const MAX_PATHS = 4_000;
 
 /** Adds what a deployment says of its paths and its source to the stack's record, in one step with it. Throws if it would hide data. */
 export function withRecord(proposal: Proposal, request: Deploy, view: StoreView): Proposal {
-  const writes = recordWrites(request, view);
-  if (writes.length === 0) return proposal;
-  const own = proposal.actions.flatMap(({ kind }) =>
-    kind?.$case === "writeObjects" ? kind.value.writes : [],
-  );
-  const others = proposal.actions.filter(({ kind }) => kind?.$case !== "writeObjects");
-  return { ...proposal, actions: [write([...own, ...writes]), ...others] };
+  return withWrites(proposal, recordWrites(request, view));
 }
 
 function recordWrites({ stack, record, resetPaths, content }: Deploy, view: StoreView): ObjectWrite[] {

@@ -23,6 +23,7 @@ import {
 import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
+import { fitContent } from "../previews/limits.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { checkObjectOwners } from "../users/checks.ts";
@@ -44,9 +45,10 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
   const history = deploymentsOf(view, stack);
   const sent = new Map(request.values.map((value) => [checked(value).id, value]));
-  const { content, ...scope } = request.content
+  const { content: wanted, ...scope } = request.content
     ? scopeOfFiles(request, request.content, history, view)
     : scopeOfRollback(request, history, view);
+  const content = fitContent(wanted, request, view);
   checkObjectOwners(stack, content, view);
   scope.untouched = [...new Set([...scope.untouched, ...unchangedLocked(request, content, history, view)])];
   const readValue = (id: string) => {

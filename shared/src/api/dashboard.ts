@@ -6,6 +6,7 @@ export const READ_CALLS = [
   "GET /creel/why",
   "GET /creel/stats/history",
   "GET /creel/deployments",
+  "GET /creel/projects",
   "GET /services",
   "GET /creel/routes",
   "GET /creel/jobs",

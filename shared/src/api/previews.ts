@@ -89,7 +89,7 @@ export interface PreviewApi {
   /** Lists the previews of all projects. */
   "GET /creel/previews": { response: Preview[] };
   /** Makes a stack that does not exist a preview, so that images can be built for it. Keeps one for an hour at least. */
-  "POST /creel/previews/:name": { body: OpenPreviewBody; response: Preview };
+  "POST /creel/previews/:name": { body: OpenPreviewBody; status: 204 };
   /** Begins to remove a preview from all nodes, with its volumes and images. */
   "DELETE /creel/previews/:name": { status: 204 };
   /** Returns the limits of previews, and what they may copy. */

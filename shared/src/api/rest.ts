@@ -10,6 +10,7 @@ import type { NodeApi } from "./nodes.ts";
 import type { OverviewApi } from "./overview.ts";
 import type { PlanApi } from "./plan.ts";
 import type { PluginApi } from "./plugins.ts";
+import type { PreviewApi } from "./previews.ts";
 import type { SecretApi } from "./secrets.ts";
 import type { ServiceApi } from "./services.ts";
 import type { StackEnvApi } from "./stack-env.ts";
@@ -44,6 +45,7 @@ export interface RestApi
     OverviewApi,
     PlanApi,
     PluginApi,
+    PreviewApi,
     SecretApi,
     ServiceApi,
     StatusApi,

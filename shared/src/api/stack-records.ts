@@ -25,6 +25,9 @@ const StackSourceSchema = Type.Object({
   Folder: Path,
   /** The git repository, and the folder within it. */
   Repository: maybe(Path),
+  /** Of a project with a creel.yaml: its name, and that of the environment. */
+  Project: maybe(Path),
+  Environment: maybe(Path),
 });
 /** Where a deployment comes from. */
 export type StackSource = Static<typeof StackSourceSchema>;

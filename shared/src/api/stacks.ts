@@ -1,6 +1,7 @@
 import type { Tar } from "./common.ts";
 import { NetworkCreateSchema } from "./networks.ts";
 import type { PlanResponse } from "./plan.ts";
+import { OpenPreviewSchema } from "./previews.ts";
 import { maybe, Nanos, type Static, Type } from "./schema.ts";
 import { DataSpecSchema } from "./secrets.ts";
 import { ServiceSpecSchema } from "./service-spec.ts";
@@ -80,6 +81,8 @@ export const DeploySchema = Type.Object({
   ExternalVolumes: maybe(Type.Array(Type.String())),
   Record: maybe(RecordSchema),
   Commit: maybe(CommitSchema),
+  /** The stack is a preview, or does not exist and becomes one. This renews it. */
+  Preview: maybe(OpenPreviewSchema),
   ...common,
 });
 /** All that a deployment consists of. */

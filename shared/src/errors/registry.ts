@@ -339,6 +339,17 @@ export const ERRORS = {
     text: "the cluster keeps no value of {name} for stack {stack}",
     hint: "see creel env ls --project {stack}",
   },
+  no_such_preview: { ...NOT_FOUND, text: "stack {stack} is no preview", hint: "see creel preview ls" },
+  preview_limit: {
+    ...PRECONDITION,
+    text: "{message}",
+    hint: "an admin allows more with creel preview update {option}",
+  },
+  preview_copy_denied: {
+    ...DENIED,
+    text: "the previews {prefix}-* may not start from the backups of stack {stack}",
+    hint: "an admin allows that with creel preview update --allow-copy {prefix}={stack}",
+  },
   no_such_deployment: {
     ...NOT_FOUND,
     text: "stack {stack} has no {which}",

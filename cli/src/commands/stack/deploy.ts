@@ -1,3 +1,4 @@
+import type { DeployResponse } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { Option } from "commander";
@@ -7,7 +8,7 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { PlaceOptions } from "../../compose/paths/places.ts";
 import { applyScale } from "../../compose/scale.ts";
 import type { Context } from "../../context.ts";
-import { collect } from "../../options/values.ts";
+import { collect, parseDuration } from "../../options/values.ts";
 import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
@@ -27,6 +28,7 @@ import { pullOption } from "./images.ts";
 import { stackFilter } from "./objects.ts";
 import { checkOrphans, orphansOf } from "./orphans.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
+import { openPreview, previewBody, previewUp } from "./preview.ts";
 import { probationOption } from "./probation-option.ts";
 import { promote } from "./promote.ts";
 import { prunes, type ScopeOptions, scopeOf, warnOfIgnored } from "./scope.ts";
@@ -41,6 +43,9 @@ type UpOptions = FileOptions &
     from?: string;
     json?: boolean;
     probation?: number;
+    expires?: number;
+    /** Called when the managers have accepted the deployment. */
+    onStart?(response: DeployResponse): void;
     /** The command is `stack deploy`. */
     isLikeDocker?: boolean;
   };
@@ -78,17 +83,37 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
   )
     .option("--from <environment>", "take the very images that this environment runs, and build nothing")
     .option("--no-deps", "leave the services that the named ones depend on as they are")
+    .option("--expires <duration>", "with --preview: remove it after this time (default: 7d)", parseDuration)
     .action(
-      bind(async (context: Context, services: string[], o: UpOptions) => {
-        const stack = await loadWithEnv(context, o, { services, build: o.build });
-        await run(context, await stackName(context, stack, o.project), stack, services, o, isPlan);
+      bind(async (context: Context, services: string[], given: UpOptions) => {
+        const deployIt = async (each: Context, o: UpOptions): Promise<void> => {
+          const stack = await loadWithEnv(each, o, { services, build: o.build });
+          await run(each, await stackName(each, stack, o.project), stack, services, o, isPlan);
+        };
+        const { environment } = context;
+        if (!environment?.preview) {
+          if (given.expires !== undefined || (given.json && !isPlan))
+            throw invalid(
+              `${given.expires === undefined ? "--json" : "--expires"} is for a preview: name one with --preview`,
+            );
+          return await deployIt(context, given);
+        }
+        if (given.expires === 0)
+          throw invalid("a preview cannot be kept for ever: give --expires a time above 0");
+        // A preview follows its branch, and has no visitors to keep from a bad version.
+        const o = { prune: services.length === 0, probation: 0, ...given };
+        if (isPlan) return await deployIt(context, o);
+        await previewUp(context, environment.stack, (each, onStart) => deployIt(each, { ...o, onStart }), o);
       }),
     );
+  if (!isPlan)
+    command.option("--json", "with --preview: print its address and the result as one JSON document");
   examples(
     command,
     "creel up",
     "creel up web",
     "creel up -e production --from staging",
+    "creel up --preview pr-12",
     "creel up -f compose.yaml -f production.yaml --project shop --prune",
   );
 }
@@ -138,10 +163,11 @@ async function run(
   const prune = prunes(stack, named, o);
   if (prune && named.length > 0) throw invalid("--prune is for the whole stack: name no service with it");
   const paths = await askForPaths(context, name, stack);
-  const source = sourceOf(stack);
+  const source = sourceOf(stack, context.environment);
   const heading = await headingOf(context, name, source);
   const isTold = isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (isTold) (isPlan ? context.print : context.warn)(heading);
+  if (!isPlan) await openPreview(context, name, stack);
   if (!paths) {
     if (o.from !== undefined) throw invalid("for --from, all managers need release 0.3.0 or newer");
     const { deployByClient } = await import("./older-managers/deploy.ts");
@@ -185,6 +211,7 @@ async function run(
       Probation: o.probation,
       Author: author(),
       Commit,
+      Preview: previewBody(context, o.expires),
     },
   };
 
@@ -214,7 +241,10 @@ async function run(
       { before, changes: plan.Changes.length > 0 },
     );
   }
-  const { Deployment, New, Warnings } = await client.call("POST /creel/stacks/:name/deploy", request);
+  const response = await client.call("POST /creel/stacks/:name/deploy", request);
+  o.onStart?.(response);
+  const { Deployment, New, Warnings } = response;
+  const waiting = { ...o, quiet: o.quiet || o.json };
   const changes = New ? Deployment.Changes : [];
   for (const warning of Warnings) context.warn(warning);
   tellOrigins(
@@ -226,8 +256,8 @@ async function run(
   warnOfIgnored(context, scope, changes);
   if (changes.length === 0) context.print(`Nothing to change in stack ${name}`);
   if (New || Deployment.State !== "completed")
-    return await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
-  await waitFor(context, await unready(context, name, prepared), o);
+    return await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, waiting);
+  await waitFor(context, await unready(context, name, prepared), waiting);
 }
 
 /** Says where the images and paths of the services that change are from. */

@@ -10,6 +10,7 @@ import { polled, until } from "../../live/follow.ts";
 import { confirm } from "../prune.ts";
 import { type FileOptions, loadFiles, projectOptions, stackName, validStackName } from "./files.ts";
 import { findServices } from "./objects.ts";
+import { previewDown } from "./preview.ts";
 import { removeServices, removeStack } from "./remove.ts";
 import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
 
@@ -18,7 +19,7 @@ const IN_USE_MS = 60_000;
 /** The rest of the name of a volume that keeps a path of the compose file, or an anonymous one. */
 const OF_PATH = /^[a-zA-Z0-9-]+-[0-9a-f]{6}(-sent|-\d+)?$/;
 
-type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: boolean };
+type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: boolean; json?: boolean };
 
 /** `creel down` */
 export function down(command: Command, bind: Bind): void {
@@ -28,12 +29,23 @@ export function down(command: Command, bind: Bind): void {
     .option("-d, --detach", "do not wait until the tasks have ended")
     .option("-v, --volumes", "also remove the stack's volumes on all nodes, with their data")
     .option("--force", "do not ask before volumes, or another project's stack, are removed")
+    .option("--json", "with --preview: print the result as one JSON document")
     .addOption(new Option("--remove-orphans").hideHelp())
     .action(bind(run));
-  examples(command, "creel down", "creel down worker", "creel down --project shop", "creel down -v");
+  examples(
+    command,
+    "creel down",
+    "creel down worker",
+    "creel down --project shop",
+    "creel down -v",
+    "creel down --preview pr-12",
+  );
 }
 
 async function run(context: Context, services: string[], o: DownOptions): Promise<void> {
+  if (context.environment?.preview && services.length === 0)
+    return await previewDown(context, context.environment.stack, o);
+  if (o.json) throw invalid("--json is for a whole preview: name one with --preview");
   if (o.volumes && services.length > 0)
     throw invalid("--volumes is for the whole stack: remove single volumes with creel volume rm");
   if (o.volumes && o.detach)

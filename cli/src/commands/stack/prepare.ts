@@ -56,7 +56,10 @@ export async function askForPaths(
     .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths } })
     .catch(unlessOlderDaemon)
     .catch((error: unknown) => explainNoManager(context, error));
-  return found?.OutdatedManagers.length === 0 ? found : undefined;
+  if (found?.OutdatedManagers.length !== 0) return undefined;
+  if (!context.environment?.preview) return found;
+  // the nodes' copy of the project has production's data, so a preview gets its paths as a deployer does
+  return { ...found, Limited: true, Nodes: found.Nodes.map((node) => ({ ...node, Paths: [] })) };
 }
 
 /** Throws the error of a request again, or {@link notAManager} if that is its cause. */

@@ -20,6 +20,7 @@ import { followDeployment } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
+import { openPreview, previewBody } from "./preview.ts";
 import { announce, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts";
 
 /** The options that choose the spec. */
@@ -84,11 +85,12 @@ async function specOfFiles(
   const missing = [...(o.deps === false ? [] : withDependencies([key], files.model.services))].filter(
     (each) => each !== key && !existing.includes(clusterName(stack, each)),
   );
+  await openPreview(context, stack, files);
   const options = { quiet: true, build: o.build, pull: o.pull };
   const prepared = await prepare(context, stack, files, [key, ...missing], paths, options);
   const [own] = prepared.services;
   if (!own) throw invalid(`the stack has no service ${key}`);
-  await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files));
+  await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context.environment));
   const container = own.Spec.TaskTemplate.ContainerSpec;
   if (own.ImageID) container.Image = await prepared.lookups.pinBuilt(withoutDigest(container.Image));
   const parts = (container.SentFiles ?? []).flatMap(({ Parts }) => Parts);
@@ -135,6 +137,7 @@ async function deployMissing(
       Record: recordOf(prepared, source),
       Values: await sendValues(context, values),
       Author: author(),
+      Preview: previewBody(context),
     },
   });
   // standard output is the command's

@@ -12,6 +12,7 @@ import type { DataNotice } from "../../compose/paths/send.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { addressOf } from "../../rest/address.ts";
+import type { StackEnvironment } from "../../stack-environment.ts";
 import { confirm } from "../prune.ts";
 import type { Prepared } from "./prepare.ts";
 
@@ -43,12 +44,17 @@ interface Spec {
 }
 
 /** The files and the project of a deployment. */
-export function sourceOf({ files, folder }: Pick<LoadedStack, "files" | "folder">): StackSource {
+export function sourceOf(
+  { files, folder }: Pick<LoadedStack, "files" | "folder">,
+  environment?: StackEnvironment,
+): StackSource {
   const inProject = (path: string) => relative(folder, resolve(path)).split(sep).join("/");
   return {
     Files: files.map((path) => (path === "-" ? "standard input" : inProject(path))),
     Folder: `${hostname()}:${folder}`,
     Repository: repositoryOf(folder),
+    ...(environment && { Project: environment.project }),
+    ...(environment && !environment.preview && { Environment: environment.name }),
   };
 }
 

@@ -1,12 +1,14 @@
 // The work on the repository that a manager does: the backup of the cluster's state, and the removal of old backups.
+
 import { CreelError, isCreelError } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type BackupConfig, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { previewOf } from "@creel/shared/kinds/previews";
 import { hostnameOf } from "@creel/shared/node-name";
-import { isReady, type StoreView } from "../../store/mod.ts";
+import { isReady, type StoreView, stackOf } from "../../store/mod.ts";
 import { doesMoments } from "../moments.ts";
 import { twinAmong, writerOf } from "../recovery.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
@@ -112,7 +114,8 @@ function imagesOf(view: StoreView): string[] {
     .list()
     .flatMap(({ content }) => contentOf(view, content).services.map(({ spec }) => spec));
   const specs = [...view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec]), ...deployed];
-  return [...new Set(specs.flatMap((spec) => spec?.task?.container?.image ?? []))].sort();
+  const lasting = specs.filter((spec) => !previewOf(view, stackOf({ spec })));
+  return [...new Set(lasting.flatMap((spec) => spec?.task?.container?.image ?? []))].sort();
 }
 
 function changeConfig(

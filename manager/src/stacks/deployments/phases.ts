@@ -1,9 +1,11 @@
 // The steps of a deployment, in their order, and what takes a deployment through them.
+
 import { append, CreelError, messageOf } from "@creel/shared";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentValue, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { planOf, type Step } from "@creel/shared/long-work";
+import { awaitsCopy } from "../../previews/copy.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
 import { isOptional } from "./optional.ts";
 import { prepare, readValue, spreadValues } from "./prepare.ts";
@@ -36,7 +38,10 @@ export function workOf(
 /** Takes a deployment as far as this round can. */
 export function advance(round: Round): void {
   try {
-    if (round.deployment.state === "queued") begin(round);
+    if (round.deployment.state === "queued") {
+      if (!round.planning && awaitsCopy(round.view, round.deployment.stack)) return;
+      begin(round);
+    }
     if (!STEPS.every((step) => step.run(round))) return;
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;

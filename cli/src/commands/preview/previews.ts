@@ -1,0 +1,76 @@
+import type { Preview } from "@creel/shared/api/previews";
+import { shortCommit } from "@creel/shared/commit";
+import { invalid } from "@creel/shared/errors";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import { type Context, forEachName } from "../../context.ts";
+import { allPreviews } from "../../environments/file.ts";
+import { humanDuration } from "../../output/format.ts";
+import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { contextOf } from "../stack/environment.ts";
+import { removePreview } from "../stack/preview.ts";
+
+const since = (time: string): number => Date.now() - Date.parse(time);
+
+const view: ListView<Preview> = {
+  fields: {
+    Name: ({ Name }) => Name,
+    Project: ({ Project }) => Project,
+    Stack: ({ Stack }) => Stack,
+    State: ({ State, Remains }) =>
+      Remains.length > 0
+        ? `${State} from ${Remains.map(({ Node, Down }) => (Down ? `${Node} (down)` : Node)).join(", ")}`
+        : State,
+    Address: ({ Addresses }) => Addresses[0] ?? "-",
+    Commit: ({ Commit }) => (Commit ? shortCommit(Commit) : "-"),
+    Age: ({ CreatedAt }) => humanDuration(since(CreatedAt)),
+    Expires: ({ State, ExpiresAt }) =>
+      State === "removing" ? "-" : `in ${humanDuration(-since(ExpiresAt)).toLowerCase()}`,
+  },
+  columns: ["Name", "Stack", "State", "Address", "Commit", "Age", "Expires"],
+  quiet: "Name",
+};
+
+/** In a project with previews, and unless the command line names a cluster: the context of theirs. */
+export function atPreviews(context: Context): Context {
+  const { host, context: chosen } = context.globalOptions;
+  const previews =
+    context.environment || host !== undefined || chosen !== undefined
+      ? undefined
+      : allPreviews(process.cwd());
+  return previews ? contextOf(previews, context) : context;
+}
+
+/** `creel preview ls` */
+export function ls(command: Command, bind: Bind): void {
+  listOptions(command, { quiet: "print only names" })
+    .option("-a, --all", "in a project's folder, also those of other projects")
+    .option("--json", "print one JSON document")
+    .action(
+      bind(async (context: Context, o: ListOptions & { all?: boolean; json?: boolean }) => {
+        const own = o.all ? undefined : allPreviews(process.cwd())?.stack;
+        const all = await atPreviews(context).client.call("GET /creel/previews");
+        const found = all.filter(({ Prefix }) => own === undefined || own === `${Prefix}-`);
+        for (const line of o.json ? [JSON.stringify(found)] : await formatList(found, view, o))
+          context.print(line);
+      }),
+    );
+  examples(command, "creel preview ls", "creel preview ls --json");
+}
+
+/** `creel preview rm` */
+export function rm(command: Command, bind: Bind): void {
+  command
+    .argument("<stack...>", "as creel preview ls lists them")
+    .option("-d, --detach", "do not wait until the nodes have removed them")
+    .action(
+      bind(async (given: Context, stacks: string[], o: { detach?: boolean }) => {
+        const context = atPreviews(given);
+        await forEachName(context, stacks, async (stack) => {
+          if ((await removePreview(context, stack, o)) !== "absent") return stack;
+          throw invalid(`there is no preview with the stack ${stack}: see creel preview ls`);
+        });
+      }),
+    );
+  examples(command, "creel preview rm notes-preview-pr-12");
+}

@@ -1,0 +1,131 @@
+// What `creel up` and `creel down` do for a preview.
+import type { OpenPreviewBody, Preview } from "@creel/shared/api/previews";
+import type { DeployResponse } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
+import { imageName } from "../../compose/convert/names.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import type { Context } from "../../context.ts";
+import { DaemonError, Exit, errorText, unlessOlderDaemon } from "../../error.ts";
+import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+
+/** How long the nodes may take to remove a preview, before the command stops waiting. */
+const REMOVAL_MS = 10 * 60_000;
+
+/** What makes a deployment that of a preview; undefined if the command names none. `expires`: in place of the file's. */
+export function previewBody({ environment }: Context, expires?: number): OpenPreviewBody | undefined {
+  if (!environment?.preview) return undefined;
+  const { prefix, lifetime, copyFrom } = environment.preview;
+  return { Name: environment.name, Prefix: prefix, Lifetime: expires ?? lifetime, CopyFrom: copyFrom };
+}
+
+/** Has the cluster record the preview before its images are built, so that they go with it whatever happens next. */
+export async function openPreview(context: Context, name: string, { model }: LoadedStack): Promise<void> {
+  const preview = previewBody(context);
+  if (!preview) return;
+  if ((await findPreview(context, name))?.State === "removing") await awaitRemoval(context, name);
+  const built = Object.keys(model.services).filter((key) => model.services[key]?.build);
+  const body = { ...preview, Repositories: built.map((key) => imageName(name, key, undefined)) };
+  await context.client.call("POST /creel/previews/:name", { params: { name }, body });
+}
+
+async function findPreview({ client }: Context, stack: string): Promise<Preview | undefined> {
+  const all = await client.call("GET /creel/previews").catch(unlessOlderDaemon);
+  if (!all) throw invalid("for previews, all nodes need release 0.4.0 or newer");
+  return all.find(({ Stack }) => Stack === stack);
+}
+
+/** `pending`: the nodes have yet to remove something. */
+export type Removal = "removed" | "pending" | "absent";
+
+/** Removes a preview with its volumes and images. */
+export async function removePreview(
+  context: Context,
+  name: string,
+  { detach }: { detach?: boolean },
+): Promise<Removal> {
+  const isThere = await context.client.call("DELETE /creel/previews/:name", { params: { name } }).then(
+    () => true,
+    (error: unknown) =>
+      error instanceof DaemonError && error.status === 404 ? false : Promise.reject(error),
+  );
+  if (!isThere) return "absent";
+  return detach || !(await awaitRemoval(context, name)) ? "pending" : "removed";
+}
+
+/** Returns false, with a warning, if nodes that are down may still have something of it. */
+async function awaitRemoval(context: Context, name: string): Promise<boolean> {
+  const end = Date.now() + REMOVAL_MS;
+  const isStuck = ({ Remains }: Preview) => Remains.length > 0 && Remains.every(({ Down }) => Down);
+  const left = await follow<Preview | undefined>(context, {
+    afterwards: "the removal continues: see creel preview ls",
+    states: (signal) => polled(() => findPreview(context, name), { signal, outageMs: OUTAGE_MS }),
+    show: (preview) => preview?.State !== "removing" || isStuck(preview) || Date.now() > end,
+  });
+  if (left?.State !== "removing") return true;
+  for (const { Node, Down, Obstacle = "it has not finished" } of left.Remains)
+    context.warn(
+      Down ? `${Node} is down, and removes its part of ${name} when it is back` : `${Node}: ${Obstacle}`,
+    );
+  if (isStuck(left)) return false;
+  throw invalid(
+    `timed out waiting for the removal of ${name}; the managers go on with it: see creel preview ls`,
+  );
+}
+
+/** `creel down --preview` */
+export async function previewDown(
+  context: Context,
+  stack: string,
+  o: { detach?: boolean; json?: boolean },
+): Promise<void> {
+  const Name = context.environment?.name;
+  const Result = await removePreview(context, stack, o);
+  const texts = { removed: "is removed", pending: "is being removed", absent: "does not exist" };
+  context.print(o.json ? JSON.stringify({ Name, Stack: stack, Result }) : `Preview ${Name} ${texts[Result]}`);
+}
+
+/**
+ * Runs `creel up` for a preview, and prints its addresses; with `json` one document, also after a failure. `deploy` calls `onStart`
+ * when the managers have accepted the deployment.
+ */
+export async function previewUp(
+  context: Context,
+  stack: string,
+  deploy: (context: Context, onStart: (response: DeployResponse) => void) => Promise<void>,
+  o: { json?: boolean; quiet?: boolean; detach?: boolean; wait?: boolean },
+): Promise<void> {
+  let started: DeployResponse | undefined;
+  const report = (Result: "deployed" | "started" | "failed", more: object): void => {
+    const names = { Name: context.environment?.name, Stack: stack };
+    context.print(JSON.stringify({ ...names, Result, Deployment: started?.Deployment.Number, ...more }));
+  };
+  let preview: Preview | undefined;
+  try {
+    // standard output is then for a script
+    const own = o.json || o.quiet ? { ...context, print: context.warn } : context;
+    await deploy(own, (response) => (started = response));
+    preview = await findPreview(context, stack);
+  } catch (error) {
+    if (o.json) report("failed", { Error: await causeOf(context, error, started) });
+    throw error;
+  }
+  const { Addresses = [], ExpiresAt } = preview ?? {};
+  if (o.json)
+    report(o.detach && !o.wait ? "started" : "deployed", { Address: Addresses[0], Addresses, ExpiresAt });
+  else for (const address of Addresses) context.print(address);
+}
+
+/** An `Exit` has no text: its cause was printed, and is in the deployment. */
+async function causeOf(
+  { client }: Context,
+  error: unknown,
+  started: DeployResponse | undefined,
+): Promise<string> {
+  if (!(error instanceof Exit)) return errorText(error);
+  const params = started && { name: started.Deployment.Stack, number: String(started.Deployment.Number) };
+  // the document is printed all the same
+  const deployment =
+    params &&
+    (await client.call("GET /creel/stacks/:name/deployments/:number", { params }).catch(() => undefined));
+  return deployment?.Error ?? "the command has ended early: see its standard error";
+}
