@@ -1,10 +1,10 @@
 // Puts the values of `creel env` in place of their placeholders, before a deployment or a one-off task is checked and stored.
-import { CreelError, invalid, isCreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { DeployBody } from "@creel/shared/api/stacks";
 import type { Hook } from "@creel/shared/api/task-options";
 import { placeholdersIn, replacePlaceholders } from "@creel/shared/env-placeholders";
-import { envOf, hiding } from "@creel/shared/kinds/stack-env";
+import { envOf, withoutValues } from "@creel/shared/kinds/stack-env";
 import type { Caller } from "./access.ts";
 import type { ClusterView } from "./backend.ts";
 import { checkStack } from "./roles/deployments.ts";
@@ -79,9 +79,7 @@ export class EnvValues {
     try {
       return await work();
     } catch (error) {
-      if (!isCreelError(error)) throw error;
-      const text = hiding([...this.#values.values()])(error.message);
-      throw text === error.message ? error : CreelError.withText(error.code, text);
+      throw withoutValues(error, [...this.#values.values()]);
     }
   }
 

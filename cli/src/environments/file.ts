@@ -107,6 +107,9 @@ export function parseEnvironments(text: string, folder: string, shown = ENVIRONM
   const read = (key: string, name: string, entry: Entry): StackEnvironment => {
     const { context, stack, files, env_files = [], profiles = [], variables = {} } = entry;
     if (files.length === 0) fail(key, "files is empty");
+    // it would go to whichever cluster is selected
+    if (!context && scope.positions.has(`${key}.context`))
+      fail(`${key}.context`, "is empty: name one, or remove the key");
     return { name, context, stack, files, envFiles: env_files, profiles, variables, project };
   };
   const found = new Environments();
@@ -180,7 +183,7 @@ function environmentsIn(folder: string): Environments | undefined {
   const found = readText(readFileSync(file));
   if (!("text" in found)) throw invalid(`${file}: ${found.problem.message}`);
   // a compose file, or another program's, may have this name too
-  if (!/^(environments|previews) *:/m.test(found.text)) return undefined;
+  if (!/^["']?(environments|previews)["']? *:/m.test(found.text)) return undefined;
   return parseEnvironments(found.text, folder, relative(process.cwd(), file));
 }
 

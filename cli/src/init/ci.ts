@@ -7,7 +7,7 @@ import type { Environments } from "../environments/file.ts";
 import { type Ask, answerTo, type InitOptions, must } from "./answers.ts";
 import { githubPlace, githubWorkflow } from "./github.ts";
 import { gitlabPlace, gitlabWorkflow } from "./gitlab.ts";
-import { CLIENT_VARIABLE, commandsToAdd, type Deployer, pipelineOf } from "./pipeline.ts";
+import { CLIENT_VARIABLE, commandsToAdd, creelOn, type Deployer, pipelineOf } from "./pipeline.ts";
 
 const GITLAB_FILE = ".gitlab-ci.yml";
 
@@ -55,8 +55,14 @@ export async function askForWorkflow(
   const place = ci === "github" ? githubPlace : gitlabPlace;
   const stepFor = (deployer: Deployer): string =>
     `Make a deployer, and store what this prints as ${deployer.secret}, ${place(deployer === pipeline.previews, pipeline.branch)}:\n    ${commandsToAdd(deployer)}`;
+  const { previews } = environments;
   const steps = [
     ...[...pipeline.deploy.deployers, pipeline.previews ?? []].flat().map(stepFor),
+    ...(previews
+      ? [
+          `Let that deployer make nothing but previews:\n    ${creelOn(previews.context)} preview update --reserve ${previews.stack}`,
+        ]
+      : []),
     `Set CI's variable ${CLIENT_VARIABLE} to a URL of creel-client-${VERSION}.tgz, or to its path in the repository, such as ./ci/creel-client-${VERSION}.tgz.`,
   ];
   const file = within ? `creel-${pipeline.name}.yml` : "creel.yml";

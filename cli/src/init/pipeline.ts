@@ -101,9 +101,13 @@ export const PREVIEW_UP = [
 /** Removes that preview. */
 export const PREVIEW_DOWN = 'creel down --preview="$PREVIEW"';
 
+/** The beginning of a command for this context. */
+export const creelOn = (context: string | undefined): string =>
+  context ? `creel --context ${context}` : "creel";
+
 /** The commands that make a user, and print what its secret has to contain. */
 export function commandsToAdd({ name, context, stacks }: Deployer): string {
   const options = stacks.map((stack) => `--stack ${stack.includes("*") ? `'${stack}'` : stack}`).join(" ");
   // GitLab takes only one line of 10,000 characters
-  return `creel ${context ? `--context ${context} ` : ""}user add ${name} --role deployer ${options} --output - | gzip | base64 | tr -d '\\n'`;
+  return `${creelOn(context)} user add ${name} --role deployer ${options} --output - | gzip | base64 | tr -d '\\n'`;
 }

@@ -70,6 +70,7 @@ describe("environments", function () {
     assert.throws(parse("  a: {files: a}"), /stack is missing/);
     assert.throws(parse("  a: {stack: a/b, files: a}"), /environments.a.stack: must be letters/);
     assert.throws(parse("  a: {stack: a, files: []}"), /files is empty/);
+    assert.throws(parse("  a: {stack: a, files: a, context: }"), /environments.a.context: is empty/);
     assert.throws(
       parse("  a: {stack: s, files: a}\n  b: {stack: s, files: b, context: c}"),
       /creel.yaml:3:3: environments.b: a is the stack s too/,

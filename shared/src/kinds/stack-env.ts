@@ -1,3 +1,4 @@
+import { CreelError, isCreelError } from "../errors/error.ts";
 import type { Feature } from "../features.ts";
 import { EnvValue } from "../gen/creel/cluster/v1/stack_env.ts";
 import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
@@ -10,7 +11,7 @@ export const STACK_ENV = defineKind("env-value", EnvValue);
 export const KEEPING_VALUES: Feature = { what: "keeping values for a stack", level: 3 };
 
 /** What stands for a value that is not shown. */
-export const HIDDEN = "<hidden>";
+const HIDDEN = "<hidden>";
 /** A shorter value, such as `1`, is a part of many texts that have nothing to do with it. */
 const MIN_HIDDEN = 4;
 
@@ -45,4 +46,11 @@ export function hiding(values: string[]): (text: string) => string {
       .filter((form) => text.includes(form))
       .reduce(hide, [text])
       .join(HIDDEN);
+}
+
+/** The same error, without these values in its message. */
+export function withoutValues(error: unknown, values: string[]): unknown {
+  if (!isCreelError(error)) return error;
+  const text = hiding(values)(error.message);
+  return text === error.message ? error : CreelError.withText(error.code, text);
 }

@@ -10,12 +10,14 @@ import type {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { withoutValues } from "@creel/shared/kinds/stack-env";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { ControllerContext } from "../../controllers/controller.ts";
 import { isDown, type StoreView } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
 import { requireConfig } from "../settings.ts";
 import { doStep } from "../steps.ts";
+import { valuesOfOperation } from "./hidden-values.ts";
 
 /** A creeld or an engine that restarts is back within these attempts. */
 const ATTEMPTS = 8;
@@ -110,7 +112,7 @@ export class Work {
 
   /** Has a node do a step, once. `repository`: instead of the cluster's. */
   async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
-    const { id, meta } = this.operation;
+    const { id, meta, volumes } = this.operation;
     const node = this.view.node(nodeId);
     if (isDown(node))
       throw new CreelError("operation_failed", { message: `${nodeName(this.view, nodeId)} is down` });
@@ -126,7 +128,9 @@ export class Work {
     return await doStep(this.peers, node!, step, {
       signal: this.signal,
       onProgress: (text) => this.#report(text),
-    });
+    }).catch((error: unknown) =>
+      Promise.reject(withoutValues(error, valuesOfOperation(this.view, { volumes }))),
+    );
   }
 
   /** Repeats `work` after failures that may pass, such as a lost connection. */
