@@ -42,7 +42,7 @@ export function suitableRuleOf(spec: ServiceSpec): ScalingRule | undefined {
   const volume = dataMounts(spec).find(({ readOnly }) => !readOnly);
   if (volume && rule.max > 1)
     throw refusal(
-      `keeps data in volume ${volume.source}, so it scales between 0 and 1 at most, not up to ${rule.max}. If the volume is only a cache, give the service the label creel.volumes=anywhere`,
+      `keeps the data of ${volume.target} in volume ${volume.source}, so it scales between 0 and 1 at most, not up to ${rule.max}. If the volume is only a cache, give the service the label creel.volumes=anywhere`,
     );
   if (rule.max > 1 && spec.task.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS]))
     throw refusal("has a MAC address, which only one task can have, so it scales between 0 and 1 at most");

@@ -7,7 +7,7 @@ import { type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { newCause } from "../causes/format.ts";
 import { loadText, rounded, scaleCauseText } from "../causes/scaling.ts";
 import { isAsleep, type StoreView, servingTasks, stackOf } from "../store/mod.ts";
-import { isChanging, unplacedReplicas } from "./give-way.ts";
+import { hasFailedSpec, isChanging, unplacedReplicas } from "./give-way.ts";
 import { targetCores } from "./load/readings.ts";
 import { mayScale, type Scaled, scaledOf, scaledServices } from "./replicas.ts";
 
@@ -95,5 +95,6 @@ function ruleText(view: StoreView, { service, rule, replicas }: Scaled): string 
   const text = `it scales between ${rule.min} and ${rule.max} replicas, one for each ${targets.join(" or ")}`;
   if (!mayScale(view)) return `${text}; not before all nodes are upgraded`;
   if (isChanging(view, service)) return `${text}; not while it is updated`;
+  if (hasFailedSpec(service)) return `${text}; it gets no more while its update is paused`;
   return unplacedReplicas(view, service) > 0 ? `${text}; it gets no more while some have no room` : text;
 }

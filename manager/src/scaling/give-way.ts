@@ -20,6 +20,11 @@ export function isChanging(view: StoreView, service: Service): boolean {
   return step?.state === "due" || step?.state === "applied" || step?.state === "running";
 }
 
+/** Whether new replicas would get a spec with which an update has failed. */
+export function hasFailedSpec({ updateStatus }: Service): boolean {
+  return updateStatus?.state === "paused" && !updateStatus.restart;
+}
+
 /** How many of a service's replicas have never had a node, as none has room. */
 export function unplacedReplicas(view: StoreView, service: Service): number {
   const unplaced = [...slotsOf(view, service).values()].filter(

@@ -234,6 +234,15 @@ describe("a service that scales by its load", function () {
       assert.equal(sim.images("worker"), Array(6).fill(image).join(" "));
     });
 
+  it("gets no more replicas of a version whose update has failed", async () => {
+    const sim = await busy();
+    sim.update({ ...sim.worker.spec, task: service("", "broken:1").spec.task }, "kept");
+    sim.queue = 1_000;
+    await sim.pass(120_000);
+    assert.deepEqual([sim.worker.updateStatus?.state, sim.replicas], ["paused", 7]);
+    assert.match(sim.why, /no more while its update is paused/);
+  });
+
   it("gets no more replicas while none is ready", async () => {
     const sim = new Scaling();
     sim.queue = 5_000;

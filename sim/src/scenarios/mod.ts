@@ -2,6 +2,7 @@ import { demotedWhilePartitioned } from "./demoted-while-partitioned.ts";
 import { eachTimeRunsOnce } from "./each-time-runs-once.ts";
 import { endedTasksDoNotCount } from "./ended-tasks-do-not-count.ts";
 import { firstManagerReturns } from "./first-manager-returns.ts";
+import { followsItsLoad } from "./follows-its-load.ts";
 import { followsLabels } from "./follows-labels.ts";
 import { leadersRetire } from "./leaders-retire.ts";
 import { messagesOutOfOrder } from "./messages-out-of-order.ts";
@@ -20,5 +21,6 @@ export const scenarios: Scenario[] = [
   eachTimeRunsOnce,
   leadersRetire,
   spreadsAfterReboot,
+  followsItsLoad,
   ...partialFaults,
 ];

@@ -1,3 +1,4 @@
+import { SCALE_LABEL } from "@creel/shared/scale-labels";
 import { labelsFor } from "@creel/shared/service-facts";
 import { dependenciesOf } from "../dependencies.ts";
 import type { Model } from "../model.ts";
@@ -44,6 +45,7 @@ export function runsOnce(key: string, model: Model): "yes" | "maybe" | "no" {
     conditions.length === 0 &&
     !deploy?.restart_policy &&
     !deploy?.mode &&
+    !allLabels.some((label) => label.startsWith(SCALE_LABEL)) &&
     (deploy?.replicas ?? scale ?? 1) === 1;
   if (isCertain) return "yes";
   return restart === "no" && isAlone && !isServer ? "maybe" : "no";

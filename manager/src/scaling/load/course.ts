@@ -4,7 +4,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { MissingLoad, Shortage } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { floorOf, type ScalingRule } from "@creel/shared/scale-labels";
 import type { StoreView } from "../../store/mod.ts";
-import { isChanging, unplacedReplicas } from "../give-way.ts";
+import { hasFailedSpec, isChanging, unplacedReplicas } from "../give-way.ts";
 import { noteScaling, type Scaled, setReplicas } from "../replicas.ts";
 import { decide, NOTHING_SEEN, type Seen, type Standing, see, usualNeed } from "./decide.ts";
 import type { Outcome } from "./readings.ts";
@@ -55,8 +55,11 @@ export function advance(
     reading.loads.length === 0 || isChanging(view, service)
       ? undefined
       : decide(seen, standingOf(scaled), now);
-  const hasNoRoom = decision && decision.replicas > replicas && unplacedReplicas(view, service) > 0;
-  if (decision && !hasNoRoom)
+  const cannotGrow =
+    decision &&
+    decision.replicas > replicas &&
+    (hasFailedSpec(service) || unplacedReplicas(view, service) > 0);
+  if (decision && !cannotGrow)
     return { course, action: setReplicas(scaled, decision.replicas, decision, now) };
 
   const lasting = (since: Millis | undefined): since is Millis =>
