@@ -2,11 +2,9 @@ import { isCreelError, type Millis, minOf } from "@creel/shared";
 import { humanDuration } from "@creel/shared/duration";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
-import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
-import { type ChangeSet, changesOf, type StoreView } from "../../store/mod.ts";
+import type { ChangeSet, StoreView } from "../../store/mod.ts";
 import type { Activity, ProxyActivity } from "../activity.ts";
 import { DOZE_MS } from "./loop.ts";
 import { Needs } from "./needs.ts";
@@ -36,13 +34,8 @@ export class IdleWatch implements Controller {
 
   concerns(changes: ChangeSet): boolean {
     if (changes.services.size + changes.nodes.size > 0) return true;
-    if (!this.#hasSleepers) return false;
-    const others = [
-      changesOf(SLEEPS, changes),
-      changesOf(DEPLOYMENTS, changes),
-      changesOf(OPERATIONS, changes),
-    ];
-    return changes.tasks.size > 0 || others.some(({ length }) => length > 0);
+    // deployments, probations, operations on volumes and other sleeps are all among the objects
+    return this.#hasSleepers && changes.tasks.size + changes.objects.size > 0;
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
