@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import { type Clock, createLogger } from "@creel/shared";
 import { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
 import { Fence } from "../src/fence.ts";
 import { EngineCalls } from "../src/tasks/engine-calls.ts";
@@ -48,6 +49,17 @@ describe("the check of a member", () => {
     engine.exec = async () => ({ exitCode: 22, output: "" });
     await pass(1_000);
     assert.equal(told.at(-1), 22);
+  });
+
+  it("tells nothing while the container is paused, and else that it cannot be started", async () => {
+    const { engine, told, pass } = watch();
+    engine.records.set("c", Container.fromPartial({ state: { status: "paused" } }));
+    engine.exec = () => Promise.reject(new Error("refused"));
+    await pass(3_000);
+    assert.deepEqual(new Set(told), new Set([0]));
+    engine.records.set("c", Container.fromPartial({ state: { status: "running" } }));
+    await pass(1_000);
+    assert.equal(told.at(-1), CHECK_FAILURES.notStarted);
   });
 
   it("fails when it hangs, and does not pile up", async () => {

@@ -1,7 +1,13 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
 import { memberNames } from "../loops/member-turns.ts";
-import { acceptsTraffic, addressedTasks, hasMemberCheck, type StoreView } from "../store/mod.ts";
+import {
+  acceptsTraffic,
+  addressedTasks,
+  hasMemberCheck,
+  type StoreView,
+  wantedReplicas,
+} from "../store/mod.ts";
 
 const RESULTS: Record<number, string> = {
   [CHECK_FAILURES.timeout]: "does not end in time",
@@ -13,9 +19,9 @@ const MAX_RESULTS = 5;
 
 /** Whether the service is to have members, and its check gives the address to none of them. */
 export function lacksAddress(view: StoreView, service: Service): boolean {
-  const { mode } = service.spec;
-  const replicas = mode?.$case === "replicated" ? mode.value.replicas : 0;
-  return hasMemberCheck(service) && replicas > 0 && addressedTasks(view, service).length === 0;
+  return (
+    hasMemberCheck(service) && wantedReplicas(view, service) > 0 && addressedTasks(view, service).length === 0
+  );
 }
 
 /** How the checks of the healthy members end, a line for each result. */

@@ -16,6 +16,7 @@ import {
   isWanted,
   type StoreView,
   type TaskRecord,
+  wantedReplicas,
 } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 
@@ -53,8 +54,7 @@ export function rosterOf(view: StoreView, service: Service): Roster {
 function readRoster(view: StoreView, service: Service): Roster {
   const tasks = view.recordsOfService(service.id);
   const healthy = tasks.filter((task) => acceptsTraffic(task) && isReady(view.node(task.nodeId)));
-  const { mode } = service.spec;
-  const replicas = mode?.$case === "replicated" ? mode.value.replicas : 0;
+  const replicas = wantedReplicas(view, service);
   const slots = new Set(tasks.filter(isWanted).map(({ slot }) => slot));
   // a slot is empty until its next task is created, or for good if the restart policy says so
   for (const { slot, desiredState } of tasks)

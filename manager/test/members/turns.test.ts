@@ -4,6 +4,7 @@ import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { moveOf } from "../../src/backups/requests.ts";
+import { withdraw } from "../../src/loops/updater/failures.ts";
 import { memberFindings } from "../../src/members/describe.ts";
 import { serviceVerdicts } from "../../src/status/verdicts.ts";
 import { isLive } from "../../src/store/mod.ts";
@@ -94,6 +95,17 @@ describe("members take turns", () => {
     assert.deepEqual(
       tasks.map(({ spec, state }) => [spec.container.image, state]),
       Array(3).fill(["db:2", TaskState.TASK_STATE_STARTING]),
+    );
+  });
+
+  it("a probation that fails does not withdraw the members that it has updated", () => {
+    const sim = new MemberSim();
+    sim.deploy({ image: "db:2" });
+    for (let i = 0; i < 100 && images(sim).join() !== "db:1,db:2,db:2"; i++) sim.run(500);
+    assert.deepEqual(images(sim), ["db:1", "db:2", "db:2"]);
+    assert.deepEqual(
+      sim.view.services().flatMap((service) => withdraw(sim.view, service, "all")),
+      [],
     );
   });
 

@@ -47,13 +47,18 @@ export async function watchMember(
     }
   }
 
+  const isPaused = async (): Promise<boolean> =>
+    (await calls.insist("inspect", containerId, () => engine.inspectContainer(containerId)))?.state.status ===
+    "paused";
+
   while (!stopped.aborted) {
-    // while the engine restarts, the last result stands
-    const exit = await calls.retry(run).catch((error: unknown) => {
+    // the last result stands while the engine restarts, and while a backup pauses the container
+    const exit = await calls.retry(run).catch(async (error: unknown) => {
+      if (await isPaused()) return undefined;
       logger.debug({ container: containerId, error: messageOf(error) }, "could not run a member's check");
       return CHECK_FAILURES.notStarted;
     });
-    tellUnlessStopped(exit);
+    if (exit !== undefined) tellUnlessStopped(exit);
     await sleep(clock, PAUSE_MS, stopped);
   }
 }

@@ -8,6 +8,7 @@ import { restartConditionOf } from "@creel/shared/stack";
 import {
   errorCodeOf,
   hasFailed,
+  hasMembers,
   isLive,
   type StoreView,
   servingTasks,
@@ -54,6 +55,8 @@ export function faultOf(view: StoreView, probation: Probation | undefined): Requ
 
 /** Stops new tasks, provided that old ones serve: all, or only those that have not passed the comparison. */
 export function withdraw(view: StoreView, service: Service, which: "all" | "withheld"): Action[] {
+  // they would be missing together; the rollback takes them in turns
+  if (hasMembers(service)) return [];
   const serving = new Set(servingTasks(view, service));
   const isNew = (task: TaskRecord) => task.specVersion === service.specVersion;
   if ([...serving].every(isNew)) return [];
