@@ -123,7 +123,14 @@ export interface ClusterBackend {
 export interface ManagerBackend
   extends Pick<
     Manager,
-    "features" | "why" | "stuck" | "managerStatus" | "taskLogs" | "connectToTask" | "connectToVolume"
+    | "features"
+    | "why"
+    | "stuck"
+    | "managerStatus"
+    | "taskLogs"
+    | "searchLogs"
+    | "connectToTask"
+    | "connectToVolume"
   > {
   monitor: Pick<Monitor, "status" | "watch" | "verdicts" | "stats" | "history">;
   /** Applies `change` to a copy of the cluster's state and returns what it would do. */

@@ -5,8 +5,10 @@ import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "nats";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import type { Bench } from "./bench.ts";
+import { withCleanup } from "./cleanup.ts";
 import { poll, tasksOf } from "./cluster.ts";
 import { folder, startCreel } from "./creel.ts";
+import { searchKeptLogs } from "./kept-logs.ts";
 import { buildLoad, loadImage } from "./load.ts";
 import { type Measure, measure } from "./measure.ts";
 import { cpuWithChildrenOf, processesOf } from "./processes.ts";
@@ -73,12 +75,13 @@ async function subscribe(server: string, counter: Counter): Promise<() => Promis
   return () => connection.close();
 }
 
-/** What publishing and following logs costs. */
+/** What publishing, following and searching logs costs. */
 export const logs: Bench = {
   peers: [],
-  needs: ["nats-server"],
+  needs: ["nats-server", "busybox", "zstd"],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
+    const searches = await withCleanup((own) => searchKeptLogs({ cleanup: own, rounds, log }));
     const dir = folder(cleanup);
     const config = join(dir, "daemon.json");
     writeFileSync(config, "{}");
@@ -184,6 +187,7 @@ export const logs: Bench = {
         cpu.published,
         { name: "json-file alone", samples: cpu.alone },
       ),
+      ...searches,
     ];
   },
 };

@@ -24,6 +24,7 @@ const PACKAGES = {
   rsync: "rsync",
   sshd: "openssh-server",
   busybox: "busybox-static",
+  zstd: "zstd",
 } as const;
 
 /**

@@ -42,6 +42,8 @@ const KEYS: Record<string, { option: string; kind: Kind }> = {
   "dns-opts": { option: "dnsOpt", kind: "strings" },
   "dns-search": { option: "dnsSearch", kind: "strings" },
   "no-new-privileges": { option: "noNewPrivileges", kind: "boolean" },
+  "kept-logs-days": { option: "keptLogsDays", kind: "number" },
+  "kept-logs-size": { option: "keptLogsSize", kind: "string" },
   labels: { option: "label", kind: "strings" },
   "node-generic-resources": { option: "nodeGenericResource", kind: "strings" },
   "storage-driver": { option: "storageDriver", kind: "string" },

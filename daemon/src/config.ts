@@ -141,6 +141,11 @@ function command(version: string): Command {
       "--insecure-tcp",
       "allow tcp:// without client certificates: everybody who can connect gets root access",
     )
+    .option("--kept-logs-days <days>", "how long the logs of removed tasks are kept (default: 14)", count)
+    .option(
+      "--kept-logs-size <bytes>",
+      "room for the logs of removed tasks, such as 5g; 0 keeps none (default: 1g, at most 5% of the disk)",
+    )
     .option("--label <name=value>", "label of this node's engine (can be repeated)", collect)
     .option("--log-driver <name>", "default log driver of containers (default: json-file)")
     .addOption(
@@ -240,11 +245,16 @@ function metricsAddress(address: string): string {
   return address;
 }
 
-function cacheSize(text: string | undefined): number | undefined {
+function sizeOf(key: string, text: string | undefined, zero: string): number | undefined {
   if (text === undefined) return undefined;
   const bytes = sizeInBytes(text);
   if (bytes !== undefined && Number.isSafeInteger(bytes) && bytes >= 0) return bytes;
-  throw invalid(`invalid build-cache-size ${text}: use a number and a unit, such as 20g, or 0 for no limit`);
+  throw invalid(`invalid ${key} ${text}: use a number and a unit, such as 20g, or 0 ${zero}`);
+}
+
+function keptLogsDays(days: number | undefined): number | undefined {
+  if (days === undefined || (Number.isInteger(days) && days >= 0 && days <= 36_500)) return days;
+  throw invalid(`invalid kept-logs-days ${days}: use a whole number from 0 to 36500`);
 }
 
 function busOf(urls: string, options: string[]): BusOptions | undefined {
@@ -282,7 +292,9 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     init: Boolean(given.init),
     logDriver: text("logDriver", ""),
     logOpts: (given.logOpt as string[] | undefined) ?? [],
-    buildCacheSize: cacheSize(given.buildCacheSize as string | undefined),
+    buildCacheSize: sizeOf("build-cache-size", given.buildCacheSize as string | undefined, "for no limit"),
+    keptLogsSize: sizeOf("kept-logs-size", given.keptLogsSize as string | undefined, "to keep none"),
+    keptLogsDays: keptLogsDays(given.keptLogsDays as number | undefined),
     usernsRemap: text("usernsRemap", ""),
     bridges: bridgeSettings(given),
     tls: Boolean(given.tls) || Boolean(given.tlsverify),

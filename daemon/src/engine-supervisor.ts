@@ -50,6 +50,9 @@ export interface EngineOptions {
   logOpts: string[];
   /** The bytes that the build cache keeps, 0 for all; undefined: the engine's default. */
   buildCacheSize: number | undefined;
+  /** The limits of the logs of removed tasks, in bytes and days; undefined: the engine's default. */
+  keptLogsSize?: number | undefined;
+  keptLogsDays?: number | undefined;
   /** The user whose subordinate ids containers use, "USER[:GROUP]" or "default"; empty: no remapping. */
   usernsRemap: string;
   bridges?: BridgeSettings;
@@ -170,6 +173,7 @@ export class EngineSupervisor {
   #arguments(): string[] {
     const { socket, dataRoot, execRoot, cgroupParent, storageDriver } = this.#options;
     const { runtimes, defaultRuntime, init, usernsRemap, logDriver, logOpts, buildCacheSize } = this.#options;
+    const { keptLogsSize, keptLogsDays } = this.#options;
     return [
       ["--data-root", dataRoot],
       ["--exec-root", execRoot],
@@ -185,6 +189,8 @@ export class EngineSupervisor {
       logDriver === "" ? [] : ["--log-driver", logDriver],
       ...logOpts.map((option) => ["--log-opt", option]),
       buildCacheSize === undefined ? [] : ["--build-cache-size", String(buildCacheSize)],
+      keptLogsSize === undefined ? [] : ["--kept-logs-size", String(keptLogsSize)],
+      keptLogsDays === undefined ? [] : ["--kept-logs-days", String(keptLogsDays)],
       usernsRemap === "" ? [] : ["--userns-remap", usernsRemap],
       this.#options.bridges?.flags ?? [],
     ].flat();

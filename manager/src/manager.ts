@@ -2,6 +2,7 @@ import type { Duplex } from "node:stream";
 import { CreelError, messageOf, type Plan, Semaphore, type Why, withTimeout } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { FEATURES, RoutingTable, type Served, serveFeatures } from "./all-features.ts";
@@ -13,7 +14,7 @@ import type { ManagerParts } from "./feature.ts";
 import { imageNodes } from "./grpc/image-nodes.ts";
 import { addServices } from "./grpc/services.ts";
 import { connectToApi, connectToTask } from "./grpc/task-connection.ts";
-import { taskLogs } from "./grpc/task-logs.ts";
+import { searchLogs, taskLogs } from "./grpc/task-logs.ts";
 import { leaveRaftGroup, transferLeadership } from "./membership/leave.ts";
 import { MembershipReconciler } from "./membership/reconciler.ts";
 import { RemovalCheck } from "./membership/removal-check.ts";
@@ -272,6 +273,11 @@ export class Manager {
   /** Streams the log of a task from its node until `signal` aborts. */
   taskLogs(request: TaskLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array; raw: boolean }> {
     return taskLogs(request, this.view(), this.#options.identity, signal);
+  }
+
+  /** Streams the logs that a node has of several tasks, also of removed ones, until `signal` aborts. */
+  searchLogs(request: SearchLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array }> {
+    return searchLogs(request, this.view(), this.#options.identity, signal);
   }
 
   /** Connects to the REST API of a node, limited to a container that has only this volume. */

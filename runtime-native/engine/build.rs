@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Messages that are also saved on disk, as JSON.
-const STORED: [&str; 23] = [
+const STORED: [&str; 24] = [
     "Plugin",
     "PluginProcess",
     "Volume",
@@ -23,6 +23,7 @@ const STORED: [&str; 23] = [
     "PortBinding",
     "Dns",
     "LogConfig",
+    "LogOwner",
     "RestartPolicy",
     "Healthcheck",
     "ConsoleSize",

@@ -21,6 +21,7 @@ import { httpRouteHandlers } from "./http-routes.ts";
 import { imageArchiveHandlers } from "./image-archives.ts";
 import { imageHandlers } from "./images.ts";
 import { jobHandlers } from "./jobs.ts";
+import { logHandlers } from "./logs.ts";
 import { networkHandlers } from "./networks.ts";
 import { nodeHandlers } from "./nodes.ts";
 import { planHandlers } from "./plan.ts";
@@ -77,6 +78,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   portForwardHandlers(rest, context);
   httpRouteHandlers(rest, context);
   serviceLogHandlers(rest, context);
+  logHandlers(rest, context);
   jobHandlers(rest, context);
   taskHandlers(rest, context);
   taskConnectionHandlers(rest, context);

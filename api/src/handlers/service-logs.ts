@@ -1,6 +1,5 @@
 import { messageOf, sleep } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import { hiding, valuesInUse } from "@creel/shared/kinds/stack-env";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -12,9 +11,9 @@ import { disconnectSignal, MULTIPLEXED_STREAM, openStream, RAW_STREAM, write } f
 import { isBefore, versionOf } from "../http/version.ts";
 import { findService, findTask } from "../map/find.ts";
 import { logsRequest } from "../map/logs.ts";
-import { render } from "../service-logs/lines.ts";
+import { render, taskDetails } from "../service-logs/lines.ts";
 import { LogMerger } from "../service-logs/merge.ts";
-import { TaskLogs } from "../service-logs/read.ts";
+import { hasLogs, TaskLogs } from "../service-logs/read.ts";
 
 /** How often new tasks are looked for while following. */
 const POLL_INTERVAL_MS = 1000;
@@ -93,7 +92,7 @@ async function findTasks(
     for (const task of latest) {
       if (started.has(task.id) || !hasLogs(task)) continue;
       started.add(task.id);
-      const source = merger.add(options.details ? detailsOf(task) : "");
+      const source = merger.add(options.details ? taskDetails(task) : "");
       logs
         .copy(task, tail, source)
         .catch((error: unknown) =>
@@ -106,19 +105,4 @@ async function findTasks(
     tail = -1;
     await sleep(context.clock, POLL_INTERVAL_MS, signal);
   }
-}
-
-/** Whether the task has, or had, a container. */
-function hasLogs(task: Task): boolean {
-  const state = task.status?.state ?? TaskState.TASK_STATE_NEW;
-  return task.nodeId !== "" && state >= TaskState.TASK_STATE_STARTING && state <= TaskState.TASK_STATE_FAILED;
-}
-
-/** The details by which clients identify the task of each line. */
-function detailsOf(task: Task): string {
-  return [
-    `com.docker.swarm.node.id=${encodeURIComponent(task.nodeId)}`,
-    `com.docker.swarm.service.id=${encodeURIComponent(task.serviceId)}`,
-    `com.docker.swarm.task.id=${encodeURIComponent(task.id)}`,
-  ].join(",");
 }

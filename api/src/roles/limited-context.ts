@@ -12,6 +12,7 @@ import { takeImageName } from "./images.ts";
 import { limitedJob, limitedWhy } from "./limited-causes.ts";
 import { limitedControl } from "./limited-control.ts";
 import { limitedEngine } from "./limited-engine.ts";
+import { limitedSelectors } from "./limited-logs.ts";
 import { limitedMonitor } from "./limited-monitor.ts";
 import { limitedRoutes } from "./limited-routes.ts";
 import { limitedVolumes } from "./limited-volumes.ts";
@@ -82,6 +83,8 @@ function limitedCluster(
             checkLogs(scope, scope.view.task(request.taskId)?.serviceId);
             return manager.taskLogs(request, signal);
           },
+          searchLogs: (request, signal) =>
+            manager.searchLogs({ ...request, selectors: limitedSelectors(scope, request.selectors) }, signal),
           connectToTask(id) {
             checkEnter(scope, id);
             return manager.connectToTask(id);

@@ -1,8 +1,14 @@
+import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { frame } from "../http/stdcopy.ts";
 import { type LogEntry, LogEntryReader, nanosOf } from "./entries.ts";
 
 /** One line of a task's output. */
-export type LogLine = LogEntry;
+export interface LogLine extends LogEntry {
+  /** Whose it is, if its source has the lines of several tasks. */
+  task?: { taskId: string; details: string };
+  /** Whether it is one of the last lines, whose number its node has announced. */
+  isCounted?: boolean;
+}
 
 /** Longer lines are split. */
 const MAX_LINE = 1 << 20;
@@ -51,6 +57,21 @@ export function render(line: LogLine, details: string, timestamps: boolean, tty:
   const head = `${timestamps ? `${line.time} ` : ""}${details === "" ? "" : `${details} `}`;
   const text = head === "" ? line.text : Buffer.concat([Buffer.from(head), line.text]);
   return tty ? text : frame(line.stream, text);
+}
+
+/** The details by which clients identify the task of a line; with its `name` they need not look it up. */
+export function taskDetails(task: Pick<Task, "id" | "nodeId" | "serviceId">, name?: string): string {
+  return [
+    `com.docker.swarm.node.id=${encodeURIComponent(task.nodeId)}`,
+    `com.docker.swarm.service.id=${encodeURIComponent(task.serviceId)}`,
+    `com.docker.swarm.task.id=${encodeURIComponent(task.id)}`,
+    ...(name === undefined ? [] : [`com.docker.swarm.task.name=${encodeURIComponent(name)}`]),
+  ].join(",");
+}
+
+/** The time of a line, from milliseconds since the epoch. */
+export function timeAt(millis: number): string {
+  return new Date(millis).toISOString().replace("Z", "000000Z");
 }
 
 /** The nanosecond after a line's time. */

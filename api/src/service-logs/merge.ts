@@ -10,7 +10,7 @@ const QUIET = 300;
 /** The same for a source that is new: it may have many lines. */
 const QUIET_AT_FIRST = 1000;
 
-/** The lines of one task that have not been sent yet. */
+/** The lines of one task or node that have not been sent yet. */
 export class LogSource {
   readonly details: string;
   readonly #lines: LogLine[] = [];
@@ -18,6 +18,7 @@ export class LogSource {
   #at = 0;
   #bytes = 0;
   #ended = false;
+  #catchesUp = false;
   /** Since when it has had no line. */
   #quietSince: number;
   #taken: () => void = () => {};
@@ -46,6 +47,12 @@ export class LogSource {
       });
   }
 
+  /** While a source catches up with the present, others wait for it however long it is quiet. */
+  catchUp(does: boolean): void {
+    this.#catchesUp = does;
+    this.#changed();
+  }
+
   /** Others no longer wait for this source until it has lines again. */
   away(): void {
     this.#quietSince = 0;
@@ -65,7 +72,7 @@ export class LogSource {
   /** Whether the next line of this source may be older than those of the others. */
   holdsBack(now: number, follow: boolean): boolean {
     if (this.head || this.#ended) return false;
-    return !follow || now - this.#quietSince < QUIET;
+    return !follow || this.#catchesUp || now - this.#quietSince < QUIET;
   }
 
   take(now: number): LogLine {

@@ -4,20 +4,28 @@ import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { ApiContext } from "../context.ts";
-import { after, type LogLine, LogLineReader } from "./lines.ts";
+import { after, type LogLine, LogLineReader, timeAt } from "./lines.ts";
 import type { LogSource } from "./merge.ts";
 
 /** How long to wait before a log that is followed is read on after an interruption, in milliseconds. */
 const RETRY = 1000;
 
+type Context = Pick<ApiContext, "clock" | "cluster" | "logger">;
+
+/** Whether the task has, or had, a container. */
+export function hasLogs(task: Task): boolean {
+  const state = task.status?.state ?? TaskState.TASK_STATE_NEW;
+  return task.nodeId !== "" && state >= TaskState.TASK_STATE_STARTING && state <= TaskState.TASK_STATE_FAILED;
+}
+
 /** Reads logs of tasks, and reports each node that cannot be reached once. */
 export class TaskLogs {
-  readonly #context: ApiContext;
+  readonly #context: Context;
   readonly #options: LogsRequest;
   readonly #signal: AbortSignal;
   readonly #missing = new Set<string>();
 
-  constructor(context: ApiContext, options: LogsRequest, signal: AbortSignal) {
+  constructor(context: Context, options: LogsRequest, signal: AbortSignal) {
     this.#context = context;
     this.#options = options;
     this.#signal = signal;
@@ -58,8 +66,7 @@ export class TaskLogs {
       if (!this.#missing.has(task.nodeId)) {
         this.#missing.add(task.nodeId);
         const text = await this.#notice(task, error);
-        const time = new Date(clock.now()).toISOString().replace("Z", "000000Z");
-        await source.push([{ time, stream: 2, text: Buffer.from(text) }], clock.now());
+        await source.push([{ time: timeAt(clock.now()), stream: 2, text: Buffer.from(text) }], clock.now());
       }
     }
     await push([...reader.rest()]);

@@ -1,33 +1,34 @@
 import { Writable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
 import { setTimeout as delay } from "node:timers/promises";
-import type { LogBatch } from "@creel/shared/api/dashboard";
+import { LOG_TAIL, type LogBatch } from "@creel/shared/api/dashboard";
 import { printable } from "../output/printable.ts";
 import type { Client } from "../rest/client.ts";
 import { demultiplex } from "../rest/frames.ts";
+import { dockerLogs, parseDetails, searchLogs, splitTaskName } from "../rest/logs.ts";
 
 const BATCH_MS = 250;
 /** Of a batch; the oldest are left out. */
 const MAX_LINES = 500;
 const MAX_LENGTH = 4_000;
-/** Of each task's earlier lines, so many are shown, or searched. */
-const TAIL = 200;
-const SEARCHED_TAIL = 10_000;
-const LINE = /^(\S+) (?:\S*com\.docker\.swarm\.task\.id=(\w+)\S* )?(.*)$/s;
+const LINE = /^(\S+) (\S*) ?(.*)$/s;
 
 /** Whose log is wanted. */
 export interface LogQuery {
-  kind: "service" | "task";
+  /** Of a service or a task. */
   id: string;
   /** The name of the service. */
   service: string;
-  /** Only lines that contain this text, in any case. */
+  /** Only lines that contain this text, in any case, or that match a `/pattern/`. */
   search: string;
+  /** Only lines between these times. */
+  since?: string;
+  until?: string;
 }
 
 interface RawLine {
   time: string;
-  taskId: string;
+  details: string;
   text: string;
   stderr: boolean;
 }
@@ -38,16 +39,12 @@ export async function* followLog(
   query: LogQuery,
   signal: AbortSignal,
 ): AsyncGenerator<LogBatch> {
-  const search = query.search.toLowerCase();
-  const tail = String(search === "" ? TAIL : SEARCHED_TAIL);
-  const stream = await client.open(
-    query.kind === "service" ? "GET /services/:id/logs" : "GET /tasks/:id/logs",
-    {
-      params: { id: query.id },
-      query: { stdout: true, stderr: true, follow: true, timestamps: true, details: true, tail },
-      signal,
-    },
-  );
+  const { id, since, until } = query;
+  const flags = { stdout: true, stderr: true, follow: true, timestamps: true, details: true };
+  const wanted = { ...flags, tail: String(LOG_TAIL), since, until, grep: patternOf(query.search) };
+  const stream =
+    (await searchLogs(client, { ...wanted, service: [id] }, signal)) ??
+    (await dockerLogs(client, id, wanted, signal));
   let [lines, skipped]: [RawLine[], number] = [[], 0];
   const trim = () => {
     skipped += Math.max(0, lines.length - MAX_LINES);
@@ -55,9 +52,9 @@ export async function* followLog(
   };
   const sink = (stderr: boolean) =>
     splitLines((line) => {
-      const [, time, taskId = "", text = ""] = LINE.exec(line) ?? [];
-      if (time === undefined || !text.toLowerCase().includes(search)) return;
-      lines.push({ time, taskId, text: text.slice(0, MAX_LENGTH), stderr });
+      const [, time, details = "", text = ""] = LINE.exec(line) ?? [];
+      if (time === undefined) return;
+      lines.push({ time, details, text: text.slice(0, MAX_LENGTH), stderr });
       if (lines.length >= 2 * MAX_LINES) trim();
     });
   const copy = async () => {
@@ -79,9 +76,9 @@ export async function* followLog(
       const [batch, Skipped] = [lines, skipped];
       [lines, skipped] = [[], 0];
       if (batch.length === 0 && !first) continue;
-      const named = batch.map(async ({ time, taskId, text, stderr }) => ({
+      const named = batch.map(async ({ time, details, text, stderr }) => ({
         Time: time,
-        Source: taskId && (await nameOf(taskId)),
+        Source: await nameOf(details),
         Text: printable(text),
         Stderr: stderr,
       }));
@@ -91,6 +88,13 @@ export async function* followLog(
     stream.destroy();
   }
   if (ended?.error && !signal.aborted) throw ended.error;
+}
+
+function patternOf(search: string): string {
+  if (search === "") return "";
+  const [, pattern, flag] = /^\/(.+)\/(i?)$/s.exec(search) ?? [];
+  if (pattern === undefined) return `(?i)${search.replace(/[\\^$.|?*+()[\]{}]/g, "\\$&")}`;
+  return flag ? `(?i)${pattern}` : pattern;
 }
 
 function splitLines(onLine: (line: string) => void): Writable {
@@ -106,15 +110,18 @@ function splitLines(onLine: (line: string) => void): Writable {
   });
 }
 
-/** Names tasks by their slots; those of a global service, and those that are gone, by their ids. */
-function taskNames(client: Client, service: string): (id: string) => Promise<string> {
+/** Names tasks by their slots; those of a global service by their ids. Only older managers do not send the names. */
+function taskNames(client: Client, service: string): (details: string) => Promise<string> {
   const known = new Map<string, Promise<string>>();
   const lookUp = async (id: string) => {
     // a task that is gone is named by its id
     const task = await client.call("GET /tasks/:id", { params: { id } }).catch(() => undefined);
     return `${service}.${task?.Slot || id.slice(0, 6)}`;
   };
-  return (id) => {
+  return async (details) => {
+    const { taskId: id, taskName } = parseDetails(details);
+    if (id === undefined) return "";
+    if (taskName !== undefined) return `${service}.${splitTaskName(taskName).slot ?? id.slice(0, 6)}`;
     if (!known.has(id)) known.set(id, lookUp(id));
     return known.get(id)!;
   };

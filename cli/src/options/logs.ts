@@ -9,6 +9,7 @@ export interface LogOptions {
   tail: string;
   since?: string;
   until?: string;
+  grep?: string;
 }
 
 /** Adds the options that the logs of containers and services share. */
@@ -19,6 +20,13 @@ export function logOptions(command: Command): Command {
     .option("-n, --tail <lines>", "number of lines to show from the end", "all")
     .option("--since <time>", "show lines since a time, or since a duration such as 10m")
     .option("--details", "show the attributes that the log driver has added");
+}
+
+/** Adds the options that only the logs of services have. */
+export function searchOptions(command: Command): Command {
+  return command
+    .option("--until <time>", "show lines until a time, or until a duration such as 10m")
+    .option("--grep <pattern>", "show lines of a service that match a regular expression; (?i) ignores case");
 }
 
 /** The API's query for these options. */

@@ -291,7 +291,11 @@ export class Member {
         logger,
         (id) => taskApi.open(id),
       ),
-      { logs: [NodeRole.NODE_ROLE_MANAGER], api: [NodeRole.NODE_ROLE_MANAGER] },
+      {
+        logs: [NodeRole.NODE_ROLE_MANAGER],
+        searchLogs: [NodeRole.NODE_ROLE_MANAGER],
+        api: [NodeRole.NODE_ROLE_MANAGER],
+      },
     );
     serveSecretDrivers(this.#server, engine, async () => {
       if (!this.#manager) throw new CreelError("worker_not_manager");

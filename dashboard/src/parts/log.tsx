@@ -1,7 +1,7 @@
-import type { LogBatch, LogLine } from "@creel/shared/api/dashboard";
+import { LOG_TAIL, type LogBatch, type LogLine } from "@creel/shared/api/dashboard";
 import { Component } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { parameter } from "../address.ts";
+import { parameter, setParameter } from "../address.ts";
 import { lines } from "../api.ts";
 import { lost } from "../cluster.ts";
 import { plural, timeOfDay } from "../format.ts";
@@ -14,9 +14,10 @@ const SOURCE_COLOURS = 6;
 
 type Entry = LogLine & { key: number };
 
-/** The live log of a service or task. The search is done before lines are left out, so it finds all of them. */
+/** The live log of a service or task, with the logs that the nodes keep. The nodes search, so that all lines are found. */
 export function Log({ kind, id, service }: { kind: "service" | "task"; id: string; service: string }) {
   const search = parameter("q");
+  const [since, until] = [parameter("since"), parameter("until")];
   const [entries, setEntries] = useState<Entry[]>();
   // while the user reads, the lines stand still
   const [held, setHeld] = useState<Entry[]>();
@@ -35,7 +36,7 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
       setHeld(undefined);
       for await (const { Skipped, Lines } of lines<LogBatch>(
         "/api/logs",
-        { kind, id, service, search },
+        { id, service, search, since, until },
         over.signal,
       ))
         add(
@@ -43,7 +44,7 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
             ? [remark(`${plural(Skipped, "line")} left out: there were too many`), ...Lines]
             : Lines,
         );
-      add([remark("The log has ended")]);
+      add([remark(until ? "No later lines in this period" : "The log has ended")]);
     };
     const timer = setTimeout(
       () => follow().catch((error: Error) => add([remark(error.message)])),
@@ -53,7 +54,7 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
       clearTimeout(timer);
       over.abort();
     };
-  }, [kind, id, search, isLost]);
+  }, [id, search, since, until, isLost]);
   useLayoutEffect(() => {
     if (!held && box.current) box.current.scrollTop = box.current.scrollHeight;
   }, [entries, held]);
@@ -62,9 +63,12 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
     if (scrollHeight - scrollTop - clientHeight > 40) setHeld(held ?? entries);
   };
   const shown = held ?? entries;
+  const first = shown?.find(({ Source }) => Source !== "");
   const tools = (
     <div class="tools">
       <Search label="Search the log" />
+      <Time name="since" label="From" />
+      <Time name="until" label="To" />
       <button type="button" onClick={() => setHeld(held ? undefined : (entries ?? []))}>
         {held ? "Follow" : "Pause"}
       </button>
@@ -81,6 +85,13 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
         tabIndex={0}
         onScroll={onScroll}
       >
+        {first && shown && shown.length >= LOG_TAIL && (
+          <p>
+            <button type="button" onClick={() => setParameter("until", first.Time)}>
+              Earlier lines
+            </button>
+          </p>
+        )}
         {shown?.map((entry) => (
           <Row key={entry.key} entry={entry} search={search} named={kind === "service"} />
         ))}
@@ -88,6 +99,33 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
       </div>
     </Card>
   );
+}
+
+/** A field for one end of the period. The address has the time in UTC, the field in the user's zone. */
+function Time({ name, label }: { name: "since" | "until"; label: string }) {
+  const time = new Date(parameter(name));
+  const local = new Date(time.getTime() - time.getTimezoneOffset() * 60_000);
+  const set = (text: string) => {
+    const chosen = new Date(text);
+    setParameter(name, Number.isNaN(chosen.getTime()) ? "" : chosen.toISOString());
+  };
+  return (
+    <label class="period">
+      {label}
+      <input
+        type="datetime-local"
+        value={Number.isNaN(local.getTime()) ? "" : local.toISOString().slice(0, 16)}
+        onChange={(event) => set(event.currentTarget.value)}
+      />
+    </label>
+  );
+}
+
+/** With the day, unless that is today. */
+function timeOfLine(time: string): string {
+  const date = new Date(time);
+  if (date.toDateString() === new Date().toDateString()) return timeOfDay(time);
+  return `${date.toLocaleDateString("en", { month: "short", day: "numeric" })} ${timeOfDay(time)}`;
 }
 
 interface RowProps {
@@ -109,7 +147,7 @@ class Row extends Component<RowProps> {
     const colour = [...Source].reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % SOURCE_COLOURS;
     return (
       <p class={Stderr ? "stderr" : undefined}>
-        <time dateTime={Time.replace(/(\.\d{3})\d*/, "$1")}>{timeOfDay(Time)}</time>
+        <time dateTime={Time.replace(/(\.\d{3})\d*/, "$1")}>{timeOfLine(Time)}</time>
         {named && <span class={`source c${colour}`}>{Source}</span>}
         {at < 0 ? (
           <span>{Text}</span>

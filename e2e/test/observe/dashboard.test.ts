@@ -150,6 +150,31 @@ describe("creel dashboard", function () {
     await page.locator(".log mark", { hasText: "needle" }).waitFor();
   });
 
+  it("searches the logs of removed tasks, by pattern and time", async () => {
+    const script = "seq 1 300; echo last night; sleep 1000";
+    await create("again", "busybox", "sh", "-c", script);
+    await until("its lines", async () => /last night/.test(await cli().ok("service", "logs", "again")));
+    await cli().ok("service", "rm", "again");
+    await create("again", "busybox", "sh", "-c", "echo this morning; sleep 1000");
+    const line = (text: string) => page.getByRole("log").getByText(text, { exact: true });
+    await view("services/again/logs");
+    await line("this morning").waitFor();
+    await line("last night").waitFor();
+    await page.getByRole("button", { name: "Earlier lines" }).click();
+    await line("1").waitFor();
+    await line("this morning").waitFor({ state: "detached" });
+    await page.getByLabel("To", { exact: true }).fill("");
+    await page.getByLabel("Search the log").fill("/^7$|morning/");
+    await line("this morning").waitFor();
+    await line("7").waitFor();
+    await line("17").waitFor({ state: "detached" });
+    await page.getByLabel("From").fill("2100-01-01T00:00");
+    await shows("No line has this text yet");
+    await page.getByLabel("Search the log").fill("/(/");
+    await shows(/invalid pattern '\(': unclosed group/);
+    await cli().ok("service", "rm", "again");
+  });
+
   it("says how many lines of a flood it leaves out", async () => {
     await create("flood", "busybox", "sh", "-c", "while :; do seq 1 10000; sleep 1; done");
     await view("services/flood/logs");

@@ -42,7 +42,7 @@ export interface World {
 }
 
 /** A manager and a worker, with the image `base`. */
-export function useWorld(options: Pick<LabOptions, "installation"> = {}): World {
+export function useWorld(options: Partial<Pick<LabOptions, "installation" | "managers">> = {}): World {
   const fixture = useLab({ nodes: 2, ...options });
   const dir = mkdtempSync(join(tmpdir(), "ce-owners-"));
   before(async () => {

@@ -1,10 +1,12 @@
 import { CreelError, createPromiseClient, type PromiseClient } from "@creel/shared";
 import {
+  type Chunk,
   NodeStreamsClient,
   type NodeStreamsServer,
   NodeStreamsService,
   type TaskLogsRequest,
 } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { connect, type IdentitySource } from "@creel/shared/tls";
 import type { StoreView } from "../store/mod.ts";
 import { nodeAddress } from "./addresses.ts";
@@ -22,14 +24,32 @@ export async function* taskLogs(
   const task = view.record(request.taskId);
   if (!task) throw new CreelError("no_such_task", { id: request.taskId });
   if (task.nodeId === "") return;
-  const node = view.node(task.nodeId);
+  yield* fromNode(task.nodeId, view, identity, (calls) => calls.logs(request, { signal }));
+}
+
+/** Streams the logs that the request's node has of several tasks, until `signal` aborts. */
+export function searchLogs(
+  request: SearchLogsRequest,
+  view: StoreView,
+  identity: IdentitySource,
+  signal: AbortSignal,
+): AsyncGenerator<Chunk> {
+  return fromNode(request.nodeId, view, identity, (calls) => calls.searchLogs(request, { signal }));
+}
+
+async function* fromNode(
+  nodeId: string,
+  view: StoreView,
+  identity: IdentitySource,
+  call: (calls: PromiseClient<NodeStreamsServer>) => AsyncIterable<Chunk>,
+): AsyncGenerator<Chunk> {
+  const node = view.node(nodeId);
   const addr = node ? nodeAddress(node) : "";
-  if (addr === "") throw new CreelError("no_such_node", { id: task.nodeId });
-  const client = connect(NodeStreamsClient, addr, identity, { nodeId: task.nodeId });
+  if (addr === "") throw new CreelError("no_such_node", { id: nodeId });
+  const client = connect(NodeStreamsClient, addr, identity, { nodeId });
   try {
     await connected(client, addr);
-    const calls: PromiseClient<NodeStreamsServer> = createPromiseClient(client, NodeStreamsService, addr, 0);
-    yield* calls.logs(request, { signal });
+    yield* call(createPromiseClient(client, NodeStreamsService, addr, 0));
   } finally {
     client.close();
   }

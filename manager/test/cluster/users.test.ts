@@ -30,9 +30,10 @@ describe("what a manager reports to users", function () {
           call.write({ data: Buffer.from(`log of ${call.request.taskId}\n`), raw: true });
           if (!call.request.options?.follow) call.end();
         },
+        searchLogs: (call: { end(): void }) => call.end(),
         api: (call: { end(): void }) => call.end(),
       },
-      { logs: [NodeRole.NODE_ROLE_MANAGER], api: [] },
+      { logs: [NodeRole.NODE_ROLE_MANAGER], searchLogs: [], api: [] },
     );
     const port = await server.listen("127.0.0.1:0");
     agent = new TestAgent(identity, cluster.addrs(), 1, port);

@@ -37,6 +37,10 @@ pub struct Config {
     pub log: Defaults,
     /// The most bytes of the build cache, 0 for no limit; none: the default.
     pub build_cache_size: Option<u64>,
+    /// The most bytes of the logs of removed tasks; none: the default.
+    pub kept_logs_size: Option<u64>,
+    /// For how many days those are kept.
+    pub kept_logs_days: u32,
     /// The id map of containers' user namespaces; none: containers use the host's.
     pub userns_remap: Option<IdMap>,
 }
@@ -66,6 +70,8 @@ Usage: creel-engine [OPTIONS]
       --log-driver NAME       json-file (default), local, none, journald, syslog, fluentd or gelf
       --log-opt NAME=VALUE    an option of that driver (may be given several times)
       --build-cache-size N    the bytes that the build cache keeps, 0 for all (default: a tenth of the file system)
+      --kept-logs-size N      the bytes of removed tasks' logs that are kept (default 1 GiB, at most 5% of the file system)
+      --kept-logs-days N      for how long those are kept (default 14)
       --cdi-spec-dirs DIRS    where specs of devices are, separated by colons (default /etc/cdi:/var/run/cdi)
       --shim PATH             the program creel-shim (default: the one beside creel-engine)
       --userns-remap USER     containers have users of their own: the subordinate ids of USER[:GROUP], or of default
@@ -104,6 +110,8 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
             options: BTreeMap::new(),
         },
         build_cache_size: None,
+        kept_logs_size: None,
+        kept_logs_days: 14,
         userns_remap: None,
     };
     let (mut added, mut default_runtime) = (Vec::new(), String::new());
@@ -149,6 +157,8 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
                     config.userns_remap = Some(user_namespaces::parse(&user).map_err(lexopt::Error::from)?);
                 }
                 Long("build-cache-size") => config.build_cache_size = Some(arguments.value()?.parse()?),
+                Long("kept-logs-size") => config.kept_logs_size = Some(arguments.value()?.parse()?),
+                Long("kept-logs-days") => config.kept_logs_days = arguments.value()?.parse()?,
                 Long("cdi-spec-dirs") => {
                     let dirs = arguments.value()?;
                     let dirs = std::env::split_paths(&dirs).filter(|dir| !dir.as_os_str().is_empty());

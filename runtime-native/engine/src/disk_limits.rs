@@ -2,6 +2,7 @@
 //! keeps having none, since they delete data.
 
 use std::path::Path;
+use std::time::Duration;
 
 use creel_shim::protocol::LogConfig;
 
@@ -9,6 +10,7 @@ use crate::config::Config;
 use crate::data_format;
 use crate::error::{EngineError, Result};
 use crate::logs::driver::{self, Driver};
+use crate::logs::kept;
 use crate::proto;
 use crate::write_file::write_file;
 
@@ -19,12 +21,16 @@ const LOG_FILE_BYTES: u64 = 20_000_000;
 const LOG_FILES: u32 = 5;
 /// The build cache gets a tenth of the file system, but at least this many bytes.
 const LEAST_CACHE_BYTES: u64 = 2 << 30;
+/// The logs of removed tasks get a twentieth of the file system, but at most this many bytes.
+const MOST_KEPT_BYTES: u64 = 1 << 30;
 
 /// The limits of this node.
 pub struct DiskLimits {
     by_default: bool,
     /// The most bytes that the build cache keeps between builds.
     pub build_cache: Option<u64>,
+    /// Those of the logs of removed tasks, which every data root has.
+    pub kept_logs: kept::Limits,
 }
 
 impl DiskLimits {
@@ -39,9 +45,17 @@ impl DiskLimits {
             None if by_default => Some((capacity(root)? / 10).max(LEAST_CACHE_BYTES)),
             size => size.filter(|size| *size > 0),
         };
+        let kept_logs = kept::Limits {
+            bytes: match config.kept_logs_size {
+                Some(size) => size,
+                None => (capacity(root)? / 20).min(MOST_KEPT_BYTES),
+            },
+            age: Duration::from_secs(u64::from(config.kept_logs_days) * 86_400),
+        };
         Ok(Self {
             by_default,
             build_cache,
+            kept_logs,
         })
     }
 

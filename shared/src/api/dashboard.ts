@@ -15,6 +15,9 @@ export const READ_CALLS = [
   "GET /creel/operations",
 ] as const;
 
+/** Of a log's earlier lines, so many are shown at first. */
+export const LOG_TAIL = 200;
+
 /** One line of a task's log, without control characters. */
 export interface LogLine {
   /** RFC 3339 */

@@ -97,4 +97,13 @@ export interface ServiceApi {
   "POST /creel/services/:id/restart": { status: 204 };
   "DELETE /services/:id": { status: 200 };
   "GET /services/:id/logs": { query: LogQuery; media: Output };
+  /**
+   * The logs of a service or task, or of a stack's services, in the order of their times: also those that the nodes keep of
+   * removed tasks. `service` may end with a slot, as in `web.2`. `grep` is a regular expression that lines must match. The
+   * output is always in frames, and `details` has the task's name too. A line without a task says what is missing.
+   */
+  "GET /creel/logs": {
+    query: LogQuery & { service?: string[]; stack?: string; grep?: string };
+    media: Output;
+  };
 }

@@ -51,6 +51,15 @@ export function nodeStreams(
         );
       });
     },
+    searchLogs(call) {
+      client.containers
+        .searchLogs(call.request)
+        .then((reply) => relay(reply, call))
+        .then(
+          () => call.end(),
+          (error: unknown) => call.emit("error", toGrpc(error)),
+        );
+    },
     logs(call) {
       sendLogs(client, containerOf, call).then(
         () => call.end(),
@@ -88,7 +97,14 @@ async function sendLogs(
   const { taskId, options } = call.request;
   const id = containerOf(taskId) ?? (await findContainer(client, taskId));
   if (id === undefined || options === undefined) return;
-  const { socket: path, raw } = await client.containers.logs({ ...options, id });
+  await relay(await client.containers.logs({ ...options, id }), call);
+}
+
+/** Sends what the engine writes to a socket. */
+async function relay(
+  { socket: path, raw }: { socket: string; raw: boolean },
+  call: ServerWritableStream<unknown, Chunk>,
+): Promise<void> {
   const socket = await open(path);
   call.on("cancelled", () => socket.destroy());
   if (call.cancelled) socket.destroy();

@@ -4,6 +4,7 @@ import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/e
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { hostnameTemplate } from "@creel/shared/members";
 import { GATEWAY_BRIDGE } from "@creel/shared/owners";
+import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import {
   expandName,
@@ -90,6 +91,10 @@ export function containerSpec(
       "com.docker.swarm.task": "",
       [TASK_LABEL]: task.id,
       "com.docker.swarm.task.name": taskName(task),
+    },
+    logOwner: {
+      stack: task.serviceLabels[STACK_LABEL] ?? "",
+      oneOff: factsIn(task.serviceLabels).runOf !== undefined,
     },
     stopSignal: container.stopSignal,
     stopTimeoutSeconds: graceSeconds(task),

@@ -4,42 +4,41 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
-import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
+import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 import { inspectContainer } from "./locate.ts";
 
 export function logs(command: Command, bind: Bind): void {
-  busFlags(logOptions(command.argument("<container>", "container, or a service")))
-    .option("--until <time>", "show lines until a time, or until a duration such as 10m")
-    .action(
-      bind(async (context: Context, name: string, o: LogOptions & BusFlags) => {
-        if (o.bus !== undefined) return (await import("../../bus/logs.ts")).printLogs(name, o);
-        const { client } = context;
-        const found = await inspectContainer(client, name).catch(async (error: unknown) => {
-          const isMissing = error instanceof DaemonError && error.status === 404;
-          // without such a service, the error about the container stands
-          const service =
-            isMissing && (await client.call("GET /services/:id", { params: { id: name } }).catch(() => {}));
-          if (!service) throw error;
-          if (o.until) throw invalid(`${name} is a service, whose logs have no --until`);
+  busFlags(searchOptions(logOptions(command.argument("<container>", "container, or a service")))).action(
+    bind(async (context: Context, name: string, o: LogOptions & BusFlags) => {
+      if (o.bus !== undefined && o.grep !== undefined) throw invalid("--grep does not work with --bus");
+      if (o.bus !== undefined) return (await import("../../bus/logs.ts")).printLogs(name, o);
+      const { client } = context;
+      const found = await inspectContainer(client, name).catch(async (error: unknown) => {
+        const isMissing = error instanceof DaemonError && error.status === 404;
+        // without such a service, the error about the container stands
+        const service =
+          isMissing && (await client.call("GET /services/:id", { params: { id: name } }).catch(() => {}));
+        if (!service) throw error;
+      });
+      if (!found)
+        return (await import("../service/logs.ts")).printLogs(context, name, {
+          ...o,
+          trunc: true,
+          resolve: true,
+          taskIds: true,
         });
-        if (!found)
-          return (await import("../service/logs.ts")).printLogs(context, name, {
-            ...o,
-            trunc: true,
-            resolve: true,
-            taskIds: true,
-          });
-        const { Config } = found;
-        const stream = await client.open("GET /containers/:id/logs", {
-          params: { id: name },
-          query: logQuery(o),
-        });
-        if (!Config.Tty) return demultiplex(stream, logOutput(), logOutput(process.stderr));
-        for await (const chunk of stream) await write(logOutput(), chunk as Buffer);
-      }),
-    );
+      if (o.grep !== undefined) throw invalid(`${name} is a container: --grep searches the logs of services`);
+      const { Config } = found;
+      const stream = await client.open("GET /containers/:id/logs", {
+        params: { id: name },
+        query: logQuery(o),
+      });
+      if (!Config.Tty) return demultiplex(stream, logOutput(), logOutput(process.stderr));
+      for await (const chunk of stream) await write(logOutput(), chunk as Buffer);
+    }),
+  );
   examples(
     command,
     "creel logs -f --tail 20 web",

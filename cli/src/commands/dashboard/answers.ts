@@ -24,8 +24,8 @@ export async function answer(
     case "GET /api/watch":
       return { lines: watchAgain(client, () => watchOnce(client, signal)) };
     case "GET /api/logs": {
-      const kind = text("kind") === "task" ? "task" : "service";
-      const wanted = { kind, id: text("id"), service: text("service"), search: text("search") } as const;
+      const times = { since: text("since"), until: text("until") };
+      const wanted = { id: text("id"), service: text("service"), search: text("search"), ...times };
       return { lines: followLog(client, wanted, signal) };
     }
     case "POST /api/plan":

@@ -2,10 +2,11 @@ import { Writable } from "node:stream";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
+import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
+import { dockerLogs, parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
 
 interface Options extends LogOptions {
   raw?: boolean;
@@ -16,25 +17,25 @@ interface Options extends LogOptions {
 
 /** `creel service logs` */
 export function logs(command: Command, bind: Bind): void {
-  logOptions(command.argument("<service|task>"))
+  searchOptions(logOptions(command.argument("<service|task>")))
     .option("--raw", "print lines without the name of the task")
     .option("--no-trunc", "do not shorten ids of tasks")
     .option("--no-resolve", "print ids instead of names")
     .option("--no-task-ids", "do not print ids of tasks")
     .action(bind(printLogs));
-  examples(command, "creel service logs -f --tail 20 web", "creel service logs --raw web");
+  examples(
+    command,
+    "creel service logs -f --tail 20 web",
+    "creel service logs --since 12h --until 8h --grep 'timeout|refused' web",
+    "creel service logs --raw web",
+  );
 }
 
 /** Prints the logs of a service or task. */
 export async function printLogs({ client }: Context, name: string, o: Options): Promise<void> {
-  const query = logQuery({ ...o, details: !o.raw || o.details === true });
-  const stream = await client
-    .open("GET /services/:id/logs", { params: { id: name }, query })
-    .catch((error: unknown) => {
-      if ((error as { status?: number }).status === 404)
-        return client.open("GET /tasks/:id/logs", { params: { id: name }, query });
-      throw error;
-    });
+  const query = { ...logQuery({ ...o, details: !o.raw || o.details === true }), grep: o.grep };
+  const stream =
+    (await searchLogs(client, { ...query, service: [name] })) ?? (await dockerLogs(client, name, query));
   const isFramed = stream.headers["content-type"] !== "application/vnd.docker.raw-stream";
   const names = new TaskNames(client, o);
   const sink = (to: Writable) => (o.raw ? to : mapLines(to, (line) => names.prefixed(line)));
@@ -69,6 +70,7 @@ class TaskNames {
   readonly #client: Context["client"];
   readonly #o: Options;
   readonly #known = new Map<string, Promise<string>>();
+  readonly #hostnames = new Map<string, Promise<string>>();
   #width = 0;
   constructor(client: Context["client"], o: Options) {
     this.#client = client;
@@ -78,18 +80,12 @@ class TaskNames {
   async prefixed(line: string): Promise<string> {
     const at = this.#o.timestamps ? line.indexOf(" ") + 1 : 0;
     const end = line.indexOf(" ", at);
-    const details = Object.fromEntries(
-      line
-        .slice(at, end < 0 ? undefined : end)
-        .split(",")
-        .map((pair) => pair.split("=").map(decodeURIComponent) as [string, string]),
-    );
-    const task = details["com.docker.swarm.task.id"];
+    const { taskId: task, taskName, nodeId } = parseDetails(line.slice(at, end < 0 ? undefined : end));
     const text = end < 0 ? "" : line.slice(end + 1);
-    if (task === undefined) return line;
+    if (task === undefined) return nodeId === undefined ? line : text;
     let name = this.#known.get(task);
     if (name === undefined) {
-      name = this.#nameOf(task, details["com.docker.swarm.node.id"] ?? "");
+      name = this.#nameOf(task, nodeId ?? "", taskName);
       this.#known.set(task, name);
     }
     const shown = await name;
@@ -97,12 +93,16 @@ class TaskNames {
     return `${line.slice(0, at)}${paint("dim", shown.padEnd(this.#width))}    | ${text}`;
   }
 
-  async #nameOf(id: string, nodeId: string): Promise<string> {
+  async #nameOf(id: string, nodeId: string, taskName: string | undefined): Promise<string> {
     const taskId = this.#o.trunc ? id.slice(0, 12) : id;
     const unresolved = `${taskId}@${nodeId}`;
     if (!this.#o.resolve) return unresolved;
     try {
-      return await this.#resolved(id, nodeId, taskId);
+      const [slot, hostname] = await Promise.all([
+        this.#slotOf(id, nodeId, taskName),
+        this.#hostnameOf(nodeId),
+      ]);
+      return `${slot}${this.#o.taskIds ? `.${taskId}` : ""}@${hostname}`;
     } catch (error) {
       // the task or its service has been removed
       if ((error as { status?: number }).status === 404) return unresolved;
@@ -110,13 +110,22 @@ class TaskNames {
     }
   }
 
-  async #resolved(id: string, nodeId: string, taskId: string): Promise<string> {
+  /** Only older managers do not send the task's name. */
+  async #slotOf(id: string, nodeId: string, taskName: string | undefined): Promise<string> {
+    if (taskName !== undefined) {
+      const { service, slot } = splitTaskName(taskName);
+      return `${service}.${slot ?? nodeId}`;
+    }
     const task = await this.#client.call("GET /tasks/:id", { params: { id } });
-    const [service, node] = await Promise.all([
-      this.#client.call("GET /services/:id", { params: { id: task.ServiceID } }),
-      this.#client.call("GET /nodes/:id", { params: { id: nodeId || task.NodeID! } }),
-    ]);
-    const slot = `${service.Spec.Name}.${task.Slot || task.NodeID}`;
-    return `${slot}${this.#o.taskIds ? `.${taskId}` : ""}@${node.Description.Hostname}`;
+    const service = await this.#client.call("GET /services/:id", { params: { id: task.ServiceID } });
+    return `${service.Spec.Name}.${task.Slot || task.NodeID}`;
+  }
+
+  #hostnameOf(id: string): Promise<string> {
+    const hostname =
+      this.#hostnames.get(id) ??
+      this.#client.call("GET /nodes/:id", { params: { id } }).then((node) => node.Description.Hostname);
+    this.#hostnames.set(id, hostname);
+    return hostname;
   }
 }

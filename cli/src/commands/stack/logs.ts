@@ -3,10 +3,12 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import type { Context } from "../../context.ts";
-import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
+import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
+import type { Client } from "../../rest/client.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
+import { dockerLogs, type LogSearch, parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
 import { lineSink } from "../service/logs.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { findServices, shortName, splitSlot } from "./objects.ts";
@@ -27,25 +29,94 @@ export function logs(command: Command, bind: Bind): void {
       ),
       "--file",
     ),
-  ).action(bind(run));
-  examples(command, "creel stack logs -f", "creel stack logs --tail 20 web db", "creel stack logs -p shop");
+  );
+  searchOptions(command).action(bind(run));
+  examples(
+    command,
+    "creel stack logs -f",
+    "creel stack logs --tail 20 web db",
+    "creel stack logs -p shop --since 12h --grep '(?i)error'",
+  );
 }
 
 async function run(context: Context, names: string[], o: FileOptions & LogOptions): Promise<void> {
   const { client } = context;
   const stack = await projectOf(context, o);
   const deployed = (await findServices(client, stack, [])).map(({ Spec }) => Spec.Name);
-  // a service's own name may end with a number
-  const wanted = names.map((key) =>
-    deployed.includes(clusterName(stack, key)) ? { key, slot: undefined } : splitSlot(key),
-  );
+  const wanted = names.map((text) => {
+    // a service's own name may end with a number
+    const { key, slot } = deployed.includes(clusterName(stack, text))
+      ? { key: text, slot: undefined }
+      : splitSlot(text);
+    const isFullName = !deployed.includes(clusterName(stack, key)) && deployed.includes(key);
+    return { key, slot, name: isFullName ? key : clusterName(stack, key) };
+  });
+  const query = { ...logQuery({ ...o, details: true, timestamps: true }), grep: o.grep };
+  // A name that is neither deployed nor in a kept log is a mistake, also beside others.
+  for (const { key, name } of wanted.filter(({ name }) => wanted.length > 1 && !deployed.includes(name))) {
+    const kept = await searchLogs(client, { stdout: true, tail: "0", stack, service: [name] });
+    if (kept) kept.destroy();
+    else await findServices(client, stack, [key]);
+  }
+  const service = wanted.map(({ name, slot }) => (slot === undefined ? name : `${name}.${slot}`));
+  const shown = wanted.length > 0 ? wanted.map(({ name }) => name) : deployed;
+  const format = lineFormat(stack, shown, o);
+  const stream = await searchLogs(client, { ...query, stack, service });
+  if (!stream) return await mergeHere(client, stack, wanted, query, format);
+  const print = async (line: string) => {
+    const parts = splitLine(line);
+    const { taskName } = parseDetails(parts.details);
+    if (taskName === undefined) return await write(logOutput(process.stderr), Buffer.from(`${parts.text}\n`));
+    await write(logOutput(), Buffer.from(format(splitTaskName(taskName), parts)));
+  };
+  await demultiplex(stream, lineSink(print), lineSink(print));
+}
+
+interface Line {
+  time: string;
+  details: string;
+  text: string;
+}
+type Format = (task: { service: string; slot: number | undefined }, line: Line) => string;
+
+function splitLine(line: string): Line {
+  const [, time = "", details = "", text = line] = /^(\S+) (\S*) ?(.*)$/s.exec(line) ?? [];
+  return { time, details, text };
+}
+
+/** Gives each service a colour, also those that only the logs know. */
+function lineFormat(stack: string, services: string[], o: LogOptions): Format {
+  const known = [...services];
+  let width = Math.max(0, ...known.map((name) => shortName(stack, name).length + 2));
+  return ({ service, slot }, { time, details, text }) => {
+    if (!known.includes(service)) known.push(service);
+    const short = shortName(stack, service);
+    width = Math.max(width, short.length + 2);
+    const name = `${short}${slot ? `.${slot}` : ""}`.padEnd(width);
+    const colour = COLOURS[known.indexOf(service) % COLOURS.length]!;
+    const parts = [
+      paint(colour, `${name} |`),
+      ...(o.timestamps ? [time] : []),
+      ...(o.details ? [details] : []),
+    ];
+    return `${parts.join(" ")} ${text}\n`;
+  };
+}
+
+/** For a manager of an older release: reads each service by Docker's route. Also says which names are wrong. */
+async function mergeHere(
+  client: Client,
+  stack: string,
+  wanted: { key: string; slot: number | undefined }[],
+  query: LogSearch,
+  format: Format,
+): Promise<void> {
   const services = await findServices(
     client,
     stack,
     wanted.map(({ key }) => key),
   );
   if (services.length === 0) throw invalid(`stack ${stack} has no services`);
-  const width = Math.max(...services.map(({ Spec }) => shortName(stack, Spec.Name).length + 2));
   const slots = new Map<string, Promise<number | undefined>>();
   const slotOf = (id: string) => {
     if (!slots.has(id))
@@ -65,24 +136,17 @@ async function run(context: Context, names: string[], o: FileOptions & LogOption
     if (lines.length > 0) await write(logOutput(), Buffer.from(lines.map(({ text }) => text).join("")));
   };
   // the last flush reports an output that is closed
-  const timer = o.follow ? setInterval(() => flush().catch(() => {}), MERGE_MS) : undefined;
+  const timer = query.follow ? setInterval(() => flush().catch(() => {}), MERGE_MS) : undefined;
   const read = async ({ ID, Spec }: (typeof services)[number], i: number) => {
     const take = async (line: string) => {
-      const [, time = "", details = "", text = line] = /^(\S+) (\S*) ?(.*)$/s.exec(line) ?? [];
-      const task = /com\.docker\.swarm\.task\.id=(\w+)/.exec(details)?.[1];
-      const slot = task && (await slotOf(task));
+      const parts = splitLine(line);
+      const { taskId } = parseDetails(parts.details);
+      const slot = taskId === undefined ? undefined : await slotOf(taskId);
       if (wanted[i]?.slot !== undefined && wanted[i].slot !== slot) return;
-      const name = `${shortName(stack, Spec.Name)}${slot ? `.${slot}` : ""}`.padEnd(width);
-      const parts = [
-        paint(COLOURS[i % COLOURS.length]!, `${name} |`),
-        ...(o.timestamps ? [time] : []),
-        ...(o.details ? [details] : []),
-        text,
-      ];
-      if (waiting.push({ time, text: `${parts.join(" ")}\n` }) > MAX_WAITING) await flush();
+      const text = format({ service: Spec.Name, slot }, parts);
+      if (waiting.push({ time: parts.time, text }) > MAX_WAITING) await flush();
     };
-    const query = logQuery({ ...o, details: true, timestamps: true });
-    const stream = await client.open("GET /services/:id/logs", { params: { id: ID }, query });
+    const stream = await dockerLogs(client, ID, query);
     if (stream.headers["content-type"] !== "application/vnd.docker.raw-stream")
       return await demultiplex(stream, lineSink(take), lineSink(take));
     const sink = lineSink(take);

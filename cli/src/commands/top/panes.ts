@@ -25,9 +25,11 @@ export function logPane(client: Client, { kind, id, name }: Row, service: string
     redraw();
   };
   const follow = async () => {
-    const query = { kind: kind === "task" ? kind : ("service" as const), id, service, search: "" };
+    const query = { id, service, search: "" };
     for await (const { Skipped, Lines } of followLog(client, query, closed.signal)) {
-      const lines = Lines.map(({ Source, Text }) => (kind === "task" ? Text : `${Source} | ${Text}`));
+      const lines = Lines.map(({ Source, Text }) =>
+        kind === "task" || Source === "" ? Text : `${Source} | ${Text}`,
+      );
       add(Skipped > 0 ? [`[${Skipped} lines are left out]`, ...lines] : lines);
     }
     add(["[the log has ended]"]);

@@ -29,6 +29,7 @@ use crate::error::{EngineError, Result};
 use crate::events::Events;
 use crate::images::Images;
 use crate::init;
+use crate::logs::kept::KeptLogs;
 use crate::network::Networks;
 use crate::plugin::PluginAccess;
 use crate::shutdown::Shutdown;
@@ -73,6 +74,7 @@ pub struct Containers {
     disk_limits: DiskLimits,
     plugins: PluginAccess,
     execs: Execs,
+    kept_logs: Arc<KeptLogs>,
     zygote: Zygote,
     filters: SeccompFilters,
     apparmor: AppArmor,
@@ -96,6 +98,11 @@ impl Containers {
         let shim = shim_program(&config)?;
         let zygote = Zygote::spawn(&shim)
             .map_err(|e| EngineError::internal(format!("start {}: {e}", shim.display())))?;
+        let kept_logs = KeptLogs::open(
+            config.data_root.join("kept-logs"),
+            needed.disk_limits.kept_logs,
+            record::removed_definition,
+        );
         let containers = Arc::new(Self {
             index: needed.index,
             storage: needed.storage,
@@ -109,6 +116,7 @@ impl Containers {
             disk_limits: needed.disk_limits,
             plugins: needed.plugins,
             execs: Execs::default(),
+            kept_logs,
             zygote,
             filters: SeccompFilters::new(config.exec_root.join("seccomp")),
             apparmor,

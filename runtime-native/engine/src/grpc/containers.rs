@@ -112,6 +112,15 @@ impl containers_server::Containers for Service<Containers> {
         Ok(Response::new(self.0.logs(request.into_inner())?))
     }
 
+    async fn search_logs(&self, request: Request<proto::SearchLogsRequest>) -> Reply<proto::StreamReply> {
+        Ok(Response::new(self.0.search_logs(request.into_inner()).await?))
+    }
+
+    async fn forget_logs(&self, request: Request<proto::ForgetLogsRequest>) -> Reply<proto::Empty> {
+        self.0.forget_logs(request.into_inner().stack).await?;
+        empty()
+    }
+
     async fn listening(&self, request: Request<proto::ContainerRef>) -> Reply<proto::ListeningReply> {
         Ok(Response::new(self.0.listening(&request.into_inner().id).await?))
     }

@@ -114,7 +114,12 @@ impl Containers {
             }
         }
         // The record goes last: as long as it exists, a restarted engine resumes the removal.
-        blocking(move || dir.remove()).await
+        let (kept_logs, definition) = (self.kept_logs.clone(), container.definition());
+        blocking(move || match kept_logs.take_over(dir.path(), &definition) {
+            true => Ok(()),
+            false => dir.remove(),
+        })
+        .await
     }
 
     /// Removes, in the background, an exited container that was started with `--rm`.

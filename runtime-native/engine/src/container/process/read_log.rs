@@ -1,9 +1,13 @@
-//! Sends the log of a container to a client.
+//! Sends the log of a container, or those of several tasks, to a client.
 
 use std::sync::Arc;
 
+use creel_failure::OrWarn;
+
+use crate::blocking::blocking;
 use crate::container::{Container, Containers};
 use crate::error::{EngineError, Result};
+use crate::logs::search::Search;
 use crate::logs::{CopyUntil, Selection, copy_log, options};
 use crate::proto;
 
@@ -48,6 +52,39 @@ impl Containers {
                 && error.kind() != std::io::ErrorKind::BrokenPipe
             {
                 tracing::warn!(container = definition.id, %error, "the container's log could not be read");
+            }
+        });
+        Ok(reply)
+    }
+
+    /// Deletes the kept logs of a stack.
+    pub async fn forget_logs(&self, stack: String) -> Result<()> {
+        if stack.is_empty() {
+            return Err(EngineError::invalid("the name of a stack is missing"));
+        }
+        let kept_logs = self.kept_logs.clone();
+        blocking(move || {
+            kept_logs.forget(&stack);
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the socket from which the selected lines of tasks can be read, also of tasks that have been removed.
+    pub async fn search_logs(&self, request: proto::SearchLogsRequest) -> Result<proto::StreamReply> {
+        let (index, kept_logs) = (self.index.clone(), self.kept_logs.clone());
+        let containers = move || index.all().iter().map(|each| each.definition()).collect();
+        // A pattern can take long to compile.
+        let search = blocking(move || Search::new(request, kept_logs, Box::new(containers))).await?;
+        let socket = self.stream_sockets.create()?;
+        let reply = proto::StreamReply {
+            socket: socket.path(),
+            raw: false,
+        };
+        tokio::spawn(async move {
+            if let Some(stream) = socket.accept().await {
+                let started = stream.into_std().and_then(|stream| search.start(stream));
+                started.or_warn("search logs");
             }
         });
         Ok(reply)

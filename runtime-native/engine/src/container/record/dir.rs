@@ -164,3 +164,11 @@ fn parse<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Loaded<T> {
         Err(error) => Loaded::Corrupt(format!("{} is damaged: {error}", path.display())),
     }
 }
+
+/// The definition in the directory of a removed container, wherever that has been moved; none if it cannot be read.
+pub fn removed_definition(dir: &Path) -> Option<Definition> {
+    match read(&dir.join(DEFINITION)) {
+        Ok(Loaded::Valid(definition)) => Some(definition),
+        _ => None,
+    }
+}

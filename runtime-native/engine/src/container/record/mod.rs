@@ -6,5 +6,5 @@ mod state;
 mod state_file;
 
 pub use crate::definition::{Definition, MergedConfig};
-pub use dir::{ContainerDir, Loaded};
+pub use dir::{ContainerDir, Loaded, removed_definition};
 pub use state::{Link, State, Status, UNKNOWN_EXIT_CODE};

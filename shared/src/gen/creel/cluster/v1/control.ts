@@ -23,6 +23,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { LogsRequest } from "../../engine/v1/container.ts";
+import { SearchLogsRequest } from "../../engine/v1/logs.ts";
 import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
 import { OpenPreview } from "./previews.ts";
@@ -3600,6 +3601,16 @@ export const NodeStreamsService = {
     responseSerialize: (value: Chunk): Buffer => Buffer.from(Chunk.encode(value).finish()),
     responseDeserialize: (value: Buffer): Chunk => Chunk.decode(value),
   },
+  /** The logs of several tasks, also of those that have been removed. From feature level 3 on. */
+  searchLogs: {
+    path: "/creel.cluster.v1.NodeStreams/SearchLogs" as const,
+    requestStream: false as const,
+    responseStream: true as const,
+    requestSerialize: (value: SearchLogsRequest): Buffer => Buffer.from(SearchLogsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): SearchLogsRequest => SearchLogsRequest.decode(value),
+    responseSerialize: (value: Chunk): Buffer => Buffer.from(Chunk.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Chunk => Chunk.decode(value),
+  },
   /** A connection to the node's REST API, limited to requests about the container of one task. */
   api: {
     path: "/creel.cluster.v1.NodeStreams/Api" as const,
@@ -3614,6 +3625,8 @@ export const NodeStreamsService = {
 
 export interface NodeStreamsServer extends UntypedServiceImplementation {
   logs: handleServerStreamingCall<TaskLogsRequest, Chunk>;
+  /** The logs of several tasks, also of those that have been removed. From feature level 3 on. */
+  searchLogs: handleServerStreamingCall<SearchLogsRequest, Chunk>;
   /** A connection to the node's REST API, limited to requests about the container of one task. */
   api: handleBidiStreamingCall<TaskApiChunk, Chunk>;
 }
@@ -3621,6 +3634,13 @@ export interface NodeStreamsServer extends UntypedServiceImplementation {
 export interface NodeStreamsClient extends Client {
   logs(request: TaskLogsRequest, options?: Partial<CallOptions>): ClientReadableStream<Chunk>;
   logs(request: TaskLogsRequest, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<Chunk>;
+  /** The logs of several tasks, also of those that have been removed. From feature level 3 on. */
+  searchLogs(request: SearchLogsRequest, options?: Partial<CallOptions>): ClientReadableStream<Chunk>;
+  searchLogs(
+    request: SearchLogsRequest,
+    metadata?: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientReadableStream<Chunk>;
   /** A connection to the node's REST API, limited to requests about the container of one task. */
   api(): ClientDuplexStream<TaskApiChunk, Chunk>;
   api(options: Partial<CallOptions>): ClientDuplexStream<TaskApiChunk, Chunk>;

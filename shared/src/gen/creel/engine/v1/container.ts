@@ -165,6 +165,7 @@ export interface ContainerSpec {
   imageCmd: boolean;
   /** of the volumes that the image declares */
   volumeDriver?: string | undefined;
+  logOwner?: LogOwner | undefined;
 }
 
 export interface ContainerSpec_LabelsEntry {
@@ -180,6 +181,13 @@ export interface ContainerSpec_AnnotationsEntry {
 export interface ContainerSpec_SysctlsEntry {
   key: string;
   value: string;
+}
+
+/** Whose log a container writes, beyond what its labels say. Users choose labels, but not this. */
+export interface LogOwner {
+  stack: string;
+  /** made by `creel stack run` */
+  oneOff: boolean;
 }
 
 export interface ConsoleSize {
@@ -1071,6 +1079,7 @@ function createBaseContainerSpec(): ContainerSpec {
     links: [],
     imageCmd: false,
     volumeDriver: undefined,
+    logOwner: undefined,
   };
 }
 
@@ -1225,6 +1234,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     }
     if (message.volumeDriver !== undefined) {
       writer.uint32(394).string(message.volumeDriver);
+    }
+    if (message.logOwner !== undefined) {
+      LogOwner.encode(message.logOwner, writer.uint32(1362).fork()).join();
     }
     return writer;
   },
@@ -1651,6 +1663,14 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
             message.volumeDriver = reader.string();
             continue;
           }
+          case 170: {
+            if (tag !== 1362) {
+              break;
+            }
+
+            message.logOwner = LogOwner.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1858,6 +1878,11 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
         : isSet(object.volume_driver)
         ? globalThis.String(object.volume_driver)
         : undefined,
+      logOwner: isSet(object.logOwner)
+        ? LogOwner.fromJSON(object.logOwner)
+        : isSet(object.log_owner)
+        ? LogOwner.fromJSON(object.log_owner)
+        : undefined,
     };
   },
 
@@ -2031,6 +2056,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     if (message.volumeDriver !== undefined) {
       obj.volumeDriver = message.volumeDriver;
     }
+    if (message.logOwner !== undefined) {
+      obj.logOwner = LogOwner.toJSON(message.logOwner);
+    }
     return obj;
   },
 
@@ -2123,6 +2151,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     message.links = object.links?.map((e) => e) || [];
     message.imageCmd = object.imageCmd ?? false;
     message.volumeDriver = object.volumeDriver ?? undefined;
+    message.logOwner = (object.logOwner !== undefined && object.logOwner !== null)
+      ? LogOwner.fromPartial(object.logOwner)
+      : undefined;
     return message;
   },
 };
@@ -2378,6 +2409,95 @@ export const ContainerSpec_SysctlsEntry: MessageFns<ContainerSpec_SysctlsEntry> 
     const message = createBaseContainerSpec_SysctlsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseLogOwner(): LogOwner {
+  return { stack: "", oneOff: false };
+}
+
+export const LogOwner: MessageFns<LogOwner> = {
+  encode(message: LogOwner, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    if (message.oneOff !== false) {
+      writer.uint32(16).bool(message.oneOff);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LogOwner {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLogOwner();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.oneOff = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): LogOwner {
+    return {
+      stack: isSet(object.stack) ? globalThis.String(object.stack) : "",
+      oneOff: isSet(object.oneOff)
+        ? globalThis.Boolean(object.oneOff)
+        : isSet(object.one_off)
+        ? globalThis.Boolean(object.one_off)
+        : false,
+    };
+  },
+
+  toJSON(message: LogOwner): unknown {
+    const obj: any = {};
+    if (message.stack !== "") {
+      obj.stack = message.stack;
+    }
+    if (message.oneOff !== false) {
+      obj.oneOff = message.oneOff;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<LogOwner>): LogOwner {
+    return LogOwner.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LogOwner>): LogOwner {
+    const message = createBaseLogOwner();
+    message.stack = object.stack ?? "";
+    message.oneOff = object.oneOff ?? false;
     return message;
   },
 };

@@ -56,6 +56,7 @@ import {
   WaitRequest,
   WriteArchiveRequest,
 } from "./container.ts";
+import { ForgetLogsRequest, SearchLogsRequest } from "./logs.ts";
 import {
   ApplyRequest,
   ConnectRequest,
@@ -9684,6 +9685,25 @@ export const ContainersService = {
     responseSerialize: (value: StreamReply): Buffer => Buffer.from(StreamReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): StreamReply => StreamReply.decode(value),
   },
+  searchLogs: {
+    path: "/creel.engine.v1.Containers/SearchLogs" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: SearchLogsRequest): Buffer => Buffer.from(SearchLogsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): SearchLogsRequest => SearchLogsRequest.decode(value),
+    responseSerialize: (value: StreamReply): Buffer => Buffer.from(StreamReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StreamReply => StreamReply.decode(value),
+  },
+  /** Deletes the kept logs of a stack. Those of containers that still exist are kept when these are removed. */
+  forgetLogs: {
+    path: "/creel.engine.v1.Containers/ForgetLogs" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ForgetLogsRequest): Buffer => Buffer.from(ForgetLogsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ForgetLogsRequest => ForgetLogsRequest.decode(value),
+    responseSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Empty => Empty.decode(value),
+  },
   top: {
     path: "/creel.engine.v1.Containers/Top" as const,
     requestStream: false as const,
@@ -9846,6 +9866,9 @@ export interface ContainersServer extends UntypedServiceImplementation {
   attach: handleUnaryCall<AttachRequest, StreamReply>;
   resize: handleUnaryCall<ResizeRequest, Empty>;
   logs: handleUnaryCall<LogsRequest, StreamReply>;
+  searchLogs: handleUnaryCall<SearchLogsRequest, StreamReply>;
+  /** Deletes the kept logs of a stack. Those of containers that still exist are kept when these are removed. */
+  forgetLogs: handleUnaryCall<ForgetLogsRequest, Empty>;
   top: handleUnaryCall<TopRequest, TopReply>;
   /** What differs from the image, name by name. */
   changes: handleUnaryCall<ContainerRef, ChangesReply>;
@@ -10054,6 +10077,37 @@ export interface ContainersClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: StreamReply) => void,
+  ): ClientUnaryCall;
+  searchLogs(
+    request: SearchLogsRequest,
+    callback: (error: ServiceError | null, response: StreamReply) => void,
+  ): ClientUnaryCall;
+  searchLogs(
+    request: SearchLogsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: StreamReply) => void,
+  ): ClientUnaryCall;
+  searchLogs(
+    request: SearchLogsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: StreamReply) => void,
+  ): ClientUnaryCall;
+  /** Deletes the kept logs of a stack. Those of containers that still exist are kept when these are removed. */
+  forgetLogs(
+    request: ForgetLogsRequest,
+    callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  forgetLogs(
+    request: ForgetLogsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  forgetLogs(
+    request: ForgetLogsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Empty) => void,
   ): ClientUnaryCall;
   top(request: TopRequest, callback: (error: ServiceError | null, response: TopReply) => void): ClientUnaryCall;
   top(

@@ -1,0 +1,27 @@
+import type { LogSelector } from "@creel/shared/gen/engine/v1/logs.ts";
+import { STACK_LABEL } from "@creel/shared/stack";
+import type { Scope } from "./scope.ts";
+
+/**
+ * The selectors as a user may have them. A viewer reads all logs. A deployer reads those of their services, and of removed ones
+ * only what was written in one of their stacks: a name may have been somebody else's.
+ */
+export function limitedSelectors(scope: Scope, selectors: LogSelector[]): LogSelector[] {
+  if (scope.user.role === "viewer") return selectors;
+  return selectors.flatMap((selector) => {
+    const { serviceId, serviceName = "", stack } = selector;
+    if (serviceId !== undefined) {
+      const service = scope.view.service(serviceId);
+      if (!service) return [];
+      scope.checkOwns("look into the service", service.spec);
+      return [selector];
+    }
+    if (stack !== undefined && !scope.hasStack(stack))
+      throw scope.refuse(`look into the stack ${stack}: they have ${scope.stacksText()}`);
+    const own =
+      stack ??
+      scope.view.serviceByName(serviceName)?.spec.labels[STACK_LABEL] ??
+      scope.stackOfName(serviceName);
+    return scope.hasStack(own) ? [{ ...selector, stack: own }] : [];
+  });
+}

@@ -1,0 +1,126 @@
+import { type Clock, CreelError, messageOf, sleep } from "@creel/shared";
+import { LogRecord, type SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
+import { LogEntryReader, nanosOf } from "./entries.ts";
+import { after, type LogLine, taskDetails } from "./lines.ts";
+import type { LogSource } from "./merge.ts";
+
+/** How long to wait before a node whose logs are followed is asked again, in milliseconds. */
+const RETRY = 1000;
+/** Of one node's logs that cannot be read, so many are named. */
+const MAX_PROBLEMS = 20;
+
+/** What a search of one node's logs needs. */
+export interface NodeSearchOptions {
+  clock: Clock;
+  request: SearchLogsRequest;
+  /** Gets the lines. */
+  source: LogSource;
+  open(request: SearchLogsRequest, signal: AbortSignal): Promise<AsyncIterable<{ data: Uint8Array }>>;
+  /** Tells the user why lines are missing; the text goes on from the node's name. */
+  notice(text: string): void;
+  /** Aborts when the client has gone. */
+  signal: AbortSignal;
+  /** Aborts when no more lines will be written. */
+  over: AbortSignal;
+}
+
+/** Reads the selected logs of one node. While following, it goes on after an interruption with the next line. */
+export class NodeSearch {
+  readonly #options: NodeSearchOptions;
+  readonly #answer = Promise.withResolvers<{ found: number; error?: unknown }>();
+  /** With `tail`: how many lines the node has announced. They have `isCounted`. */
+  count = 0;
+  /** The time up to which lines have been read. */
+  #reached = "";
+  #isMissing = false;
+  #problems = 0;
+
+  constructor(options: NodeSearchOptions) {
+    this.#options = options;
+  }
+
+  /** How many logs the node has found, or why it could not be asked. */
+  get answer(): Promise<{ found: number; error?: unknown }> {
+    return this.#answer.promise;
+  }
+
+  /** Resolves when all lines are in the source. Never rejects. */
+  async run(): Promise<void> {
+    const { clock, request, source, signal, over } = this.#options;
+    const interrupted = AbortSignal.any([signal, over]);
+    const until = request.untilNanos === "0" ? Infinity : Number(request.untilNanos) / 1e6;
+    source.catchUp(true);
+    for (let isFirst = true; !signal.aborted; isFirst = false) {
+      // after the end, one more request gets the last lines
+      const follow = request.follow && !over.aborted && clock.now() <= until;
+      const resumed = this.#reached !== "" && { sinceNanos: this.#since(), tail: undefined };
+      const stop = follow ? interrupted : signal;
+      try {
+        await this.#read({ ...request, ...resumed, follow }, isFirst, stop);
+        break;
+      } catch (error) {
+        if (stop.aborted) continue;
+        this.#answer.resolve({ found: 0, error });
+        if (!this.#isMissing) this.#options.notice(`could not be asked for its logs: ${messageOf(error)}`);
+        this.#isMissing = true;
+      }
+      if (!follow) break;
+      source.catchUp(false);
+      source.away();
+      await sleep(clock, RETRY, stop);
+    }
+    this.#answer.resolve({ found: 0 });
+    source.end();
+  }
+
+  #since(): string {
+    const { sinceNanos } = this.#options.request;
+    return nanosOf(this.#reached) < BigInt(sinceNanos) ? sinceNanos : after(this.#reached);
+  }
+
+  /** Rejects unless the node has sent all. */
+  async #read(request: SearchLogsRequest, isFirst: boolean, signal: AbortSignal): Promise<void> {
+    const { clock, source, open, notice } = this.#options;
+    const records = new LogEntryReader();
+    let task = { taskId: "", details: "" };
+    let [isCounted, isComplete, hasCaughtUp] = [false, false, false];
+    for await (const { data } of await open(request, signal)) {
+      const lines: LogLine[] = [];
+      for (const { time, stream, text } of records.push(data)) {
+        switch (stream) {
+          case LogRecord.LOG_RECORD_STDOUT:
+          case LogRecord.LOG_RECORD_STDERR:
+            lines.push({ time, stream, text, task, isCounted });
+            if (time > this.#reached) this.#reached = time;
+            break;
+          case LogRecord.LOG_RECORD_TASK: {
+            const [serviceId = "", id = "", name = ""] = text.toString().split(" ");
+            task = { taskId: id, details: taskDetails({ nodeId: request.nodeId, serviceId, id }, name) };
+            break;
+          }
+          case LogRecord.LOG_RECORD_FOUND:
+            this.#isMissing = false;
+            this.#answer.resolve({ found: Number(text.toString()) });
+            break;
+          case LogRecord.LOG_RECORD_COUNT:
+            isCounted = isFirst;
+            if (isFirst) this.count = Number(text.toString());
+            break;
+          case LogRecord.LOG_RECORD_PROBLEM:
+            if (this.#problems++ < MAX_PROBLEMS) notice(`says that ${text}`);
+            break;
+          case LogRecord.LOG_RECORD_CAUGHT_UP:
+            [isCounted, hasCaughtUp] = [false, true];
+            if (time > this.#reached) this.#reached = time;
+            break;
+          case LogRecord.LOG_RECORD_END:
+            isComplete = true;
+        }
+      }
+      await source.push(lines, clock.now());
+      if (hasCaughtUp) source.catchUp(false);
+    }
+    if (!isComplete)
+      throw new CreelError("internal", { message: "its engine has stopped while it answered" });
+  }
+}

@@ -1,0 +1,112 @@
+import { CreelError, invalid, isCreelError } from "@creel/shared";
+import { NodeState, type Service, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { LogSelector } from "@creel/shared/gen/engine/v1/logs.ts";
+import { factsIn } from "@creel/shared/service-facts";
+import { STACK_LABEL } from "@creel/shared/stack";
+import type { ClusterView } from "../backend.ts";
+import { findService, findTask } from "../map/find.ts";
+
+const MAX_NAMES = 1000;
+
+/** Whose logs a client wants. */
+export interface LogSelection {
+  /** For the nodes. A service's name also selects the logs of earlier services of that name. */
+  selectors: LogSelector[];
+  /** The error if the nodes have no such log either; undefined if something of the selection exists. */
+  missing: CreelError | undefined;
+  /** The tasks that the cluster still lists. */
+  tasks(view: ClusterView): Task[];
+  /** Whether no more lines will be written. */
+  isOver(view: ClusterView): boolean;
+  /** The only node that can have such logs; undefined: any. */
+  nodeId?: string;
+}
+
+/** A service, or one of its slots. */
+interface Part {
+  name: string;
+  slot?: number | undefined;
+  service: Service | undefined;
+}
+
+/** Without a stack, `names` is one service or task. With one, they are its services; none stands for all. */
+export function selectLogs(view: ClusterView, stack: string, names: string[]): LogSelection {
+  if (stack === "") {
+    const [name = ""] = names;
+    if (name === "" || names.length > 1) throw invalid("name one service or task, or a stack");
+    const service = orNone(() => findService(view, name));
+    if (service) return ofServices([{ name: service.spec.name, service }], undefined);
+    const task = orNone(() => findTask(view, name));
+    return task ? ofTask(task) : ofServices([partOf(view, name)], undefined);
+  }
+  if (names.length > MAX_NAMES) throw invalid(`name at most ${MAX_NAMES} services`);
+  const isOfStack = (service: Service) => service.spec.labels[STACK_LABEL] === stack;
+  if (names.length > 0) {
+    const parts = names.map((name) => partOf(view, name));
+    for (const part of parts) if (part.service && !isOfStack(part.service)) part.service = undefined;
+    return ofServices(parts, stack);
+  }
+  const deployed = view.services().filter((each) => isOfStack(each) && !factsIn(each.spec.labels).runOf);
+  const selection = ofServices(
+    deployed.map((service) => ({ name: service.spec.name, service })),
+    stack,
+  );
+  return {
+    ...selection,
+    // containers of earlier releases do not know their stack
+    selectors: [{ stack }, ...deployed.map(({ id }) => ({ serviceId: id }))],
+    isOver: (latest) => !latest.services().some(isOfStack) && selection.isOver(latest),
+  };
+}
+
+/** Whether the task may still write lines. */
+export function writesLog(task: Task): boolean {
+  return task.status.state <= TaskState.TASK_STATE_RUNNING;
+}
+
+function partOf(view: ClusterView, text: string): Part {
+  const [, name = text, slot] = /^([^.]+)\.(\d{1,9})$/.exec(text) ?? [];
+  return { name, slot: slot === undefined ? undefined : Number(slot), service: view.serviceByName(name) };
+}
+
+function ofServices(parts: Part[], stack: string | undefined): LogSelection {
+  const tasks = (view: ClusterView) =>
+    parts.flatMap(({ service, slot }) =>
+      service ? view.tasksOfService(service.id).filter((task) => (slot ?? task.slot) === task.slot) : [],
+    );
+  const isReady = (view: ClusterView, { nodeId }: Task) =>
+    view.node(nodeId)?.status?.state === NodeState.NODE_STATE_READY;
+  return {
+    selectors: parts.flatMap(({ name, slot, service }) => [
+      ...(service ? [{ serviceId: service.id, slot }] : []),
+      { serviceName: name, slot, stack },
+    ]),
+    missing: parts.some(({ service }) => service)
+      ? undefined
+      : new CreelError("no_such_service", { id: parts[0]?.name ?? `${stack}_*` }),
+    tasks,
+    isOver: (view) =>
+      !parts.some(({ service }) => service && view.service(service.id)) &&
+      !tasks(view).some((task) => writesLog(task) && isReady(view, task)),
+  };
+}
+
+function ofTask({ id, serviceId, nodeId }: Task): LogSelection {
+  const tasks = (view: ClusterView) => [view.task(id) ?? []].flat();
+  return {
+    selectors: [{ serviceId, taskId: id }],
+    missing: undefined,
+    tasks,
+    isOver: (view) => !tasks(view).some(writesLog),
+    ...(nodeId !== "" && { nodeId }),
+  };
+}
+
+function orNone<T>(find: () => T): T | undefined {
+  try {
+    return find();
+  } catch (error) {
+    if (isCreelError(error, "no_such_service") || isCreelError(error, "no_such_task")) return undefined;
+    throw error;
+  }
+}

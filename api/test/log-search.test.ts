@@ -1,0 +1,135 @@
+import assert from "node:assert/strict";
+import { setImmediate as turn } from "node:timers/promises";
+import { CreelError, createLogger, sleep } from "@creel/shared";
+import { Node, NodeState, Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
+import { LogRecord, type SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
+import { HandClock } from "../../manager/test/support/hand-clock.ts";
+import type { ClusterBackend, ClusterView } from "../src/backend.ts";
+import { frame } from "../src/http/stdcopy.ts";
+import { LogSearch } from "../src/service-logs/search.ts";
+import type { LogSelection } from "../src/service-logs/selection.ts";
+
+const time = (n: number) => `1970-01-01T00:00:00.${String(n).padStart(9, "0")}Z`;
+const record = (kind: LogRecord, text = "", n = 0) => ({
+  data: frame(kind, Buffer.from(`${time(n)} ${text}`)),
+});
+const FOUND = record(LogRecord.LOG_RECORD_FOUND, "1");
+const END = record(LogRecord.LOG_RECORD_END);
+const linesOf = (task: string, ...numbers: number[]) => [
+  record(LogRecord.LOG_RECORD_TASK, `s ${task} web.1.${task}`),
+  ...numbers.map((n) => record(LogRecord.LOG_RECORD_STDOUT, `${n}\n`, n)),
+];
+
+type Answer = (request: SearchLogsRequest, clock: HandClock) => AsyncIterable<{ data: Uint8Array }>;
+
+/** A node that has these lines of a task, and announces their number if a tail is wanted. */
+const having = (task: string, ...numbers: number[]): Answer =>
+  async function* ({ tail }) {
+    yield FOUND;
+    if (tail !== undefined) yield record(LogRecord.LOG_RECORD_COUNT, String(numbers.length));
+    yield* [...linesOf(task, ...numbers), END];
+  };
+
+/** The output of a search. The cluster lists the task `listed`, on the first node. An older node has line 5 of it. */
+async function search(
+  answers: Record<string, Answer | "old" | "down">,
+  options: Partial<LogsRequest & { pattern: string }> = {},
+): Promise<string[]> {
+  const clock = new HandClock();
+  // notices come after the lines
+  clock.jump(1000);
+  const nodes = Object.entries(answers).map(([id, answer]) =>
+    Node.fromPartial({
+      id,
+      description: { hostname: id, featureLevel: answer === "old" ? 2 : 3 },
+      status: { state: answer === "down" ? NodeState.NODE_STATE_DOWN : NodeState.NODE_STATE_READY },
+    }),
+  );
+  const status = { state: TaskState.TASK_STATE_RUNNING };
+  const listed = Task.fromPartial({ id: "listed", nodeId: nodes[0]?.id ?? "", status });
+  const view = {
+    nodes: () => nodes,
+    node: (id: string) => nodes.find((node) => node.id === id),
+  } as ClusterView;
+  const manager = {
+    searchLogs: (request: SearchLogsRequest) => (answers[request.nodeId] as Answer)(request, clock),
+    taskLogs: () => [{ ...record(LogRecord.LOG_RECORD_STDOUT, "5\n", 5), raw: false }],
+  };
+  const cluster = {
+    view: async () => view,
+    requireManager: async () => manager,
+  } as unknown as ClusterBackend;
+  const end = clock.now() + 20_000;
+  const selection: LogSelection = {
+    selectors: [],
+    missing: undefined,
+    tasks: () => [listed],
+    isOver: () => clock.now() > end,
+  };
+  const wanted = { ...LogsRequest.fromPartial({ tail: -1 }), pattern: "", ...options };
+  const context = { clock, cluster, logger: createLogger("fatal") };
+  const logs = new LogSearch(context, selection, wanted, new AbortController().signal);
+  const read = async () => {
+    await logs.begin(view);
+    return (await Array.fromAsync(logs.batches())).flat().map(([{ text }]) => `${text}`.trim());
+  };
+  let isDone = false;
+  const result = read().finally(() => (isDone = true));
+  // the caller gets the error
+  result.catch(() => {});
+  while (!isDone) {
+    await turn();
+    clock.advance(50);
+  }
+  return await result;
+}
+
+describe("a search of the nodes' logs", () => {
+  it("has the last lines of all nodes together, and those of each listed task", async () => {
+    const nodes = { a: having("listed", 1, 2), b: having("x", 3, 6), c: having("y", 4, 5) };
+    assert.deepEqual(await search(nodes, { tail: 2 }), ["1", "2", "5", "6"]);
+    assert.deepEqual(await search(nodes, { tail: 2, pattern: "." }), ["5", "6"]);
+    assert.deepEqual(await search(nodes, { tail: 2, untilNanos: "9" }), ["5", "6"]);
+  });
+
+  it("names nodes that are down or of an older release, and shows no line that was not searched", async () => {
+    const nodes = { a: "old", b: having("x", 3, 6), c: "down" } as const;
+    const down = "[creel: node c could not be asked for its logs: cannot reach c: it is down]";
+    const old = (what: string) =>
+      `[creel: node a could not be asked for ${what}: it has an older release of Creel]`;
+    assert.deepEqual(await search(nodes), ["3", "5", "6", old("the logs of removed tasks"), down]);
+    assert.deepEqual(await search(nodes, { pattern: "." }), ["3", "6", old("a search of its logs"), down]);
+  });
+
+  it("says so if a node's answer is cut off", async () => {
+    const cut: Answer = async function* () {
+      yield* [FOUND, ...linesOf("x", 1)];
+    };
+    assert.match((await search({ a: cut })).join(" "), /^1 \[creel: node a could not be asked .*has stopped/);
+  });
+
+  it("fails with a pattern that a node refuses", async () => {
+    const refusing: Answer = () => {
+      throw new CreelError("invalid_parameter", { message: "invalid pattern" });
+    };
+    await assert.rejects(search({ a: refusing }, { pattern: "(" }), /invalid pattern/);
+  });
+
+  it("waits for a slow node's earlier lines while following, and goes on after an interruption", async () => {
+    const asked: SearchLogsRequest[] = [];
+    const slow: Answer = async function* (request, clock) {
+      yield FOUND;
+      if (asked.push(request) > 1) return yield* [...linesOf("x", 9), END];
+      await sleep(clock, 10_000);
+      yield* [...linesOf("x", 1), record(LogRecord.LOG_RECORD_CAUGHT_UP, "", 7)];
+      throw new Error("lost");
+    };
+    const lines = await search({ a: slow, b: having("y", 2) }, { follow: true, tail: 5 });
+    assert.deepEqual(lines, ["1", "2", "[creel: node a could not be asked for its logs: lost]", "9"]);
+    assert.deepEqual(
+      asked.map(({ sinceNanos, tail }) => `${sinceNanos} ${tail}`),
+      ["0 5", "8 undefined"],
+    );
+  });
+});
