@@ -43,6 +43,9 @@ const wanted = [
   { program: "rsyslogd", packages: ["rsyslog", "rsyslog-openssl"] },
   { program: "journalctl", packages: ["systemd"] },
   { program: "pg_ctlcluster", packages: ["postgresql"] },
+  // Without the packages that would start a server on this machine.
+  { program: "mariadb-backup", packages: ["mariadb-server-core", "mariadb-backup"] },
+  { program: "sqlite3", packages: ["sqlite3"] },
   { program: "restic", packages: ["restic"] },
   { program: "rsync", packages: ["rsync"] },
   { program: "lego", packages: ["lego"] },

@@ -16,7 +16,12 @@ const PACKAGES = ["rclone=1.73", "restic=0.18"];
 
 /** The folder with rclone and a newer restic, from conda-forge, which needs micromamba. */
 export function newerPrograms(): string {
-  const folder = installed(PACKAGES.join("-"), (path) => {
+  return join(condaPackages(...PACKAGES), "bin");
+}
+
+/** The folder in which these packages of conda-forge are installed. */
+export function condaPackages(...packages: string[]): string {
+  const folder = installed(packages.join("-"), (path) => {
     const { code, stderr } = program("micromamba", [
       "create",
       "-qy",
@@ -24,11 +29,11 @@ export function newerPrograms(): string {
       join(path, "env"),
       "-c",
       "conda-forge",
-      ...PACKAGES,
+      ...packages,
     ]);
     assert.equal(code, 0, stderr);
   });
-  return join(folder, "env/bin");
+  return join(folder, "env");
 }
 
 /** A server that can be killed and started again. */

@@ -23,6 +23,7 @@ export interface ImageSpec {
   exposedPorts?: string[];
   labels?: Record<string, string>;
   workingDir?: string;
+  stopSignal?: string;
 }
 
 const sha256 = (data: Uint8Array) => createHash("sha256").update(data).digest("hex");
@@ -58,6 +59,7 @@ export async function buildImage(spec: ImageSpec): Promise<Buffer> {
         ExposedPorts: Object.fromEntries((spec.exposedPorts ?? []).map((port) => [port, {}])),
         Labels: spec.labels,
         WorkingDir: spec.workingDir ?? "/",
+        StopSignal: spec.stopSignal,
       },
       rootfs: { type: "layers", diff_ids: [`sha256:${sha256(layer)}`] },
       history: [{ created: "1970-01-01T00:00:00Z", created_by: "creel tools/src/image.ts" }],

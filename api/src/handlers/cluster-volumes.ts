@@ -1,6 +1,7 @@
 import {
   BackupPasswordSchema,
   InitBackupsSchema,
+  RestoreToTimeSchema,
   RestoreVolumeSchema,
   RunBackupsSchema,
   SettingsChangeSchema,
@@ -19,6 +20,7 @@ const readSettings = bodyOf(SettingsChangeSchema);
 const readPassword = bodyOf(BackupPasswordSchema);
 const readUndo = bodyOf(UndoRestoreSchema);
 const readRun = bodyOf(RunBackupsSchema);
+const readRestoreToTime = bodyOf(RestoreToTimeSchema);
 const readRestore = bodyOf(RestoreVolumeSchema);
 
 /** The volumes of all nodes, their backups, and the operations that back up, restore and move them. */
@@ -82,6 +84,15 @@ export function clusterVolumeHandlers(rest: RestTable, { cluster }: ApiContext):
   rest.add("POST /creel/backups/restore", "admin:backup", async ({ body }) => {
     const request = readRestore(body);
     return (await admin()).restore({ ...request, Node: request.Node ? await nodeId(request.Node) : "" });
+  });
+
+  // a route of its own: a release without times would ignore the field, and restore something else
+  rest.add("POST /creel/backups/restore-to-time", "admin:backup", async ({ body }) => {
+    const { Time, ...request } = readRestoreToTime(body);
+    return (await admin()).restore(
+      { ...request, Node: request.Node ? await nodeId(request.Node) : "" },
+      Time,
+    );
   });
 
   rest.add("GET /creel/operations", "read:backup", async () => (await admin()).operations());

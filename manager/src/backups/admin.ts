@@ -13,16 +13,19 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Operation, Phase, type Repository, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { spansOf } from "@creel/shared/log-spans";
 import { hostnameOf } from "@creel/shared/node-name";
 import { checkRepository, isSameKey } from "@creel/shared/repository";
 import type { ManagerParts } from "../feature.ts";
 import { createdOn, ended, notStartedText, operationsIn } from "../locations/mod.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
+import { StreamNodes } from "./continuous/nodes.ts";
+import { parseTime, receivedPieces, storeLogs } from "./continuous/points.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { recordedHoldings } from "./inventory.ts";
 import { MOMENTS } from "./moments.ts";
 import { requireWriting } from "./recovery.ts";
-import { backupsOf, draft, moveOf, numbered, requireIdle, verificationsOf } from "./requests.ts";
+import { backupsOf, draft, moveOf, numbered, refusal, requireIdle, verificationsOf } from "./requests.ts";
 import { restoreOf } from "./restore.ts";
 import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { doStep } from "./steps.ts";
@@ -147,8 +150,12 @@ export class VolumeAdmin {
   }
 
   async snapshots(): Promise<BackupSnapshot[]> {
-    const [snapshots, view] = [await this.#snapshots(), await this.#view()];
-    return snapshots.map((snapshot) => describeSnapshot(view, snapshot));
+    const view = await this.#view();
+    // first, so that what they store meanwhile is listed
+    const received = await receivedPieces(view, new StreamNodes(this.#parts.peers));
+    const { snapshots, pieces } = await this.#snapshots();
+    const spans = spansOf(snapshots, [...pieces, ...received]);
+    return snapshots.map((snapshot) => describeSnapshot(view, snapshot, spans));
   }
 
   /**
@@ -205,10 +212,26 @@ export class VolumeAdmin {
     });
   }
 
-  /** `request.Node` is a node's id. */
-  async restore(request: RestoreVolumeRequest): Promise<OperationsStarted> {
-    const snapshots = await this.#snapshots();
-    return await this.#start((view) => [restoreOf(view, request, snapshots, this.#parts.clock.now())]);
+  /** `request.Node` is a node's id. `at`: a time, as users write it. */
+  async restore(request: RestoreVolumeRequest, at?: string): Promise<OperationsStarted> {
+    const { peers, clock } = this.#parts;
+    const before = await this.#view();
+    const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
+    const stored = request.Snapshot
+      ? undefined
+      : await storeLogs(
+          { view: () => this.#parts.replica.view(), clock },
+          new StreamNodes(peers),
+          request.Volume,
+          time || clock.now(),
+        );
+    if (stored?.error && !time)
+      throw refusal(
+        `the end of the database's log does not get into the repository: ${stored.error}; try again, or do without it by --time or --snapshot`,
+      );
+    const { snapshots, pieces } = await this.#snapshots();
+    const logs = { pieces: [...pieces, ...(stored?.pieces ?? [])], time, note: stored?.note ?? "" };
+    return await this.#start((view) => [restoreOf(view, request, snapshots, clock.now(), logs)]);
   }
 
   /** Gives a volume back what its last restore has replaced. */
@@ -248,14 +271,12 @@ export class VolumeAdmin {
   async #snapshots() {
     const view = await this.#view();
     const kind = { $case: "listSnapshots", value: {} } as const;
-    return (
-      await this.#inRepository(
-        view,
-        this.#parts.identity.current().nodeId,
-        requireConfig(view).repository,
-        kind,
-      )
-    ).snapshots;
+    return await this.#inRepository(
+      view,
+      this.#parts.identity.current().nodeId,
+      requireConfig(view).repository,
+      kind,
+    );
   }
 
   async #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {

@@ -10,11 +10,13 @@ import {
   type RepositorySnapshot,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import type { Span } from "@creel/shared/log-spans";
 import { planOf } from "@creel/shared/long-work";
 import { shownRepository } from "@creel/shared/repository";
 import { concerns, isActive, operationsIn } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
+import { streamProblems } from "./continuous/status.ts";
 import type { Holding } from "./holding.ts";
 import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
 import { stepsLeft } from "./operations/phases.ts";
@@ -78,7 +80,9 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
     Rehearsal: isRehearsal(view),
     State: resultOf(view, STATE_SERIES),
     Places,
-    Problems: [...failures(view), ...gaps(view, Places, now), ...twins(view)].map(({ text }) => text),
+    Problems: [...failures(view), ...streamProblems(view), ...gaps(view, Places, now), ...twins(view)].map(
+      ({ text }) => text,
+    ),
   };
 }
 
@@ -98,13 +102,21 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
     StoppedMs: operation.stoppedFor,
     ...(operation.pausedFor > 0 && { PausedMs: operation.pausedFor }),
-    ...(operation.snapshot && { Source: snapshotText(view, operation.snapshot) }),
+    ...(operation.snapshot && { Source: snapshotText(view, operation.snapshot, operation.replay) }),
   };
 }
 
 /** A snapshot in the API's form. */
-export function describeSnapshot(view: StoreView, snapshot: RepositorySnapshot): BackupSnapshot {
+export function describeSnapshot(
+  view: StoreView,
+  snapshot: RepositorySnapshot,
+  spans: Span[],
+): BackupSnapshot {
+  const span = spans.find(
+    ({ from, until, bases }) => from <= until && bases.some(({ id }) => id === snapshot.id),
+  );
   return {
+    ...(span && { Span: { From: timeText(span.from), Until: timeText(span.until) } }),
     ID: snapshot.id,
     Time: timeText(snapshot.time),
     Volume: snapshot.volume,

@@ -1,5 +1,6 @@
 import type { ManagerFeature } from "../feature.ts";
 import { VolumeAdmin } from "./admin.ts";
+import { StreamController } from "./continuous/controller.ts";
 import { checkBackupLabels } from "./labels.ts";
 import { volumeHolds } from "./operations/phases.ts";
 import { VolumeController } from "./operations/volumes.ts";
@@ -15,7 +16,10 @@ export const backups = {
     return [];
   },
   loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: volumeHolds }]),
-  controllers: ({ peers }) => ({ "volume operations": new VolumeController(peers) }),
+  controllers: ({ peers }) => ({
+    "volume operations": new VolumeController(peers),
+    "log streams": new StreamController(peers),
+  }),
   serviceCauses: (view, service) =>
     volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
   // the backups of the cluster's state are the managers' work

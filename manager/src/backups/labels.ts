@@ -3,7 +3,7 @@ import { posix } from "node:path";
 import { invalid, type Millis, messageOf } from "@creel/shared";
 import { checkTimes } from "@creel/shared/cron";
 import { isWithin } from "@creel/shared/data-files";
-import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ContainerSpec, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
@@ -12,6 +12,16 @@ import { dataMounts, isTemplate } from "../locations/mod.ts";
 const LABEL = "creel.backup";
 const [DUMP, RESTORE, PATH] = [`${LABEL}.dump`, `${LABEL}.restore`, `${LABEL}.path`];
 const [EXCLUDE, SCHEDULE, VERIFY] = [`${LABEL}.exclude`, `${LABEL}.schedule`, `${LABEL}.verify`];
+const [CONTINUOUS, SYNCHRONOUS] = [`${LABEL}.continuous`, `${LABEL}.synchronous`];
+/** The kinds of databases whose logs nodes can stream, with where their images keep the data. */
+const DATABASES = new Map([["postgres", { variable: "PGDATA", home: "/var/lib/postgresql" }]]);
+
+/** What a service's labels say of the stream of its log. */
+export interface Continuous {
+  database: string;
+  synchronous: boolean;
+  container: ContainerSpec;
+}
 
 /** The service's mounts that mean this volume, or this folder or a part of it. */
 export function mountsOf({ spec }: Service, name: string): Mount[] {
@@ -81,6 +91,24 @@ export function dumpOf(services: Service[], name: string): Dump | undefined {
   return undefined;
 }
 
+/** Whether the service asks for a stream of its log. */
+export function hasContinuousLabel({ spec }: Service): boolean {
+  return (spec.labels[CONTINUOUS] ?? spec.task.container.labels[CONTINUOUS]) !== undefined;
+}
+
+/** The stream that one of these services asks for, if its database is in this volume or folder. */
+export function continuousOf(services: Service[], name: string): Continuous | undefined {
+  for (const service of services.filter(hasContinuousLabel)) {
+    const { [CONTINUOUS]: database = "", [SYNCHRONOUS]: synchronous } = labelsOf(service.spec);
+    const mount = databaseMount(service.spec);
+    // a run of `creel stack run` has the labels of the service that it copies
+    if (!mount || service.spec.facts.runOf !== undefined || !mountsOf(service, name).includes(mount))
+      continue;
+    return { database, synchronous: synchronous === "true", container: service.spec.task.container };
+  }
+  return undefined;
+}
+
 /** What a node needs to restore a dump of the volume. The dump has its command with it, unless release 0.3.0 has made it. */
 export function restorerOf(services: Service[], name: string): Dump | undefined {
   const container = writersOf(services, name)[0]?.spec?.task?.container;
@@ -107,7 +135,7 @@ export function checkBackupLabels(spec: ServiceSpec, existing: ServiceSpec | und
 
 function problemOf(spec: ServiceSpec): string | undefined {
   const labels = labelsOf(spec);
-  const known = [DUMP, RESTORE, PATH, EXCLUDE, SCHEDULE, VERIFY];
+  const known = [DUMP, RESTORE, PATH, EXCLUDE, SCHEDULE, VERIFY, CONTINUOUS, SYNCHRONOUS];
   const unknown = Object.keys(labels).find((key) => key.startsWith(`${LABEL}.`) && !known.includes(key));
   if (unknown) return `there is no label ${unknown}: there are ${known.join(", ")}`;
   const all = [labels, ...dataMounts(spec).map(({ volumeLabels }) => volumeLabels)];
@@ -120,12 +148,47 @@ function problemOf(spec: ServiceSpec): string | undefined {
   if (![undefined, "files", "start"].includes(labels[VERIFY])) return `${VERIFY} must be files or start`;
   if (labels[EXCLUDE]?.split(",").some((path) => !path.trim().startsWith("/")))
     return `${EXCLUDE} must list paths in the container, such as /cache,/tmp`;
+  if (labels[CONTINUOUS] !== undefined || labels[SYNCHRONOUS] !== undefined) return continuousProblem(spec);
   if ([DUMP, RESTORE, PATH].every((key) => labels[key] === undefined)) return undefined;
   if (!labels[DUMP] || !labels[RESTORE])
     return `a dump needs both labels: ${DUMP}, a command that prints it, and ${RESTORE}, one that fills an empty volume from it`;
   return dumpedMount(spec)
     ? undefined
     : `${DUMP} needs one named volume; of several, the label ${PATH} names the one by where it is mounted`;
+}
+
+function continuousProblem(spec: ServiceSpec): string | undefined {
+  const labels = labelsOf(spec);
+  if (labels[CONTINUOUS] === undefined) return `${SYNCHRONOUS} needs the label ${CONTINUOUS}`;
+  if (!DATABASES.has(labels[CONTINUOUS]))
+    return `${CONTINUOUS} must be ${[...DATABASES.keys()].join(" or ")}`;
+  if (![undefined, "true", "false"].includes(labels[SYNCHRONOUS]))
+    return `${SYNCHRONOUS} must be true or false`;
+  if (labels[DUMP] !== undefined || labels[RESTORE] !== undefined)
+    return `${CONTINUOUS} makes base backups, which take the place of a dump: remove ${DUMP} and ${RESTORE}`;
+  const { mode } = spec;
+  if (mode?.$case === "global" || (mode?.$case === "replicated" && mode.value.replicas > 1))
+    return `${CONTINUOUS} is for a service with one replica`;
+  return databaseMount(spec)
+    ? undefined
+    : `${CONTINUOUS} needs the database in a named volume or a folder of the node; of several, the label ${PATH} names the one by where it is mounted`;
+}
+
+/** The only mount that can have the database, or else the one at its usual place. */
+function databaseMount(spec: ServiceSpec): Mount | undefined {
+  const { [CONTINUOUS]: kind = "", [PATH]: path } = labelsOf(spec);
+  const { mounts = [], env = [] } = spec.task?.container ?? {};
+  const database = DATABASES.get(kind);
+  const volumes = dataMounts(spec);
+  const all = mounts.filter((mount) => !mount.readOnly && (volumes.includes(mount) || hostPathOf(mount)));
+  const at = (place: string) =>
+    all
+      .filter(({ target }) => isWithin(posix.resolve("/", target), posix.resolve("/", place)))
+      .sort((a, b) => b.target.length - a.target.length)[0];
+  if (!database || path !== undefined) return database && all.find(({ target }) => target === path);
+  const given = env.findLast((each) => each.startsWith(`${database.variable}=`));
+  if (given) return at(given.slice(database.variable.length + 1));
+  return at(`${database.home}/data`) ?? (all.length === 1 ? all[0] : undefined);
 }
 
 function scheduleProblem(pattern: string): string | undefined {

@@ -1,6 +1,7 @@
 // A cluster that was restored from a backup has the id of the first one, which may still be alive.
 import { CreelError, type Millis } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
+import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { Failure, Recovery, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../store/mod.ts";
@@ -39,8 +40,8 @@ export function isOwn(view: StoreView, { clusterId, writer, time }: RepositorySn
   return clusterId === view.cluster().id && (writer === writerOf(view) || isOfAncestor === true);
 }
 
-/** "backup 4f2a91c0 of 2026-01-31T03:00:00Z, made on node1", and by which cluster if not by this one. */
-export function snapshotText(view: StoreView, snapshot: RepositorySnapshot): string {
+/** "backup 4f2a91c0 of 2026-01-31T03:00:00Z, made on node1", and by which cluster if not by this one, and how far its log is replayed. */
+export function snapshotText(view: StoreView, snapshot: RepositorySnapshot, replay?: Replay): string {
   const { id, time, hostname, clusterId } = snapshot;
   const other = clusterId === view.cluster().id ? "another cluster with this id" : `cluster ${clusterId}`;
   const former = isRehearsal(view)
@@ -48,7 +49,10 @@ export function snapshotText(view: StoreView, snapshot: RepositorySnapshot): str
     : "this cluster before its recovery";
   const own = snapshot.writer === writerOf(view) ? "this cluster" : former;
   const whose = isOwn(view, snapshot) ? own : other;
-  return `backup ${id.slice(0, 8)} of ${timeText(time).slice(0, 19)}Z, made on ${hostname} by ${whose}`;
+  const log = replay
+    ? `, with its log up to ${timeText(replay.until).slice(0, 19)}Z${replay.note && ` (${replay.note})`}`
+    : "";
+  return `backup ${id.slice(0, 8)} of ${timeText(time).slice(0, 19)}Z, made on ${hostname} by ${whose}${log}`;
 }
 
 /** The last sign of another live cluster with this id. */

@@ -7,6 +7,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { concerns, Locations, replacementOf } from "../locations/mod.ts";
 import { acceptsTasks, isReady, type StoreView } from "../store/mod.ts";
+import { type Logs, pointFor } from "./continuous/points.ts";
 import { isSystemPath } from "./folders.ts";
 import { type Holding, holdingText } from "./holding.ts";
 import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
@@ -24,11 +25,15 @@ export function restoreOf(
   request: RestoreVolumeRequest,
   snapshots: RepositorySnapshot[],
   now: Millis,
+  logs: Logs = { pieces: [], time: 0, note: "" },
 ): Operation {
   const name = request.To || request.Volume;
   checkRestoredName(name);
   requireIdle(view, name);
-  const snapshot = snapshotFor(view, request, snapshots);
+  const point = pointFor(view, request, snapshots, logs);
+  // also with a point, since it refuses a name that several nodes have had
+  const last = snapshotFor(view, request, snapshots);
+  const snapshot = point?.snapshot ?? last;
   const originals = holdingsNamed(view, request.Volume);
   const existing = holdingsNamed(view, name);
   const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
@@ -41,7 +46,9 @@ export function restoreOf(
     (replaced || needs.services.length === 0 ? usual : "") ||
     (replaced && namesakeOf(view, replaced)) ||
     chooseTarget(view, [needs], now);
-  const isAlone = !replaced || request.Only || name !== request.Volume;
+  // the other volumes cannot follow a log: they go back to its base backup only if they are lost
+  const leavesOthers = request.Only || (point && replaced?.state === "present");
+  const isAlone = !replaced || leavesOthers || name !== request.Volume;
   const others = isAlone ? [] : sameMoment(view, replaced, snapshot, snapshots);
   return Operation.fromPartial({
     kind: "restore",
@@ -49,6 +56,7 @@ export function restoreOf(
     fromNodeId: replaced?.nodeId,
     toNodeId,
     snapshot,
+    replay: point?.replay,
   });
 }
 
@@ -82,7 +90,8 @@ export function checkRestore(
   if (!node || !isReady(node) || toNodeId !== replaced?.nodeId)
     requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
   else requireSteps(node);
-  if (volumes.length > 1 || [name, original].some(isFolder)) requireMoments(view, toNodeId);
+  if (volumes.length > 1 || operation.replay || [name, original].some(isFolder))
+    requireMoments(view, toNodeId);
 }
 
 /** Where these volumes are, or are being restored. */

@@ -2,11 +2,14 @@ import type { BackupMethod, BackupResult } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../store/mod.ts";
+import { streamOf } from "./continuous/status.ts";
 
 /** How the backups of a series have gone, in the API's form. */
 export function resultOf(view: StoreView, series: string): BackupResult {
   const record = view.of(BACKUP_RECORDS).get(series);
+  const Stream = streamOf(view, series);
   return {
+    ...(Stream && { Stream }),
     ...(record?.last && { At: timeText(record.last.time), Method: record.last.method as BackupMethod }),
     ...(record?.last && hasSize(record.last) && { Size: record.last.bytes }),
     Error: record?.failure?.message ?? "",

@@ -4,6 +4,7 @@ import type { ProblemKind, Risk } from "@creel/shared/api/status";
 import type { Finding } from "../causes/finding.ts";
 import { isActive, operationsIn, replacementOf, replacesData } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
+import { streamProblems } from "./continuous/status.ts";
 import { allHoldings, allRecordedHoldings } from "./inventory.ts";
 import { placesOf } from "./places.ts";
 import { type BackupProblem, failures, gaps, twins } from "./problems.ts";
@@ -26,6 +27,12 @@ export function backupFindings(view: StoreView, now: Millis): Finding[] {
       "backups/missing",
       "backup-missing",
       `the backups have ${plural(missing.length, "gap")}`,
+    ),
+    ...findingOf(
+      streamProblems(view),
+      "backups/stream",
+      "backup-stream",
+      "a continuous backup lags or has a gap",
     ),
     ...findingOf(
       twins(view),

@@ -1,8 +1,9 @@
 import type { WhyCause } from "@creel/shared";
-import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { newCause } from "../causes/format.ts";
 import { replacementOf, replacementText, restoreOffer } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
+import { streamProblems } from "./continuous/status.ts";
 import { describeOperation } from "./describe.ts";
 import type { Holding } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";
@@ -13,7 +14,7 @@ export function volumeCauses(
   view: StoreView,
   isMeant: (holding: Holding | undefined) => boolean,
 ): WhyCause[] {
-  if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size === 0) return [];
+  if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size + view.of(LOG_STREAMS).size === 0) return [];
   const holdings = allHoldings(view).filter(isMeant);
   const operations = new Set(holdings.flatMap(({ name }) => replacementOf(view, name) ?? []));
   const lost = holdings.filter(
@@ -30,7 +31,7 @@ export function volumeCauses(
         ? newCause("volume-lost", 0, `if the data of volume ${name} is lost for good, ${offer}`)
         : [];
     }),
-    ...failures(view)
+    ...[...failures(view), ...streamProblems(view)]
       .filter(({ holding }) => isMeant(holding))
       .map(({ at, text }) => newCause("backup-failed", at, text)),
   ];

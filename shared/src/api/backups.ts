@@ -9,8 +9,8 @@ export type ClusterVolumeState =
   | "missing"
   | "replaced";
 
-/** How a backup was made of one moment. `idle`: no container wrote to the volume. */
-export type BackupMethod = "snapshot" | "dump" | "pause" | "idle" | "state";
+/** How a backup was made of one moment. `idle`: no container wrote to the volume. `base`: by the program of a database that has a continuous backup. */
+export type BackupMethod = "snapshot" | "dump" | "pause" | "idle" | "state" | "base";
 
 /** How the backups of a volume, or of the cluster's state, have gone. Times are RFC 3339. */
 export interface BackupResult {
@@ -25,6 +25,15 @@ export interface BackupResult {
   VerifiedAt?: string;
   /** Why the last trial failed; empty if it did not. */
   VerifyError: string;
+  /** Of a continuous backup, while a node receives the log and there is a base backup for it. */
+  Stream?: {
+    /** That node's host name. */
+    Receiver: string;
+    /** Commits wait for it. */
+    Synchronous: boolean;
+    /** The repository has what was committed until then. */
+    StoredUntil?: string;
+  };
 }
 
 /** How many backups of each volume are kept: the newest, and one for each of so many days, weeks and months. */
@@ -130,6 +139,8 @@ export interface BackupSnapshot {
   ClusterID: string;
   /** This cluster has made it, or one that this was restored from, before that. */
   Own?: boolean;
+  /** Of a base backup: the database can be restored to any time of this span. Several may share one. */
+  Span?: { From: string; Until: string };
   /** The bytes of its files, if they are known. */
   Size?: number;
 }
@@ -151,7 +162,7 @@ export const UndoRestoreSchema = Type.Object({ Volume: Type.String() });
 /** What to restore, and where. */
 export const RestoreVolumeSchema = Type.Object({
   Volume: Type.String(),
-  /** Default: the last one. */
+  /** Default: the last one, with all of its log if it has a continuous backup. */
   Snapshot: maybe(Type.String()),
   /** The volume that gets the data; default: the same. */
   To: maybe(Type.String()),
@@ -162,3 +173,10 @@ export const RestoreVolumeSchema = Type.Object({
   Only: maybe(Type.Boolean()),
 });
 export type RestoreVolumeRequest = Static<typeof RestoreVolumeSchema>;
+
+/** The same, to a time of a continuous backup. */
+export const RestoreToTimeSchema = Type.Object({
+  ...RestoreVolumeSchema.fields,
+  /** RFC 3339, or "2027-03-02 14:05" in the time zone of the backups' settings. */
+  Time: Type.String(),
+});

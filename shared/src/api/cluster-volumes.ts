@@ -5,6 +5,7 @@ import type {
   BackupStatus,
   ClusterVolumeState,
   InitBackupsRequest,
+  RestoreToTimeSchema,
   RestoreVolumeRequest,
   RunBackupsSchema,
   SettingsChange,
@@ -99,6 +100,11 @@ export interface ClusterVolumeApi {
   "POST /creel/backups/prune": { response: OperationsStarted };
   /** Starts a restore. */
   "POST /creel/backups/restore": { body: RestoreVolumeRequest; response: OperationsStarted };
+  /** Starts to restore a database as it was at a time. */
+  "POST /creel/backups/restore-to-time": {
+    body: Static<typeof RestoreToTimeSchema>;
+    response: OperationsStarted;
+  };
   /** Lists the operations under way, and the last ones that have ended. */
   "GET /creel/operations": { response: VolumeOperation[] };
   /** Returns an operation. */

@@ -19,6 +19,7 @@ export type ProblemKind =
   | "job-failed"
   | "backup-failed"
   | "backup-missing"
+  | "backup-stream"
   | "cluster-twin"
   | "route-failed"
   | "site-failing"

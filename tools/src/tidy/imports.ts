@@ -16,7 +16,7 @@ const TABLE: Record<string, string[]> = {
   sim: ["shared", "manager", "worker", "node-raft-server", "api", "cli"],
   tools: ["shared"],
   e2e: ["tools"],
-  bench: ["tools", "node-raft-server", "shared", "manager", "worker"],
+  bench: ["tools", "e2e", "node-raft-server", "shared", "manager", "worker"],
 };
 
 function folderOf(specifier: string, from: string): string | undefined {

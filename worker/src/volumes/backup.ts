@@ -10,11 +10,11 @@ import type {
   StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
-import { isFolder } from "@creel/shared/volume-mounts";
 import { planSnapshots, removeSnapshots, takeSnapshots } from "./btrfs.ts";
+import { copyBase } from "./continuous/base.ts";
 import { DUMP_FILE, RECIPE_FILE, recipeOf, writeDump } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
-import { dataFolder } from "./folders.ts";
+import { placeNamed } from "./folders.ts";
 import type { Mirror } from "./mirror.ts";
 import type { MirrorKeeper } from "./mirror-keeper.ts";
 import { Moment } from "./moment.ts";
@@ -22,7 +22,7 @@ import { isMountPoint } from "./mount-points.ts";
 import { whilePaused } from "./pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, outputOf } from "./programs.ts";
 import { DISK_FILLS, whileSpare, withinRoom } from "./room.ts";
-import { dataVolume, type Place, SERVICE_LABEL, usersOf } from "./volume.ts";
+import { type Place, SERVICE_LABEL, usersOf } from "./volume.ts";
 
 /** A volume or folder to back up. */
 interface Source extends Place {
@@ -34,7 +34,7 @@ type Result = Partial<StepResult>;
 /** With a longer pause, the result says what would shorten it. */
 const LONG_PAUSE_MS = 1_000;
 
-/** By a snapshot of their file system; else each by its dump if it has one, and the others with one pause. */
+/** A database with a stream by a base backup. The others by a snapshot of their file system; else each by its dump if it has one, and the others with one pause. */
 export async function backUpVolumes(
   context: StepContext,
   keeper: MirrorKeeper,
@@ -45,22 +45,42 @@ export async function backUpVolumes(
   for (const request of volumes) sources.push({ ...(await placeOf(context, request)), request });
   const moment = new Moment(context, repository);
   try {
-    let result = await bySnapshot(context, moment, sources);
+    const notes: string[] = [];
+    const others: Source[] = [];
+    for (const source of sources) if (!(await byBase(context, moment, source, notes))) others.push(source);
+    let result = others.length > 0 ? await bySnapshot(context, moment, others) : {};
     if (!result) {
       const rest: Source[] = [];
-      for (const source of sources) if (!(await byDump(context, moment, source))) rest.push(source);
+      for (const source of others) if (!(await byDump(context, moment, source))) rest.push(source);
       if (rest.length > 0) result = await byPause(context, keeper, moment, rest);
     }
-    return { ...result, snapshots: await moment.confirm() };
+    const message = [result?.message, ...notes].filter(Boolean).join("; ");
+    return { ...result, message, snapshots: await moment.confirm() };
   } catch (error) {
     if (!keepAll) await moment.withdraw();
     throw error;
   }
 }
 
-async function placeOf(context: StepContext, { as, createdAt }: BackUpVolume): Promise<Place> {
-  const name = as?.volume ?? "";
-  return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
+function placeOf(context: StepContext, { as, createdAt }: BackUpVolume): Promise<Place> {
+  return placeNamed(context, as?.volume ?? "", createdAt);
+}
+
+/** A database that allows no base backup still gets a backup of its files, and a note. */
+async function byBase(
+  context: StepContext,
+  moment: Moment,
+  source: Source,
+  notes: string[],
+): Promise<boolean> {
+  const { chain, as } = source.request;
+  if (!chain) return false;
+  const copied = await copyBase(context, source, chain).catch((error: unknown) => {
+    context.signal.throwIfAborted();
+    notes.push(`it is no base backup: ${messageOf(error)}`);
+  });
+  await copied?.storeIn(moment, as);
+  return Boolean(copied);
 }
 
 /** Undefined if that cannot be done. */

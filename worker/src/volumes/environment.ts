@@ -33,6 +33,8 @@ export interface StepContext extends VolumeEnvironment {
   /** Aborts, with the error to throw, when the step has to end. */
   signal: AbortSignal;
   progress(text: string): void;
+  /** As `Step.waitsForLocks`. */
+  waitsForLocks?: boolean | undefined;
 }
 
 /** A failure that another attempt would not mend. */

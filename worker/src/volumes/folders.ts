@@ -4,10 +4,16 @@ import * as fs from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { removeTree, removeTreeSync } from "@creel/shared/remove-tree";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { failure, type StepContext } from "./environment.ts";
 import { DATA } from "./mirror.ts";
 import { isMountPoint, isOwnEntry } from "./mount-points.ts";
-import { hasContent, move, type Place, requireUnused } from "./volume.ts";
+import { dataVolume, hasContent, move, type Place, requireUnused } from "./volume.ts";
+
+/** The folder, or the volume that was created at this time (0: at any). */
+export async function placeNamed(context: StepContext, name: string, createdAt: number): Promise<Place> {
+  return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
+}
 
 /** The folder or file at this path, which has to be there. */
 export function dataFolder(path: string): Place {

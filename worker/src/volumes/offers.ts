@@ -17,7 +17,8 @@ import { dataVolume, requireUnused } from "./volume.ts";
 
 /** An offer ends when nobody has used it for so long. */
 const IDLE_MS = 600_000;
-const TICKET_LENGTH = 32;
+/** The characters with which a connection of another node begins. */
+export const TICKET_LENGTH = 32;
 const TICKET_TIMEOUT_MS = 30_000;
 
 interface OpenOffer {
@@ -67,8 +68,8 @@ export class Offers {
     return offered;
   }
 
-  /** Serves a connection of another node, which begins with a ticket. */
-  serve(socket: Duplex, nodeId: string): void {
+  /** Serves a connection of another node, which begins with a ticket. `takes` gets those of other kinds. */
+  serve(socket: Duplex, nodeId: string, takes: (ticket: string) => boolean): void {
     const timer = this.#environment.clock.after(TICKET_TIMEOUT_MS, () => socket.destroy());
     this.#sockets.add(socket);
     socket.once("close", () => this.#sockets.delete(socket));
@@ -80,6 +81,7 @@ export class Offers {
       const offer = this.#open.get(ticket);
       try {
         if (offer?.nodeId === nodeId) return this.#send(socket, ticket, offer);
+        if (takes(ticket)) return;
       } catch {
         // the other node reports that the connection has ended
       }

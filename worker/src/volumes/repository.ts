@@ -46,6 +46,8 @@ export interface StoreOptions {
   tags?: string[];
   /** Called once restic has opened the repository: from then on it may leave a snapshot. */
   onWork?(): void;
+  /** For work beside the node's backups: its own file for {@link locking}. */
+  lockMarker?: string;
 }
 
 /** The repository's keys. */
@@ -124,6 +126,9 @@ export function backupsAmong(all: Listed[]): RepositorySnapshot[] {
       hostname: tag("node"),
       method: tag("method"),
       clusterId: tag("cluster"),
+      ...(tag("method") === "base" && {
+        base: { chainId: tag("chain"), start: Number(tag("start")), end: Number(tag("end")) },
+      }),
     };
   });
 }
@@ -155,6 +160,7 @@ export async function store(
     as.volume ? `volume=${escaped(as.volume)}` : "state",
     `node=${as.hostname}`,
     `method=${as.method}`,
+    ...(as.base ? [`chain=${as.base.chainId}`, `start=${as.base.start}`, `end=${as.base.end}`] : []),
   ];
   const tags = [
     ...(options.tags ?? (draft ? [DRAFT] : [BACKUP, ...what])),
@@ -191,7 +197,7 @@ export async function store(
       return restic(context, repository, [...args, "--force"], run);
     });
   };
-  await locking(context, repository, backUp).catch((error: unknown) => {
+  await locking(context, repository, backUp, options.lockMarker).catch((error: unknown) => {
     // files may vanish under a draft
     if (!draft || summary("snapshot_id") === "") throw error;
   });
@@ -200,9 +206,14 @@ export async function store(
 }
 
 /** The snapshots that have one of these tags, oldest first. */
-export async function list(context: StepContext, repository: Repository, tags: string[]): Promise<Listed[]> {
+export async function list(
+  context: StepContext,
+  repository: Repository,
+  tags: string[],
+  more: string[] = [],
+): Promise<Listed[]> {
   const filters = tags.flatMap((tag) => ["--tag", tag]);
-  const json = await restic(context, repository, ["snapshots", "--json", "--no-lock", ...filters]);
+  const json = await restic(context, repository, ["snapshots", "--json", "--no-lock", ...filters, ...more]);
   const snapshots: Listed[] = JSON.parse(json) ?? [];
   return snapshots.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
 }
@@ -212,8 +223,8 @@ export async function locking(
   context: StepContext,
   repository: Repository,
   work: () => Promise<unknown>,
+  marker: string = join(context.dir, "may-have-locks"),
 ): Promise<void> {
-  const marker = join(context.dir, "may-have-locks");
   if (existsSync(marker)) await restic(context, repository, ["unlock"]);
   writeFileSync(marker, hostname());
   await work();

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { CreelError } from "@creel/shared";
+import { CreelError, sleep } from "@creel/shared";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { shownRepository, sshOptions } from "@creel/shared/repository";
@@ -13,6 +13,8 @@ const STALL_MS = 45_000;
 const MIN_BYTES = 64 << 10;
 const MIN_BUSY_MS = 5_000;
 const LOOK_MS = 3_000;
+/** For the upload of a database's log to end. */
+const LOCK_WAIT_MS = 120_000;
 /** What restic says of data that is missing in the repository, or is not what was stored. */
 const DAMAGE =
   /ciphertext verification|invalid data returned|does not match|not found in (the )?(repository|index)|unknown blob|<data\/\w+>.*(no such file|does not exist|EOF|too short)/i;
@@ -45,7 +47,11 @@ export async function runRestic(
   const ended = await attempt(context, repository, args, options);
   if (ended.code === 0 || !/already locked/.test(ended.errors)) return ended;
   await attempt(context, repository, ["unlock"], {});
-  return await attempt(context, repository, args, options);
+  const { clock, signal, waitsForLocks } = context;
+  for (const end = clock.now() + (waitsForLocks ? LOCK_WAIT_MS : 0); ; await sleep(clock, LOOK_MS, signal)) {
+    const again = await attempt(context, repository, args, options);
+    if (again.code === 0 || !/already locked/.test(again.errors) || clock.now() >= end) return again;
+  }
 }
 
 /** Whether this node's restic is 0.`minor` or newer. */

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isSameKey } from "@creel/shared/repository";
 import { failure, type StepContext } from "./environment.ts";
+import { listPieces, ownerTag, retainSpans } from "./log-pieces.ts";
 import {
   BACKUP,
   backupsAmong,
@@ -26,7 +27,11 @@ export async function prune(
   repository: Repository,
   { clusterId, keep, writer, spared }: Prune,
 ): Promise<Partial<StepResult>> {
-  const all = await list(context, repository, [`cluster=${clusterId}`]);
+  const all = await list(
+    context,
+    repository,
+    [BACKUP, CONFIRMATION, DRAFT].map((tag) => `${tag},cluster=${clusterId}`),
+  );
   const snapshots = backupsAmong(all);
   if (!keep) return { snapshots };
   const own = all.filter((each) => tagOf(each, "writer") === writer);
@@ -45,14 +50,30 @@ export async function prune(
       const answer = await restic(context, repository, [...ask, "--tag", `${BACKUP},cluster=${clusterId}`]);
       const groups: { remove: Listed[] | null }[] = JSON.parse(answer || "null") ?? [];
       const old = new Set(groups.flatMap(({ remove }) => remove ?? []).map(({ id }) => id));
-      const kept = snapshots.filter(({ id, series }) => !old.has(id) || spared.includes(series));
+      const pieces = await listPieces(context, repository, ownerTag(clusterId, writer));
+      const spans = retainSpans(snapshots, pieces, { keep, spared, now: context.clock.now() });
+      const kept = snapshots.filter(
+        ({ id, series }) => !old.has(id) || spared.includes(series) || spans.bases.has(id),
+      );
       // the volumes of one moment stay or go together, with their confirmation
       const needed = new Set(kept.map(({ id, moment }) => moment || id));
       const expired = own.filter(
         (each) =>
           (isBackup.has(each.id) || has(CONFIRMATION)(each)) && !needed.has(tagOf(each, "moment") || each.id),
       );
-      await forget(context, repository, expired);
+      // of each piece of a log, the last snapshot has all
+      const repeated = [
+        "forget",
+        "--quiet",
+        "--tag",
+        ownerTag(clusterId, writer),
+        "--group-by",
+        "host",
+        "--keep-last",
+        "1",
+      ];
+      if (pieces.length > 0) await removing(context, repository, repeated);
+      await forget(context, repository, [...expired, ...spans.expired]);
       await removing(context, repository, ["prune", "--cleanup-cache"]);
     }),
   );
@@ -63,7 +84,7 @@ export async function prune(
 export async function forget(
   context: StepContext,
   repository: Repository,
-  snapshots: Listed[],
+  snapshots: Pick<Listed, "id">[],
 ): Promise<void> {
   if (snapshots.length > 0) await removing(context, repository, ["forget", ...snapshots.map(({ id }) => id)]);
 }

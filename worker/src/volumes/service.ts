@@ -13,8 +13,12 @@ import type { ClusterServer } from "@creel/shared/tls";
 import { listAnonymous } from "./anonymous.ts";
 import { backUpVolumes } from "./backup.ts";
 import { removeSnapshots } from "./btrfs.ts";
+import { removePrograms } from "./continuous/programs.ts";
+import { Receivers } from "./continuous/receivers.ts";
+import { Sources } from "./continuous/sources.ts";
 import { copy } from "./copy.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
+import { listPieces } from "./log-pieces.ts";
 import { MirrorKeeper } from "./mirror-keeper.ts";
 import { Offers } from "./offers.ts";
 import { resumePaused } from "./pause.ts";
@@ -40,6 +44,7 @@ export async function recoverVolumes(
     () => resumePaused(environment),
     () => completeInstalls(environment),
     () => removeSnapshots(environment),
+    () => removePrograms(environment),
     () => remove(join(environment.dir, "temp")),
     () => remove(environment.runDir),
   ];
@@ -79,7 +84,9 @@ export function serveVolumes(
     },
   };
   server.add(NodeVolumesService, service, { do: [NodeRole.NODE_ROLE_MANAGER] });
-  server.onTransfer((socket, nodeId) => steps.offers.serve(socket, nodeId));
+  server.onTransfer((socket, nodeId) =>
+    steps.offers.serve(socket, nodeId, (ticket) => steps.sources.serve(socket, nodeId, ticket)),
+  );
   return () => steps.stop();
 }
 
@@ -88,6 +95,8 @@ type Result = Partial<StepResult> | undefined;
 /** Keeps the steps of each operation in order, also those of a leader that has been replaced. */
 class Steps {
   readonly offers: Offers;
+  readonly sources: Sources;
+  readonly #receivers: Receivers;
   readonly #environment: VolumeEnvironment;
   readonly #recovered: Promise<void>;
   readonly #latest = new Map<string, { version: number; abort: AbortController; ended: Promise<unknown> }>();
@@ -100,6 +109,8 @@ class Steps {
     this.#environment = environment;
     this.#recovered = recovered;
     this.offers = new Offers(environment);
+    this.sources = new Sources(environment);
+    this.#receivers = new Receivers(environment);
     this.#mirrors = new MirrorKeeper(environment);
   }
 
@@ -120,8 +131,9 @@ class Steps {
   async stop(): Promise<void> {
     this.#mirrors.stop();
     this.offers.close();
+    this.sources.close();
     for (const abort of this.#running.keys()) abort.abort(new CreelError("stopped", { what: "creeld" }));
-    await Promise.all(this.#running.values());
+    await Promise.all([...this.#running.values(), this.#receivers.stop()]);
   }
 
   async #run(step: Step, signal: AbortSignal, progress: (text: string) => void): Promise<Result> {
@@ -133,6 +145,7 @@ class Steps {
       return await this.#carryOut(step, {
         ...this.#environment,
         operationId: step.operationId,
+        waitsForLocks: step.waitsForLocks,
         tempDir,
         signal,
         progress,
@@ -162,8 +175,17 @@ class Steps {
         return void context.describeNode();
       case "openRepository":
         return { message: await openRepository(context, repository(), kind.value) };
-      case "listSnapshots":
-        return { snapshots: await listSnapshots(context, repository()) };
+      case "listSnapshots": {
+        const snapshots = await listSnapshots(context, repository());
+        return {
+          snapshots,
+          pieces: snapshots.some(({ base }) => base) ? await listPieces(context, repository()) : [],
+        };
+      }
+      case "offerLog":
+        return { logOffered: await this.sources.offer(context, kind.value) };
+      case "receiveLog":
+        return { logReceived: await this.#receivers.do(context, repository(), kind.value) };
       case "backUpVolume":
         return await inTurn(() =>
           backUpVolumes(context, this.#mirrors, repository(), { volumes: [kind.value], keepAll: false }),

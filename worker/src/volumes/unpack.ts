@@ -13,6 +13,7 @@ import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
+import { downloadLog, replayLog } from "./continuous/replay.ts";
 import { DUMP_FILE, readDump, removeRestoreContainer, restorerOf } from "./dump.ts";
 import { failure, type StepContext } from "./environment.ts";
 import { stageOf } from "./folders.ts";
@@ -28,7 +29,8 @@ import { hasContent } from "./volume.ts";
 export function unpack(outer: StepContext, repository: Repository, request: Unpack): Promise<void> {
   return withinRoom(outer, async (context) => {
     const { snapshot, trial } = request;
-    const { id, method } = snapshot;
+    const { id, method, base } = snapshot;
+    const { replay } = request;
     // the data is worth having also while a registry is away
     await prefetch(context, request.prefetch).catch(() => {});
     await removeRestoreContainer(context);
@@ -50,7 +52,12 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     context.progress("downloading");
     const args = ["restore", id, "--no-lock", "--verify", "--target", target, ...options];
     // a folder may be on another disk than the volumes
-    await withinRoom(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target);
+    const [files, log] = await Promise.allSettled([
+      withinRoom(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target),
+      base && replay ? downloadLog(context, repository, base, replay) : [],
+    ]);
+    if (files.status === "rejected") throw files.reason;
+    if (log.status === "rejected") throw log.reason;
     // a folder that was stored without a mirror has its own name, or that to which a link has led
     const [only = DATA, ...others] = readdirSync(target);
     const stored = others.length === 0 && isFolder(snapshot.volume) ? only : DATA;
@@ -62,7 +69,14 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
       if (!trial) throw failure(`${snapshot.volume} is a file: restore it to a path`);
       rmdirSync(scratch.mountpoint);
     }
-    if (isFiles) renameSync(path, isStaged ? join(target, DATA) : scratch.mountpoint);
+    const data = isStaged ? join(target, DATA) : scratch.mountpoint;
+    if (isFiles) renameSync(path, data);
+    if (base && replay)
+      await withinRoom(
+        context,
+        (inner) => replayLog(inner, { ...request, base, replay }, { unpacked: target, data }, log.value),
+        target,
+      );
     if (method === "state") context.checkState(readFileSync(path));
     if (method === "dump") {
       const dump = restorerOf(target, request.dump);

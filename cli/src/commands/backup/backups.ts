@@ -6,6 +6,9 @@ import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 
+const spanText = ({ From, Until }: NonNullable<BackupSnapshot["Span"]>): string =>
+  `from ${From.slice(0, 19)}Z to ${Until.slice(0, 19)}Z`;
+
 const view = (o: ListOptions): ListView<BackupSnapshot> => ({
   fields: {
     Snapshot: ({ ID }) => (o.trunc === false ? ID : ID.slice(0, 8)),
@@ -15,6 +18,7 @@ const view = (o: ListOptions): ListView<BackupSnapshot> => ({
     Node: ({ Node, Own }) => (Own === false && !o.format ? `${Node} (another cluster)` : Node),
     Method: ({ Method }) => Method,
     Size: ({ Size }) => (Size === undefined ? "-" : humanSize(Size)),
+    Span: ({ Span }) => (Span ? spanText(Span) : ""),
     Own: ({ Own }) => Own !== false,
     Cluster: ({ ClusterID }) => ClusterID,
   },
@@ -29,6 +33,14 @@ export function ls(command: Command, bind: Bind): void {
       const all = await client.call("GET /creel/backups/snapshots");
       const shown = all.filter(({ Volume }) => names.length === 0 || names.includes(Volume));
       for (const line of await formatList(shown, view(o), o)) print(line);
+      const spans = new Set(
+        shown.flatMap(({ Volume, Span, Own }) =>
+          Span
+            ? `${Volume}${Own === false ? " of another cluster" : ""} can be restored to any time ${spanText(Span)}`
+            : [],
+        ),
+      );
+      if (spans.size > 0 && !o.format && !o.quiet) for (const line of ["", ...spans]) print(line);
     }),
   );
   examples(command, "creel backup ls", "creel backup ls db-data");

@@ -10,6 +10,7 @@ import { type FollowOptions, followOperations, followOptions } from "../operatio
 
 interface Options extends FollowOptions {
   snapshot?: string;
+  time?: string;
   to?: string;
   node?: string;
   from?: string;
@@ -22,6 +23,10 @@ export function restore(command: Command, bind: Bind): void {
   followOptions(command)
     .argument("[volume]", "or the path of a folder")
     .option("--snapshot <id>", "a backup of creel backup ls (default: the last)")
+    .option(
+      "--time <time>",
+      'a time of a continuous backup, such as "2027-03-02 14:05" (in the time zone of the backups)',
+    )
     .option("--to <volume>", "restore into this volume, and leave the other as it is")
     .option("--node <node>", "default: the volume's node, or if that is gone, one that suits its services")
     .option("--from <node>", "the node whose data is meant, if several have had data under this name")
@@ -29,9 +34,9 @@ export function restore(command: Command, bind: Bind): void {
     .option("--lost", "restore all volumes of services whose data is missing or on a node that is down")
     .action(
       bind(async (context: Context, Volume: string | undefined, o: Options) => {
-        if (o.lost && (Volume ?? o.snapshot ?? o.to ?? o.from) !== undefined)
+        if (o.lost && (Volume ?? o.snapshot ?? o.time ?? o.to ?? o.from) !== undefined)
           throw invalid(
-            "--lost restores the last backups of all lost volumes: it takes no volume, --snapshot, --to or --from",
+            "--lost restores the last backups of all lost volumes: it takes no volume, --snapshot, --time, --to or --from",
           );
         if (o.lost) return await restoreLost(context, o);
         if (Volume === undefined) throw invalid("name a volume, or use --lost");
@@ -43,6 +48,7 @@ export function restore(command: Command, bind: Bind): void {
     command,
     "creel backup restore db-data",
     "creel backup restore db-data --snapshot 4f2a91c0 --to db-yesterday",
+    'creel backup restore db-data --time "2027-03-02 14:05"',
     "creel backup restore --lost",
   );
 }
@@ -69,7 +75,9 @@ async function start(
   body: RestoreVolumeRequest,
   o: Options,
 ): Promise<VolumeOperation[]> {
-  const { Operations } = await client.call("POST /creel/backups/restore", { body });
+  const { Operations } = await (o.time === undefined
+    ? client.call("POST /creel/backups/restore", { body })
+    : client.call("POST /creel/backups/restore-to-time", { body: { ...body, Time: o.time } }));
   for (const { Volumes, Source } of o.detach ? [] : Operations)
     if (Source) print(`Restoring ${Volumes.join(" and ")} from ${Source}`);
   return Operations;

@@ -18,7 +18,9 @@ const PLACES: ListView<BackupPlace> = {
       if (NotBackedUp || !Backup) return `not backed up: ${NotBackedUp}`;
       if (!Backup.At)
         return `not backed up: ${Backup.Error ? "the last try failed" : "its first backup is to come"}`;
-      return `${backupText(Backup)}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
+      const { Stream } = Backup;
+      const stream = Stream ? `, log ${Stream.Synchronous ? "synchronously " : ""}to ${Stream.Receiver}` : "";
+      return `${backupText(Backup)}${stream}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
     },
   },
   headings: { Name: "PLACE", Backup: "LAST BACKUP" },

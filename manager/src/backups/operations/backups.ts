@@ -5,6 +5,7 @@ import { BackupRecord, type Failure, RepositorySnapshot } from "@creel/shared/ge
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { ended } from "../../locations/mod.ts";
+import { chainFor } from "../continuous/streams.ts";
 import { homeOn } from "../folders.ts";
 import { type Holding, holdingText } from "../holding.ts";
 import { holdingsNamed } from "../inventory.ts";
@@ -20,6 +21,7 @@ import { failure, type Outcome, type Work } from "./work.ts";
 const METHODS: Record<string, string> = {
   snapshot: "from a snapshot of its file system",
   dump: "by its dump command",
+  base: "as a base backup",
   pause: "with a pause of its tasks",
   idle: "while nothing wrote to it",
 };
@@ -129,13 +131,14 @@ async function store(
   const { view } = work;
   const { maxPause, keepAll } = requireConfig(view);
   const notes: string[] = [];
-  const volumes = holdings.map(({ name, hostname, series, createdAt, services }) => {
+  const volumes = holdings.map((holding) => {
+    const { name, hostname, series, createdAt, services } = holding;
     const [clusterId, writer] = [view.cluster().id, writerOf(view)];
     const as = RepositorySnapshot.fromPartial({ series, volume: name, hostname, clusterId, writer });
     const dump = dumpOf(services, name);
     const isWhole = dump && isWholeDump(dump, services, name);
     if (dump && !isWhole) notes.push(`a dump would have only one service's part of ${name}`);
-    return { as, createdAt, maxPause, dump: isWhole ? dump : undefined };
+    return { as, createdAt, maxPause, dump: isWhole ? dump : undefined, chain: chainFor(view, holding) };
   });
   const { nodeId } = holdings[0];
   if (volumes.length > 1) requireMoments(view, nodeId);

@@ -25,7 +25,8 @@ export async function fill(work: Work): Promise<Partial<Operation>> {
   for (const { name, take, snapshot = work.operation.snapshot } of kind === "restore" ? volumes : []) {
     if (take !== "" || !snapshot) continue;
     const dump = restorerOf(servicesOf(work.view, snapshot.volume), snapshot.volume);
-    const value = { snapshot, volume: name, dump, trial: false, prefetch: containersOf(work) };
+    const replay = name === volumes[0]?.name ? work.operation.replay : undefined;
+    const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
     await work.persist(() => work.step(toNodeId, { $case: "unpack", value }));
   }
   for (let passes = 0, before = Number.POSITIVE_INFINITY; kind === "move" && passes < MAX_PASSES; passes++) {
@@ -116,7 +117,7 @@ export async function release(work: Work): Promise<void> {
     kind === "move"
       ? `moved from ${from} to ${to}`
       : snapshot
-        ? `restored on ${to} from ${snapshotText(work.view, snapshot)}`
+        ? `restored on ${to} from ${snapshotText(work.view, snapshot, work.operation.replay)}`
         : `undid the last restore on ${to}`;
   await work.update((operation) => ({
     ...ended(operation, true, [done, ...notes].join("; "), work.context.clock.now()),

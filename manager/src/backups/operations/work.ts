@@ -9,7 +9,7 @@ import type {
   StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
-import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { withoutValues } from "@creel/shared/kinds/stack-env";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { ControllerContext } from "../../controllers/controller.ts";
@@ -123,6 +123,7 @@ export class Work {
       repository:
         repository ??
         (NEED_REPOSITORY.includes(kind.$case) ? requireConfig(this.view).repository : undefined),
+      waitsForLocks: this.view.of(LOG_STREAMS).size > 0,
       kind,
     };
     return await doStep(this.peers, node!, step, {

@@ -18,6 +18,7 @@ import {
   type Metadata,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { BaseBackup, LogChain, LogOffered, LogPiece, LogReceived, OfferLog, ReceiveLog, Replay } from "./continuous.ts";
 import { AssignedData } from "./dispatcher.ts";
 import { ContainerSpec, Meta, Task } from "./objects.ts";
 
@@ -166,6 +167,8 @@ export interface Operation {
   accept: boolean;
   /** backup: ms */
   pausedFor: number;
+  /** restore: of the log, on `snapshot` */
+  replay?: Replay | undefined;
 }
 
 export interface OperationVolume {
@@ -332,7 +335,7 @@ export interface RepositorySnapshot {
   /** empty: the cluster's state */
   volume: string;
   hostname: string;
-  /** snapshot, dump, pause, idle, state */
+  /** snapshot, dump, pause, idle, state, base */
   method: string;
   clusterId: string;
   /** Recovery.writer of the cluster that made it */
@@ -341,6 +344,7 @@ export interface RepositorySnapshot {
   moment: string;
   /** of its files; 0: unknown */
   bytes: number;
+  base?: BaseBackup | undefined;
 }
 
 export interface Step {
@@ -348,7 +352,11 @@ export interface Step {
   operationId: string;
   /** of the operation: a step ends the previous one, and is refused after one with a higher version */
   version: number;
-  repository: Repository | undefined;
+  repository:
+    | Repository
+    | undefined;
+  /** streams of logs lock the repository now and then */
+  waitsForLocks?: boolean | undefined;
   kind:
     | { $case: "listVolumes"; value: ListVolumes }
     | { $case: "removeVolume"; value: string }
@@ -368,6 +376,8 @@ export interface Step {
     | { $case: "tryService"; value: TryService }
     | { $case: "repair"; value: Repair }
     | { $case: "removeKeys"; value: RemoveKeys }
+    | { $case: "offerLog"; value: OfferLog }
+    | { $case: "receiveLog"; value: ReceiveLog }
     | undefined;
 }
 
@@ -396,6 +406,11 @@ export interface StepResult {
   ready: boolean;
   /** Prune, RemoveKeys: the repository refuses removals */
   appendOnly: boolean;
+  /** ListSnapshots */
+  pieces: LogPiece[];
+  /** absent: the database does not run */
+  logOffered?: LogOffered | undefined;
+  logReceived?: LogReceived | undefined;
 }
 
 export interface StepResult_NumbersEntry {
@@ -431,7 +446,11 @@ export interface BackUpVolume {
   /** the volume must be this one; 0: any */
   createdAt: number;
   maxPause: number;
-  dump: Dump | undefined;
+  dump:
+    | Dump
+    | undefined;
+  /** asks for a base backup; without an id, of no chain */
+  chain?: LogChain | undefined;
 }
 
 /** Backs up volumes and folders as they are at one moment. Either all become backups, or none. */
@@ -500,6 +519,7 @@ export interface Unpack {
   trial: boolean;
   /** whose images the node will need */
   prefetch: ContainerSpec[];
+  replay?: Replay | undefined;
 }
 
 /** Lets another node read a volume, for one pass. */
@@ -591,6 +611,7 @@ function createBaseOperation(): Operation {
     kept: "",
     accept: false,
     pausedFor: 0,
+    replay: undefined,
   };
 }
 
@@ -643,6 +664,9 @@ export const Operation: MessageFns<Operation> = {
     }
     if (message.pausedFor !== 0) {
       writer.uint32(128).int64(message.pausedFor);
+    }
+    if (message.replay !== undefined) {
+      Replay.encode(message.replay, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -788,6 +812,14 @@ export const Operation: MessageFns<Operation> = {
             message.pausedFor = longToNumber(reader.int64());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.replay = Replay.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -848,6 +880,7 @@ export const Operation: MessageFns<Operation> = {
         : isSet(object.paused_for)
         ? globalThis.Number(object.paused_for)
         : 0,
+      replay: isSet(object.replay) ? Replay.fromJSON(object.replay) : undefined,
     };
   },
 
@@ -901,6 +934,9 @@ export const Operation: MessageFns<Operation> = {
     if (message.pausedFor !== 0) {
       obj.pausedFor = Math.round(message.pausedFor);
     }
+    if (message.replay !== undefined) {
+      obj.replay = Replay.toJSON(message.replay);
+    }
     return obj;
   },
 
@@ -927,6 +963,9 @@ export const Operation: MessageFns<Operation> = {
     message.kept = object.kept ?? "";
     message.accept = object.accept ?? false;
     message.pausedFor = object.pausedFor ?? 0;
+    message.replay = (object.replay !== undefined && object.replay !== null)
+      ? Replay.fromPartial(object.replay)
+      : undefined;
     return message;
   },
 };
@@ -2785,6 +2824,7 @@ function createBaseRepositorySnapshot(): RepositorySnapshot {
     writer: "",
     moment: "",
     bytes: 0,
+    base: undefined,
   };
 }
 
@@ -2819,6 +2859,9 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
     }
     if (message.bytes !== 0) {
       writer.uint32(80).int64(message.bytes);
+    }
+    if (message.base !== undefined) {
+      BaseBackup.encode(message.base, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -2916,6 +2959,14 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
             message.bytes = longToNumber(reader.int64());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.base = BaseBackup.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2944,6 +2995,7 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
       writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
       moment: isSet(object.moment) ? globalThis.String(object.moment) : "",
       bytes: isSet(object.bytes) ? globalThis.Number(object.bytes) : 0,
+      base: isSet(object.base) ? BaseBackup.fromJSON(object.base) : undefined,
     };
   },
 
@@ -2979,6 +3031,9 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
     if (message.bytes !== 0) {
       obj.bytes = Math.round(message.bytes);
     }
+    if (message.base !== undefined) {
+      obj.base = BaseBackup.toJSON(message.base);
+    }
     return obj;
   },
 
@@ -2997,12 +3052,15 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
     message.writer = object.writer ?? "";
     message.moment = object.moment ?? "";
     message.bytes = object.bytes ?? 0;
+    message.base = (object.base !== undefined && object.base !== null)
+      ? BaseBackup.fromPartial(object.base)
+      : undefined;
     return message;
   },
 };
 
 function createBaseStep(): Step {
-  return { operationId: "", version: 0, repository: undefined, kind: undefined };
+  return { operationId: "", version: 0, repository: undefined, waitsForLocks: undefined, kind: undefined };
 }
 
 export const Step: MessageFns<Step> = {
@@ -3015,6 +3073,9 @@ export const Step: MessageFns<Step> = {
     }
     if (message.repository !== undefined) {
       Repository.encode(message.repository, writer.uint32(26).fork()).join();
+    }
+    if (message.waitsForLocks !== undefined) {
+      writer.uint32(32).bool(message.waitsForLocks);
     }
     switch (message.kind?.$case) {
       case "listVolumes":
@@ -3071,6 +3132,12 @@ export const Step: MessageFns<Step> = {
       case "removeKeys":
         RemoveKeys.encode(message.kind.value, writer.uint32(218).fork()).join();
         break;
+      case "offerLog":
+        OfferLog.encode(message.kind.value, writer.uint32(322).fork()).join();
+        break;
+      case "receiveLog":
+        ReceiveLog.encode(message.kind.value, writer.uint32(330).fork()).join();
+        break;
     }
     return writer;
   },
@@ -3110,6 +3177,14 @@ export const Step: MessageFns<Step> = {
             }
 
             message.repository = Repository.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.waitsForLocks = reader.bool();
             continue;
           }
           case 10: {
@@ -3256,6 +3331,22 @@ export const Step: MessageFns<Step> = {
             message.kind = { $case: "removeKeys", value: RemoveKeys.decode(reader, reader.uint32()) };
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.kind = { $case: "offerLog", value: OfferLog.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 41: {
+            if (tag !== 330) {
+              break;
+            }
+
+            message.kind = { $case: "receiveLog", value: ReceiveLog.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3277,6 +3368,11 @@ export const Step: MessageFns<Step> = {
         : "",
       version: isSet(object.version) ? globalThis.Number(object.version) : 0,
       repository: isSet(object.repository) ? Repository.fromJSON(object.repository) : undefined,
+      waitsForLocks: isSet(object.waitsForLocks)
+        ? globalThis.Boolean(object.waitsForLocks)
+        : isSet(object.waits_for_locks)
+        ? globalThis.Boolean(object.waits_for_locks)
+        : undefined,
       kind: isSet(object.listVolumes)
         ? { $case: "listVolumes", value: ListVolumes.fromJSON(object.listVolumes) }
         : isSet(object.list_volumes)
@@ -3333,6 +3429,14 @@ export const Step: MessageFns<Step> = {
         ? { $case: "removeKeys", value: RemoveKeys.fromJSON(object.removeKeys) }
         : isSet(object.remove_keys)
         ? { $case: "removeKeys", value: RemoveKeys.fromJSON(object.remove_keys) }
+        : isSet(object.offerLog)
+        ? { $case: "offerLog", value: OfferLog.fromJSON(object.offerLog) }
+        : isSet(object.offer_log)
+        ? { $case: "offerLog", value: OfferLog.fromJSON(object.offer_log) }
+        : isSet(object.receiveLog)
+        ? { $case: "receiveLog", value: ReceiveLog.fromJSON(object.receiveLog) }
+        : isSet(object.receive_log)
+        ? { $case: "receiveLog", value: ReceiveLog.fromJSON(object.receive_log) }
         : undefined,
     };
   },
@@ -3347,6 +3451,9 @@ export const Step: MessageFns<Step> = {
     }
     if (message.repository !== undefined) {
       obj.repository = Repository.toJSON(message.repository);
+    }
+    if (message.waitsForLocks !== undefined) {
+      obj.waitsForLocks = message.waitsForLocks;
     }
     if (message.kind?.$case === "listVolumes") {
       obj.listVolumes = ListVolumes.toJSON(message.kind.value);
@@ -3384,6 +3491,10 @@ export const Step: MessageFns<Step> = {
       obj.repair = Repair.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeKeys") {
       obj.removeKeys = RemoveKeys.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "offerLog") {
+      obj.offerLog = OfferLog.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "receiveLog") {
+      obj.receiveLog = ReceiveLog.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -3398,6 +3509,7 @@ export const Step: MessageFns<Step> = {
     message.repository = (object.repository !== undefined && object.repository !== null)
       ? Repository.fromPartial(object.repository)
       : undefined;
+    message.waitsForLocks = object.waitsForLocks ?? undefined;
     switch (object.kind?.$case) {
       case "listVolumes": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
@@ -3507,6 +3619,18 @@ export const Step: MessageFns<Step> = {
         }
         break;
       }
+      case "offerLog": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "offerLog", value: OfferLog.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "receiveLog": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "receiveLog", value: ReceiveLog.fromPartial(object.kind.value) };
+        }
+        break;
+      }
     }
     return message;
   },
@@ -3612,6 +3736,9 @@ function createBaseStepResult(): StepResult {
     pausedFor: 0,
     ready: false,
     appendOnly: false,
+    pieces: [],
+    logOffered: undefined,
+    logReceived: undefined,
   };
 }
 
@@ -3649,6 +3776,15 @@ export const StepResult: MessageFns<StepResult> = {
     }
     if (message.appendOnly !== false) {
       writer.uint32(88).bool(message.appendOnly);
+    }
+    for (const v of message.pieces) {
+      LogPiece.encode(v!, writer.uint32(162).fork()).join();
+    }
+    if (message.logOffered !== undefined) {
+      LogOffered.encode(message.logOffered, writer.uint32(170).fork()).join();
+    }
+    if (message.logReceived !== undefined) {
+      LogReceived.encode(message.logReceived, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -3760,6 +3896,30 @@ export const StepResult: MessageFns<StepResult> = {
             message.appendOnly = reader.bool();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.pieces.push(LogPiece.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.logOffered = LogOffered.decode(reader, reader.uint32());
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.logReceived = LogReceived.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3823,6 +3983,19 @@ export const StepResult: MessageFns<StepResult> = {
         : isSet(object.append_only)
         ? globalThis.Boolean(object.append_only)
         : false,
+      pieces: globalThis.Array.isArray(object?.pieces)
+        ? object.pieces.map((e: any) => LogPiece.fromJSON(e))
+        : [],
+      logOffered: isSet(object.logOffered)
+        ? LogOffered.fromJSON(object.logOffered)
+        : isSet(object.log_offered)
+        ? LogOffered.fromJSON(object.log_offered)
+        : undefined,
+      logReceived: isSet(object.logReceived)
+        ? LogReceived.fromJSON(object.logReceived)
+        : isSet(object.log_received)
+        ? LogReceived.fromJSON(object.log_received)
+        : undefined,
     };
   },
 
@@ -3873,6 +4046,15 @@ export const StepResult: MessageFns<StepResult> = {
     if (message.appendOnly !== false) {
       obj.appendOnly = message.appendOnly;
     }
+    if (message.pieces?.length) {
+      obj.pieces = message.pieces.map((e) => LogPiece.toJSON(e));
+    }
+    if (message.logOffered !== undefined) {
+      obj.logOffered = LogOffered.toJSON(message.logOffered);
+    }
+    if (message.logReceived !== undefined) {
+      obj.logReceived = LogReceived.toJSON(message.logReceived);
+    }
     return obj;
   },
 
@@ -3910,6 +4092,13 @@ export const StepResult: MessageFns<StepResult> = {
     message.pausedFor = object.pausedFor ?? 0;
     message.ready = object.ready ?? false;
     message.appendOnly = object.appendOnly ?? false;
+    message.pieces = object.pieces?.map((e) => LogPiece.fromPartial(e)) || [];
+    message.logOffered = (object.logOffered !== undefined && object.logOffered !== null)
+      ? LogOffered.fromPartial(object.logOffered)
+      : undefined;
+    message.logReceived = (object.logReceived !== undefined && object.logReceived !== null)
+      ? LogReceived.fromPartial(object.logReceived)
+      : undefined;
     return message;
   },
 };
@@ -4334,7 +4523,7 @@ export const ListSnapshots: MessageFns<ListSnapshots> = {
 };
 
 function createBaseBackUpVolume(): BackUpVolume {
-  return { as: undefined, createdAt: 0, maxPause: 0, dump: undefined };
+  return { as: undefined, createdAt: 0, maxPause: 0, dump: undefined, chain: undefined };
 }
 
 export const BackUpVolume: MessageFns<BackUpVolume> = {
@@ -4350,6 +4539,9 @@ export const BackUpVolume: MessageFns<BackUpVolume> = {
     }
     if (message.dump !== undefined) {
       Dump.encode(message.dump, writer.uint32(34).fork()).join();
+    }
+    if (message.chain !== undefined) {
+      LogChain.encode(message.chain, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -4399,6 +4591,14 @@ export const BackUpVolume: MessageFns<BackUpVolume> = {
             message.dump = Dump.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.chain = LogChain.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4425,6 +4625,7 @@ export const BackUpVolume: MessageFns<BackUpVolume> = {
         ? globalThis.Number(object.max_pause)
         : 0,
       dump: isSet(object.dump) ? Dump.fromJSON(object.dump) : undefined,
+      chain: isSet(object.chain) ? LogChain.fromJSON(object.chain) : undefined,
     };
   },
 
@@ -4442,6 +4643,9 @@ export const BackUpVolume: MessageFns<BackUpVolume> = {
     if (message.dump !== undefined) {
       obj.dump = Dump.toJSON(message.dump);
     }
+    if (message.chain !== undefined) {
+      obj.chain = LogChain.toJSON(message.chain);
+    }
     return obj;
   },
 
@@ -4456,6 +4660,9 @@ export const BackUpVolume: MessageFns<BackUpVolume> = {
     message.createdAt = object.createdAt ?? 0;
     message.maxPause = object.maxPause ?? 0;
     message.dump = (object.dump !== undefined && object.dump !== null) ? Dump.fromPartial(object.dump) : undefined;
+    message.chain = (object.chain !== undefined && object.chain !== null)
+      ? LogChain.fromPartial(object.chain)
+      : undefined;
     return message;
   },
 };
@@ -5143,7 +5350,7 @@ export const Prune: MessageFns<Prune> = {
 };
 
 function createBaseUnpack(): Unpack {
-  return { snapshot: undefined, volume: "", dump: undefined, trial: false, prefetch: [] };
+  return { snapshot: undefined, volume: "", dump: undefined, trial: false, prefetch: [], replay: undefined };
 }
 
 export const Unpack: MessageFns<Unpack> = {
@@ -5162,6 +5369,9 @@ export const Unpack: MessageFns<Unpack> = {
     }
     for (const v of message.prefetch) {
       ContainerSpec.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.replay !== undefined) {
+      Replay.encode(message.replay, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -5219,6 +5429,14 @@ export const Unpack: MessageFns<Unpack> = {
             message.prefetch.push(ContainerSpec.decode(reader, reader.uint32()));
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.replay = Replay.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5240,6 +5458,7 @@ export const Unpack: MessageFns<Unpack> = {
       prefetch: globalThis.Array.isArray(object?.prefetch)
         ? object.prefetch.map((e: any) => ContainerSpec.fromJSON(e))
         : [],
+      replay: isSet(object.replay) ? Replay.fromJSON(object.replay) : undefined,
     };
   },
 
@@ -5260,6 +5479,9 @@ export const Unpack: MessageFns<Unpack> = {
     if (message.prefetch?.length) {
       obj.prefetch = message.prefetch.map((e) => ContainerSpec.toJSON(e));
     }
+    if (message.replay !== undefined) {
+      obj.replay = Replay.toJSON(message.replay);
+    }
     return obj;
   },
 
@@ -5275,6 +5497,9 @@ export const Unpack: MessageFns<Unpack> = {
     message.dump = (object.dump !== undefined && object.dump !== null) ? Dump.fromPartial(object.dump) : undefined;
     message.trial = object.trial ?? false;
     message.prefetch = object.prefetch?.map((e) => ContainerSpec.fromPartial(e)) || [];
+    message.replay = (object.replay !== undefined && object.replay !== null)
+      ? Replay.fromPartial(object.replay)
+      : undefined;
     return message;
   },
 };

@@ -1,0 +1,66 @@
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
+import { busyboxFiles, withLibraries } from "../images.ts";
+
+const PROGRAMS =
+  "postgres initdb psql pg_isready pgbench pg_basebackup pg_receivewal pg_controldata pg_ctl".split(" ");
+const APPLETS = "sh cat chmod chown cp echo grep id ls mkdir rm sed sleep tail test".split(" ");
+
+/** Where a release of PostgreSQL is on this machine. */
+export interface Installation {
+  bin: string;
+  lib: string;
+  share: string;
+}
+
+/** Debian's. */
+export function installedPostgres(): Installation {
+  const version = readdirSync("/usr/lib/postgresql").sort().at(-1);
+  const home = `/usr/lib/postgresql/${version}`;
+  return { bin: `${home}/bin`, lib: `${home}/lib`, share: `/usr/share/postgresql/${version}` };
+}
+
+/** The files of an installation's folder `share` that a server needs. */
+export function filesBelow(share: string): ImageFile[] {
+  return readdirSync(share, { recursive: true, encoding: "utf8" })
+    .filter((path) => !/^(man|extension\/(?!plpgsql))/.test(path))
+    .map((path) => join(share, path))
+    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile())
+    .map((path) => ({ path: path.slice(1), content: readFileSync(path) }));
+}
+
+/** An image that behaves as the official one: its variables, user, entry point, stop signal and pg_hba.conf. It makes the table `rows`. */
+export function officialImage(
+  tag = "postgres:test",
+  { bin, lib, share }: Installation = installedPostgres(),
+): Promise<Buffer> {
+  const text = (path: string, content: string): ImageFile => ({ path, content: Buffer.from(content) });
+  const files: ImageFile[] = [
+    ...busyboxFiles(APPLETS).filter(({ path }) => !/^etc\/./.test(path)),
+    text("etc/passwd", "root:x:0:0::/root:/bin/sh\npostgres:x:999:999::/var/lib/postgresql:/bin/sh\n"),
+    text("etc/group", "root:x:0:\npostgres:x:999:\n"),
+    ...withLibraries(
+      ...PROGRAMS.map((name) => join(bin, name)),
+      ...["plpgsql", "dict_snowball"].map((name) => join(lib, `${name}.so`)),
+      "/usr/bin/setpriv",
+    ),
+    ...filesBelow(share),
+    { path: "usr/share/zoneinfo/UTC", content: readFileSync("/usr/share/zoneinfo/UTC") },
+    {
+      path: "usr/local/bin/docker-entrypoint.sh",
+      content: readFileSync(join(import.meta.dirname, "docker-entrypoint.sh")),
+      mode: 0o755,
+    },
+    { path: "var/lib/postgresql/", mode: 0o1777 },
+    { path: "var/lib/postgresql/data/", mode: 0o1777 },
+    { path: "var/run/postgresql/", mode: 0o1777 },
+  ];
+  return buildImage({
+    ...{ tag, files },
+    entrypoint: ["docker-entrypoint.sh"],
+    cmd: ["postgres"],
+    env: [`PATH=${bin}:/usr/local/bin:/usr/bin:/bin`, "PGDATA=/var/lib/postgresql/data"],
+    stopSignal: "SIGINT",
+  });
+}

@@ -1,0 +1,133 @@
+import assert from "node:assert/strict";
+import { LogOffered, LogPiece, LogReceived, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import { Operation, Phase, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { breakIn } from "../../src/backups/continuous/keeper.ts";
+import { parseTime, pointFor } from "../../src/backups/continuous/points.ts";
+import { isCurrent, receiverFor } from "../../src/backups/continuous/streams.ts";
+import type { Holding } from "../../src/backups/holding.ts";
+import { checkBackupLabels } from "../../src/backups/labels.ts";
+import { Sim } from "../support/sim.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+
+const layout = { system: "1", timeline: 1, segmentBytes: 100 };
+const stream = LogStream.fromPartial({ nodeId: "n1", createdAt: 5, stored: 300, chain: { id: "a", layout } });
+
+function cluster(...nodes: string[]): Sim {
+  const sim = new Sim();
+  sim.cluster();
+  sim.nodes(...nodes);
+  return sim;
+}
+
+describe("continuous backups", () => {
+  it("refuses labels that could not work", () => {
+    const check = (labels: Record<string, string>, targets = ["/data"], replicas = 1) => {
+      const mounts = targets.map((target, i) => ({ type: "volume", source: `v${i}`, target }));
+      const task = aTaskSpec({ container: { image: "postgres", mounts } });
+      return () => checkBackupLabels(aServiceSpec("db", replicas, { task, labels }), undefined);
+    };
+    const labels = { "creel.backup.continuous": "postgres" };
+    check(labels)();
+    check(labels, ["/dumps", "/var/lib/postgresql"])();
+    check({ ...labels, "creel.backup.path": "/b" }, ["/a", "/b"])();
+    assert.throws(check(labels, ["/a", "/b"]), /creel.backup.path names the one/);
+    assert.throws(check(labels, []), /needs the database in a named volume/);
+    assert.throws(check(labels, ["/data"], 2), /one replica/);
+    assert.throws(check({ "creel.backup.continuous": "mysql" }), /must be postgres/);
+    assert.throws(check({ "creel.backup.synchronous": "true" }), /needs the label/);
+    assert.throws(check({ ...labels, "creel.backup.dump": "x" }), /take the place of a dump/);
+  });
+
+  it("reads a time in the backups' zone, and guesses none", () => {
+    const at = (text: string, zone = "UTC") => new Date(parseTime(text, zone)).toISOString();
+    assert.equal(at("2027-03-02 14:05"), "2027-03-02T14:05:00.000Z");
+    assert.equal(at("2027-07-02 14:05:30", "Europe/Berlin"), "2027-07-02T12:05:30.000Z");
+    assert.equal(at("2027-03-02 14:05", "America/New_York"), "2027-03-02T19:05:00.000Z");
+    assert.equal(at("2027-03-02 14:05:30.123456+01", "Asia/Tokyo"), "2027-03-02T13:05:30.123Z");
+    for (const text of ["", "yesterday", "2027-03-02", "2027-02-30 10:00", "2027-03-02 25:00"])
+      assert.throws(() => at(text), /is no time/, text);
+    for (const text of ["2027-03-28 02:30", "2027-10-31 02:30"])
+      assert.throws(() => at(text, "Europe/Berlin"), /add the offset/, text);
+  });
+
+  it("restores only the times that a base backup and an unbroken log reach", () => {
+    const { view } = cluster("n1");
+    const snapshot = (id: string, time: number, chainId = "", start = 0) =>
+      RepositorySnapshot.fromPartial({
+        id,
+        time,
+        volume: "v",
+        clusterId: "c",
+        base: chainId ? { chainId, start, end: start + 10 } : undefined,
+      });
+    const piece = (chainId: string, from: number, to: number, until: number) =>
+      LogPiece.fromPartial({ chainId, from, to, until });
+    const bases = [
+      snapshot("a1", 1_000, "a", 0),
+      snapshot("a2", 2_000, "a", 150),
+      snapshot("b1", 5_000, "b", 50),
+    ];
+    const pieces = [
+      piece("a", 0, 120, 1_500),
+      piece("a", 100, 250, 3_000),
+      piece("a", 300, 350, 4_000),
+      piece("b", 0, 90, 6_000),
+    ];
+    const point = (time: number, all = bases) =>
+      pointFor(view, { Volume: "v" }, all, { pieces, time, note: "" })?.snapshot.id;
+    assert.deepEqual(
+      [1_000, 1_999, 3_000, 5_500, 0].map((time) => point(time)),
+      ["a1", "a1", "a2", "b1", "b1"],
+    );
+    for (const time of [999, 3_001, 4_000, 6_001]) assert.throws(() => point(time), /only to the times from/);
+    assert.equal(point(0, [...bases, snapshot("files", 5_500)]), "b1");
+    assert.equal(point(0, [...bases, snapshot("files", 7_000)]), undefined);
+    assert.throws(() => point(1_000, [snapshot("files", 500)]), /has no continuous backup/);
+  });
+
+  it("ends a chain when the database is another, has gone back, or has dropped log", () => {
+    const offered = (more = {}) =>
+      LogOffered.fromPartial({ layout, keepsChain: true, oldest: 300, position: 900, ...more });
+    const waiting = (to: number) => LogReceived.fromPartial({ piece: { to } });
+    assert.equal(breakIn(stream, offered(), waiting(0)), undefined);
+    assert.equal(breakIn(stream, offered({ oldest: 500 }), waiting(500)), undefined);
+    assert.equal(
+      breakIn(stream, offered({ oldest: 500 }), undefined),
+      undefined,
+      "its receiver may have that",
+    );
+    assert.match(breakIn(stream, offered({ oldest: 500 }), waiting(499))?.gap ?? "", /has dropped log/);
+    for (const more of [{ keepsChain: false }, { position: 299 }, { layout: { ...layout, timeline: 2 } }])
+      assert.match(breakIn(stream, offered(more), undefined)?.gap ?? "", /were exchanged/);
+    assert.deepEqual(breakIn(stream, offered({ layout: { ...layout, system: "2" } }), undefined), {
+      gap: "",
+    });
+  });
+
+  it("keeps a chain through a move, but not through a restore or with another copy", () => {
+    const sim = cluster("n1", "n2");
+    const isOf = (nodeId: string, createdAt: number) =>
+      isCurrent(sim.view, stream, { name: "v", nodeId, createdAt } as Holding);
+    const done = (id: string, kind: Operation["kind"]) => {
+      const volumes = [{ name: "v", fromCreatedAt: 5, toCreatedAt: 7 }];
+      const more = { fromNodeId: "n1", toNodeId: "n2", phase: Phase.PHASE_SUCCEEDED };
+      sim.apply(write([OPERATIONS.put(Operation.fromPartial({ id, kind, volumes, ...more }))]));
+    };
+    assert.deepEqual([isOf("n1", 5), isOf("n1", 6), isOf("n2", 7)], [true, false, false]);
+    done("1", "move");
+    assert.deepEqual([isOf("n2", 7), isOf("n2", 8)], [true, false]);
+    done("2", "restore");
+    assert.deepEqual([isOf("n1", 5), isOf("n2", 7)], [false, false]);
+  });
+
+  it("keeps its receiver on another node, unless that fails or there is none", () => {
+    const { view } = cluster("n1", "n2", "n3");
+    assert.equal(receiverFor(view, { nodeId: "n1", receiverId: "n3" }, false), "n3");
+    assert.equal(receiverFor(view, { nodeId: "n1", receiverId: "n3" }, false, ["n3"]), "n2");
+    assert.equal(receiverFor(view, { nodeId: "n1", receiverId: "n2" }, false, ["n3", "n2"]), "n3");
+    assert.equal(receiverFor(view, { nodeId: "n2", receiverId: "n2" }, true), "n1");
+    assert.equal(receiverFor(cluster("n1").view, { nodeId: "n1", receiverId: "" }, true), "n1");
+  });
+});

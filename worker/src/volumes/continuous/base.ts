@@ -1,0 +1,112 @@
+// A base backup: the volume's files, with those of the database as its own program copies them while it runs.
+import {
+  chmodSync,
+  chownSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  writeFileSync,
+} from "node:fs";
+import { join, posix } from "node:path";
+import type { LogChain } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { removeTree } from "@creel/shared/remove-tree";
+import { failure, type StepContext, watched } from "../environment.ts";
+import { DATA } from "../mirror.ts";
+import type { Moment } from "../moment.ts";
+import { OWN_ENTRIES } from "../mount-points.ts";
+import { lastLines, runProgram } from "../programs.ts";
+import { withinRoom } from "../room.ts";
+import type { Place } from "../volume.ts";
+import { PATHS } from "./database.ts";
+import { runBeside } from "./programs.ts";
+import { databaseOf, serverIn } from "./servers.ts";
+
+const RECIPE_FILE = "base.json";
+const TIMEOUT_MS = 24 * 3_600_000;
+/** rsync's exit status for files that have vanished under it. */
+const VANISHED = 24;
+
+/** What a replay has to know of a base backup. It is stored beside the files. */
+export interface Recipe {
+  chain: LogChain;
+  /** As `Found.within`. */
+  within: string;
+  owner: { uid: number; gid: number };
+  image: string;
+  version: string;
+}
+
+/** The recipe in the folder of a restored base backup. */
+export function recipeIn(folder: string): Recipe {
+  return JSON.parse(readFileSync(join(folder, RECIPE_FILE), "utf8"));
+}
+
+/** A base backup on this node's disk. */
+export interface Copied {
+  storeIn(moment: Moment, as: RepositorySnapshot): Promise<void>;
+}
+
+/** Undefined if the database does not run. */
+export async function copyBase(
+  outer: StepContext,
+  place: Place,
+  chain: LogChain,
+): Promise<Copied | undefined> {
+  const database = databaseOf(chain.database);
+  const server = await serverIn(outer, database, place);
+  if (!server) return undefined;
+  const { within, container } = server;
+  const { uid, gid, mode } = lstatSync(join(place.mountpoint, within));
+  const path = mkdtempSync(join(outer.tempDir, "base-"));
+  const data = join(path, DATA);
+  const sandbox = {
+    name: `creel-base-${outer.operationId}`,
+    image: container.imageId,
+    owner: { uid, gid },
+    folders: { [PATHS.volume]: data },
+    beside: container.id,
+  };
+  const timeout = () => {
+    throw failure("the base backup has timed out after 24 hours");
+  };
+  const copy = async (context: StepContext) => {
+    context.progress("making a base backup");
+    mkdirSync(data);
+    if (within === "") {
+      chownSync(data, uid, gid);
+      chmodSync(data, mode);
+    } else await copyOthers(context, place.mountpoint, data, within);
+    const version = (await runBeside(context, sandbox, database.version)).trim();
+    const program = database.backUp(server, posix.join(PATHS.volume, within), chain.id);
+    const base = database.baseOf(await runBeside(context, sandbox, program), chain.id);
+    // restic keeps whole seconds, and no earlier time can be reached from it
+    const time = Math.ceil(context.clock.now() / 1000) * 1000;
+    const recipe: Recipe = { chain, within, owner: sandbox.owner, image: container.spec.image, version };
+    writeFileSync(join(path, RECIPE_FILE), JSON.stringify(recipe));
+    return { base, time };
+  };
+  try {
+    const { base, time } = await watched(outer, TIMEOUT_MS, timeout, (inner) => withinRoom(inner, copy));
+    return {
+      async storeIn(moment, as) {
+        await moment.store(outer, { as: { ...as, method: "base", base }, path, content: true, time });
+        await removeTree(path);
+      },
+    };
+  } catch (error) {
+    await removeTree(path);
+    throw error;
+  }
+}
+
+/** Copies what the volume has beside the database, whose folder stays empty. */
+async function copyOthers(context: StepContext, from: string, to: string, within: string): Promise<void> {
+  const excluded = [`${within.replace(/[\\*?[]/g, "\\$&")}/*`, ...OWN_ENTRIES].map(
+    (each) => `--exclude=/${each}`,
+  );
+  const command = ["rsync", "-aHAXS", "--numeric-ids", ...excluded, `${from}/`, `${to}/`];
+  const { code, errors } = await runProgram(context, command, { lowPriority: true });
+  if (code !== 0 && code !== VANISHED) throw failure(`rsync has failed: ${lastLines(errors)}`);
+}

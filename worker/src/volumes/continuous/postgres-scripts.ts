@@ -1,0 +1,89 @@
+// The scripts that run in PostgreSQL's image, for any /bin/sh.
+import { PATHS } from "./database.ts";
+import { PASSWORD_FILE } from "./programs.ts";
+
+/** The application name of pg_receivewal, by which commits wait for it. */
+export const RECEIVER = "creel_receiver";
+
+/** Creel's own statements stay out of the server's log, and have none of the user's timeouts. */
+const CLIENT = `export PGDATABASE=postgres PGCONNECT_TIMEOUT=20 PGAPPNAME=creel LC_ALL=C
+export PGOPTIONS='-c log_statement=none -c log_min_duration_statement=-1 -c statement_timeout=0'`;
+
+/** In the database's container: reads its variables as the official image does. */
+const LOGIN = `cd "\${PGDATA:?is not set, as it is in the official image}"
+PGUSER=\${POSTGRES_USER:-postgres} PGPASSWORD=\${POSTGRES_PASSWORD:-}
+[ -z "\${POSTGRES_USER_FILE:-}" ] || PGUSER=$(cat "$POSTGRES_USER_FILE")
+[ -z "\${POSTGRES_PASSWORD_FILE:-}" ] || PGPASSWORD=$(cat "$POSTGRES_PASSWORD_FILE")
+[ -f postmaster.pid ] || { echo "no server runs in $PGDATA" >&2; exit 1; }
+PGPORT=$(sed -n 4p postmaster.pid)
+export PGUSER PGPASSWORD PGPORT PGHOST=127.0.0.1
+${CLIENT}`;
+
+/** In a container of its own. */
+const PASSWORD = `PGPASSWORD=$(cat ${PASSWORD_FILE}); export PGPASSWORD\n${CLIENT}`;
+
+/** Prints a line each for the folder, the port and the user, and then the password. */
+export const FIND = `${LOGIN}
+pwd -P
+printf '%s\\n%s\\n%s' "$PGPORT" "$PGUSER" "$PGPASSWORD"`;
+
+/** Its arguments are psql's. */
+export const SQL = `${LOGIN}
+psql -XAtqw -v ON_ERROR_STOP=1 "$@"`;
+
+/** Into $1. Prints whether the server has the slot $2, and the manifest's range of log. A restored copy has no receiver to wait for. */
+export const BACK_UP = `${PASSWORD}
+pg_basebackup -w -D "$1" -Fp -X stream -c fast --no-sync --manifest-checksums=none
+cd "$1"
+[ ! -f postgresql.auto.conf ] || sed -i "/^synchronous_standby_names = '${RECEIVER}'/d" postgresql.auto.conf
+psql -XAtqw -c "select 'slots: ' || count(*) from pg_replication_slots where slot_name = '$2'"
+tail -n 5 backup_manifest`;
+
+/**
+ * $1 is the query of marks. A connection for replication takes none of max_connections, and holds no shutdown up. The receiver needs
+ * no slot: the chain's own keeps the log until the repository has it.
+ */
+export const RECEIVE = `${PASSWORD}
+printf '%s \\\\watch 1\\n' "$1" | psql -XAtqw -d 'dbname=postgres replication=database' &
+PGAPPNAME=${RECEIVER} pg_receivewal -w -D ${PATHS.log} --synchronous --no-loop
+echo "the database has ended the stream" >&2
+exit 1`;
+
+/** Prints the major version. */
+export const VERSION = `postgres -V | sed 's/^[^0-9]*\\([0-9]*\\).*/\\1/'`;
+
+/**
+ * In $1, up to the time $2 if that is not empty. Prints the last line of the new timeline's history. The server gets none of the user's
+ * settings, which may name files and libraries that only the service has. PostgreSQL fails if no commit follows the time: then all of
+ * the log is before it.
+ */
+export const REPLAY = `export LC_ALL=C PGDATA="$1"
+cd "$1"
+: > /tmp/postgresql.conf
+echo 'local all all reject' > /tmp/pg_hba.conf
+tracks=$(pg_controldata | sed -n 's/^track_commit_timestamp setting: *//p')
+recover() {
+  : > recovery.signal
+  rm -f postmaster.pid
+  postgres -c config_file=/tmp/postgresql.conf -c data_directory="$PGDATA" -c hba_file=/tmp/pg_hba.conf \\
+    -c listen_addresses= -c unix_socket_directories=/tmp -c ssl=off -c hot_standby=off -c archive_mode=off -c autovacuum=off \\
+    -c shared_preload_libraries= -c synchronous_standby_names= -c shared_buffers=128MB -c huge_pages=off -c fsync=off \\
+    -c logging_collector=off -c log_destination=stderr -c log_min_messages=warning -c lc_messages=C \\
+    -c max_prepared_transactions=1000 -c track_commit_timestamp="\${tracks:-off}" \\
+    -c restore_command='cp ${PATHS.log}/%f %p 2>/dev/null' -c recovery_end_command= -c archive_cleanup_command= \\
+    -c recovery_target_timeline=current -c recovery_target_action=promote -c recovery_target_inclusive=on \\
+    -c recovery_target_time="$1" 2>/tmp/log &
+  server=$!
+  while kill -0 $server 2>/dev/null; do
+    case $(sed -n 8p postmaster.pid 2>/dev/null) in ready*) kill -INT $server; wait $server; return ;; esac
+    sleep 0.1
+  done
+  return 1
+}
+recover "$2" || { grep -q 'recovery ended before configured recovery target' /tmp/log && recover ''; } || {
+  grep -E 'FATAL|PANIC' /tmp/log >&2 || tail -n 3 /tmp/log >&2
+  exit 1
+}
+rm -f backup_manifest backup_label.old
+for history in pg_wal/*.history; do :; done
+grep . "$history" | tail -n 1`;

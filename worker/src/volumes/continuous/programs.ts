@@ -1,0 +1,137 @@
+// Runs a database's own programs: in its container, or in a new one of its image.
+import { isCreelError } from "@creel/shared";
+import {
+  ContainerSpec,
+  ExecCreateRequest,
+  LogsRequest,
+  type Mount,
+} from "@creel/shared/gen/engine/v1/container.ts";
+import { framesOf } from "../../engine/frames.ts";
+import { failure, type StepContext, type VolumeEnvironment, watched } from "../environment.ts";
+import { lastLines } from "../programs.ts";
+
+/** The label by which creeld finds these containers after it was killed. */
+const LABEL = "creel.continuous-backup";
+const EXEC_TIMEOUT_MS = 60_000;
+const MAX_OUTPUT = 64 << 10;
+const STDOUT = 1;
+/** An output that ends with this is whole. */
+const END = "\ncreel: done\n";
+
+/** A script for /bin/sh. */
+export interface Program {
+  /** For errors. */
+  name: string;
+  script: string;
+  args?: string[];
+  env?: string[];
+  /** It finds this in the file `PASSWORD_FILE`, which is in memory. */
+  password?: string;
+}
+
+/** See {@link Program.password}. */
+export const PASSWORD_FILE = "/creel/password";
+
+/** Where a program runs. */
+export interface Sandbox {
+  name: string;
+  image: string;
+  /** Ids on the node. */
+  owner: { uid: number; gid: number };
+  /** Folders of the node, by their paths in the container. */
+  folders: Record<string, string>;
+  /** The id of a container whose network it has; default: none. */
+  beside?: string;
+  /** Gets each line of the output. If it throws, the program is ended. */
+  onLine?(line: string): void;
+}
+
+/** Runs a program in a running container; returns its output. */
+export async function execute(outer: StepContext, containerId: string, program: Program): Promise<string> {
+  const timeout = () => {
+    throw failure(`${program.name} has timed out after ${EXEC_TIMEOUT_MS / 1000} s`);
+  };
+  return await watched(outer, EXEC_TIMEOUT_MS, timeout, async ({ engine, signal }) => {
+    const { id } = await engine.containers.execCreate(
+      ExecCreateRequest.fromPartial({ containerId, cmd: commandOf(program), stdout: true, stderr: true }),
+    );
+    const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
+    return await outputOn(socket, signal, program);
+  });
+}
+
+/** Runs a program in a container without any privilege, which is removed afterwards; returns the end of its output. */
+export async function runBeside(context: StepContext, sandbox: Sandbox, program: Program): Promise<string> {
+  const { engine, signal } = context;
+  const { name, image, owner, folders, beside } = sandbox;
+  const binds = Object.entries(folders).map(
+    ([target, source]): Partial<Mount> => ({ type: "bind", source, target }),
+  );
+  const spec = ContainerSpec.fromPartial({
+    image,
+    entrypoint: commandOf(program),
+    env: program.env,
+    user: `${owner.uid}:${owner.gid}`,
+    usernsMode: "host",
+    workingDir: "/",
+    labels: { [LABEL]: "" },
+    readOnly: true,
+    security: { capDrop: ["ALL"], noNewPrivileges: true },
+    networkMode: beside ? `container:${beside}` : "none",
+    healthcheck: { test: ["NONE"] },
+    log: { driver: "json-file", options: { "max-size": "1m", "max-file": "2" } },
+    mounts: [...binds, { type: "tmpfs", target: "/tmp", tmpfsMode: 0o1777 }],
+    files:
+      program.password === undefined
+        ? []
+        : [{ target: PASSWORD_FILE, data: Buffer.from(program.password), ...owner, mode: 0o400 }],
+  });
+  await remove(context, name);
+  const { id } = await engine.containers.create({ name, spec });
+  try {
+    await engine.containers.start({ id });
+    const { socket } = await engine.containers.logs(
+      LogsRequest.fromPartial({ id, follow: true, stdout: true, stderr: true, tail: -1 }),
+    );
+    return await outputOn(socket, signal, program, sandbox.onLine);
+  } finally {
+    await remove(context, id);
+  }
+}
+
+/** Removes the containers of an earlier creeld. */
+export async function removePrograms(environment: Pick<VolumeEnvironment, "engine">): Promise<void> {
+  const { containers } = await environment.engine.containers.list({ all: true, labels: { [LABEL]: "" } });
+  for (const { id, name } of containers) if (name.startsWith("creel-")) await remove(environment, id);
+}
+
+function commandOf({ script, args = [] }: Program): string[] {
+  return ["/bin/sh", "-c", `(set -e\n${script}\n)\n[ $? = 0 ] && printf '${END}'`, "sh", ...args];
+}
+
+async function outputOn(
+  socket: string,
+  signal: AbortSignal,
+  { name }: Program,
+  onLine?: (line: string) => void,
+): Promise<string> {
+  let [output, errors, rest] = ["", "", ""];
+  for await (const [stream, data] of framesOf(socket, signal)) {
+    if (stream !== STDOUT) {
+      errors = (errors + data).slice(-MAX_OUTPUT);
+      continue;
+    }
+    output = (output + data).slice(-MAX_OUTPUT);
+    const lines = (rest + data).split("\n");
+    rest = (lines.pop() ?? "").slice(-MAX_OUTPUT);
+    for (const line of lines) onLine?.(line);
+  }
+  if (!output.endsWith(END)) throw failure(`${name} has failed: ${lastLines(errors) || "it was ended"}`);
+  return output.slice(0, -END.length);
+}
+
+async function remove({ engine }: Pick<VolumeEnvironment, "engine">, id: string): Promise<void> {
+  await engine.containers.remove({ id, force: true, volumes: true }).catch((error: unknown) => {
+    if (!isCreelError(error, "no_such_container")) throw error;
+  });
+}

@@ -1,0 +1,141 @@
+// Brings a restored base backup to a time, or to the end of its log.
+import { chmodSync, lstatSync, mkdirSync, renameSync, truncateSync } from "node:fs";
+import { join, posix } from "node:path";
+import type { BaseBackup, LogLayout, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { covers, joinPieces } from "@creel/shared/log-spans";
+import { failure, type StepContext, watched } from "../environment.ts";
+import { listPieces, type StoredPiece } from "../log-pieces.ts";
+import { restic } from "../restic.ts";
+import { type Recipe, recipeIn } from "./base.ts";
+import { type Database, PATHS } from "./database.ts";
+import { readPauses } from "./log-folder.ts";
+import { runBeside, type Sandbox } from "./programs.ts";
+import { databaseOf } from "./servers.ts";
+
+const TIMEOUT_MS = 24 * 3_600_000;
+/** A commit that does not wait for the disk gets there a little later. */
+const LATE_COMMIT_MS = 5_000;
+
+/** The pieces of a log, each in a folder of this node. Later ones have more. */
+export type Downloaded = (StoredPiece & { folder: string })[];
+
+/** Of a chain's pieces, those that lead from the base backup to the replay's end; throws if there is a gap. */
+export function piecesFor(all: StoredPiece[], base: BaseBackup, { time, to }: Replay): StoredPiece[] {
+  const log = joinPieces(all).find((each) => covers(each, base));
+  if (!log || log.to < to) throw failure("a part of the database's log is missing in the repository");
+  const pieces = all
+    .filter((each) => each.to >= base.start && each.from >= log.from && each.to <= log.to)
+    .sort((a, b) => a.to - b.to || a.until - b.until);
+  const enough = pieces.find(
+    (each) => time > 0 && each.until >= time + LATE_COMMIT_MS && each.to >= base.end,
+  );
+  return pieces.filter((each) => !enough || each.to <= enough.to || each.from < enough.from);
+}
+
+/** Fetches the log for a replay. */
+export async function downloadLog(
+  context: StepContext,
+  repository: Repository,
+  base: BaseBackup,
+  replay: Replay,
+): Promise<Downloaded> {
+  const pieces = piecesFor(await listPieces(context, repository, `chain=${base.chainId}`), base, replay);
+  const downloaded = pieces.map((piece) => ({ ...piece, folder: join(context.tempDir, piece.id) }));
+  for (const { id, folder } of downloaded)
+    await restic(context, repository, ["restore", id, "--no-lock", "--target", folder]);
+  return downloaded;
+}
+
+/** Replays the log on the files in `data`. `unpacked` has the rest of the snapshot. */
+export async function replayLog(
+  outer: StepContext,
+  request: Unpack & { replay: Replay; base: BaseBackup },
+  { unpacked, data }: { unpacked: string; data: string },
+  pieces: Downloaded,
+): Promise<void> {
+  const { replay, base } = request;
+  const recipe = recipeIn(unpacked);
+  const database = databaseOf(recipe.chain.database);
+  const { layout } = recipe.chain;
+  if (!layout) throw failure("the base backup belongs to no stream");
+  const log = join(outer.tempDir, "log");
+  const sure = gather(database, layout, { base, time: replay.time, pieces }, log);
+  const timeout = () => {
+    throw failure("the replay of the log has timed out after 24 hours");
+  };
+  await watched(outer, TIMEOUT_MS, timeout, async (context) => {
+    context.progress("replaying the log");
+    const sandbox = await sandboxFor(context, database, recipe, request);
+    const folders = { [PATHS.volume]: data, [PATHS.log]: log };
+    const program = database.replay(posix.join(PATHS.volume, recipe.within), replay.time);
+    const { position, atTime } = database.replayed(
+      await runBeside(context, { ...sandbox, folders }, program),
+    );
+    // a database takes a record that it cannot read for the end of its log
+    if (!atTime && position < sure)
+      throw failure(`the database's log is damaged: its replay ends ${sure - position} bytes early`);
+  });
+}
+
+/** Puts the files that a replay needs into one folder; returns the position that it has to reach, unless it stops at its time. */
+export function gather(
+  database: Database,
+  layout: LogLayout,
+  { base, time, pieces }: { base: BaseBackup; time: number; pieces: Downloaded },
+  log: string,
+): number {
+  const size = layout.segmentBytes;
+  const pauses = pieces.flatMap(({ folder }) => readPauses(folder)).sort((a, b) => a.time - b.time);
+  const cut = pauses.find((pause) => time > 0 && pause.time >= time && pause.position >= base.end)?.position;
+  const end = Math.min(cut ?? Number.POSITIVE_INFINITY, pieces.at(-1)?.to ?? 0);
+  mkdirSync(log, { mode: 0o755 });
+  // a receiver may have got more than it has noted
+  for (let at = base.start - (base.start % size); cut === undefined || at < cut; at += size) {
+    const name = database.fileAt(layout, at);
+    const from = pieces
+      .map(({ folder }) => join(folder, name))
+      .findLast((path) => {
+        const stats = lstatSync(path, { throwIfNoEntry: false });
+        return stats?.isFile() && stats.size === size;
+      });
+    if (!from && at < end)
+      throw failure(`the file ${name} of the database's log is missing in the repository`);
+    if (!from) break;
+    const file = join(log, name);
+    renameSync(from, file);
+    chmodSync(file, 0o644);
+    if (cut === undefined || cut >= at + size) continue;
+    truncateSync(file, cut - at);
+    truncateSync(file, size);
+  }
+  const sure = pieces.reduce((most, each) => Math.max(most, each.sure), base.end);
+  return Math.min(sure, cut ?? sure);
+}
+
+/** With the image of the service if that is of the backup's release, or else the backup's own. */
+async function sandboxFor(
+  context: StepContext,
+  database: Database,
+  { image, owner, version }: Recipe,
+  { dump, prefetch, volume }: Unpack,
+): Promise<Sandbox> {
+  const sandbox = { name: `creel-replay-${context.operationId}`, owner, folders: {} };
+  const versionOf = async (ref: string, auth = dump?.container.registryAuth) => {
+    await context.ensureImage(ref, auth, context.signal);
+    return (await runBeside(context, { ...sandbox, image: ref }, database.version)).trim();
+  };
+  const current = dump?.container.image;
+  // an image without the database's programs has no version
+  const found = current && (await versionOf(current).catch(() => ""));
+  if (current && found === version) return { ...sandbox, image: current };
+  if (found && prefetch.some((each) => each.image === current))
+    throw failure(
+      `the backup is of version ${version} of the database, and the service of ${volume} has version ${found}: restore it beside with --to, or first give the service the image ${image}`,
+    );
+  if ((await versionOf(image)) !== version)
+    throw failure(
+      `the backup is of version ${version} of the database, which the image ${image} has no more`,
+    );
+  return { ...sandbox, image };
+}

@@ -1,0 +1,60 @@
+// Finds the database that has its files in a volume or folder of this node.
+import { posix } from "node:path";
+import { CreelError } from "@creel/shared";
+import { isWithin } from "@creel/shared/data-files";
+import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
+import { failure, type StepContext } from "../environment.ts";
+import { type Place, SERVICE_LABEL, usersOf } from "../volume.ts";
+import type { Database, Server } from "./database.ts";
+import { postgres } from "./postgres.ts";
+
+const DATABASES = new Map<string, Database>([["postgres", postgres]]);
+
+/** A server, and where its files are. */
+export interface Found extends Server {
+  /** Their folder within the volume; empty if it is the whole. */
+  within: string;
+}
+
+/** The kind of database that a label names. */
+export function databaseOf(kind: string): Database {
+  const database = DATABASES.get(kind);
+  if (!database)
+    throw new CreelError("unsupported", { message: `this release does not stream the log of ${kind}` });
+  return database;
+}
+
+/** Undefined if no task runs on the volume. Throws if tasks do, and none has its database there. */
+export async function serverIn(
+  context: StepContext,
+  database: Database,
+  place: Place,
+): Promise<Found | undefined> {
+  const tasks = (await usersOf(context, place, true)).filter(
+    ({ spec, state }) => spec.labels[SERVICE_LABEL] !== undefined && state.status === "running",
+  );
+  const errors: unknown[] = [];
+  for (const { id } of tasks.sort((a, b) => Number(BigInt(a.createdNanos) - BigInt(b.createdNanos)))) {
+    try {
+      const server = await database.find(context, await context.engine.containers.inspect({ id }));
+      return { ...server, within: folderOf(server, place) };
+    } catch (error) {
+      errors.push(error);
+    }
+  }
+  if (errors.length > 0) throw errors[0];
+  return undefined;
+}
+
+function folderOf({ container, dataDir }: Server, { name }: Place): string {
+  const targetOf = ({ target }: { target: string }) => posix.resolve(target);
+  const [innermost] = [...container.spec.mounts, ...container.mounts]
+    .filter((mount) => isWithin(targetOf(mount), dataDir))
+    .sort((a, b) => targetOf(b).length - targetOf(a).length);
+  const path = innermost && hostPathOf(innermost);
+  const isMeant = isFolder(name) ? isWithin(name, path ?? "") : innermost?.source === name;
+  if (!innermost || !isMeant || dataDir !== posix.resolve(dataDir))
+    throw failure(`the database has its files in ${dataDir}, which is not in ${name}: mount that there`);
+  const above = path === undefined ? innermost.subpath : path.slice(name.length);
+  return posix.resolve("/", `./${above}`, posix.relative(targetOf(innermost), dataDir)).slice(1);
+}

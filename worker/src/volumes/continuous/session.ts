@@ -1,0 +1,110 @@
+// One run of a receiver's programs: they reach the database by a socket that creeld joins to the database's node.
+import { once } from "node:events";
+import { chmodSync, mkdirSync, mkdtempSync } from "node:fs";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import type { Duplex } from "node:stream";
+import type { DatabaseAccess } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import { removeTreeSync } from "@creel/shared/remove-tree";
+import { connectForTransfer } from "@creel/shared/tls";
+import { failure, type StepContext, watched } from "../environment.ts";
+import { requireRoom } from "../room.ts";
+import { PATHS } from "./database.ts";
+import { type LogFolder, RECEIVER_OWNER } from "./log-folder.ts";
+import { runBeside } from "./programs.ts";
+
+const SILENCE_MS = 30_000;
+const MAX_CONNECTIONS = 4;
+
+/** Receives the log until that fails. `onStream` is called at each mark that shows the receiver connected. */
+export async function runSession(
+  outer: StepContext,
+  folder: LogFolder,
+  access: DatabaseAccess,
+  onStream: () => void,
+): Promise<void> {
+  const { database, state } = folder;
+  const { image, registryAuth } = access.container;
+  requireRoom(folder.path, 0);
+  await outer.ensureImage(image, registryAuth, outer.signal);
+  let heardAt = outer.clock.now();
+  const check = () => {
+    requireRoom(folder.path, 0);
+    if (outer.clock.now() - heardAt > SILENCE_MS)
+      throw failure(`the database has not answered within the timeout of ${SILENCE_MS / 1000} s`);
+  };
+  const onLine = (line: string) => {
+    const mark = database.markOf(line);
+    if (!mark) return;
+    folder.note(mark);
+    if (mark.received === undefined) return;
+    heardAt = outer.clock.now();
+    onStream();
+  };
+  const ended = new AbortController();
+  const scope = { ...outer, signal: AbortSignal.any([outer.signal, ended.signal]) };
+  mkdirSync(outer.runDir, { recursive: true, mode: 0o700 });
+  const sockets = mkdtempSync(join(outer.runDir, "log-"));
+  const listener = createServer({ pauseOnConnect: true });
+  try {
+    await watched(scope, 500, check, async (context) => {
+      // before a container is made in vain
+      let ready: Duplex | undefined = await dial(context, access);
+      listener.maxConnections = MAX_CONNECTIONS;
+      listener.on("connection", (client) => {
+        const remote = ready ? Promise.resolve(ready) : dial(context, access);
+        ready = undefined;
+        client.on("error", () => client.destroy());
+        remote.then(
+          (socket) => {
+            client.pipe(socket).pipe(client);
+            client.once("close", () => socket.destroy());
+            socket.once("close", () => client.end());
+          },
+          (error: unknown) => {
+            client.destroy();
+            ended.abort(error);
+          },
+        );
+      });
+      const path = join(sockets, database.socketName);
+      await once(listener.listen(path), "listening");
+      // the folder above is root's alone
+      chmodSync(sockets, 0o755);
+      chmodSync(path, 0o666);
+      folder.beginSession();
+      const folders = { [PATHS.log]: folder.log, [PATHS.socket]: sockets };
+      const name = `creel-receiver-${state.owner.chain.id}`;
+      await runBeside(
+        context,
+        { name, image, owner: RECEIVER_OWNER, folders, onLine },
+        database.receive(access),
+      );
+    });
+  } finally {
+    ended.abort();
+    listener.close();
+    removeTreeSync(sockets);
+    folder.endSession();
+  }
+}
+
+/** A connection to the database, which ends with the context. */
+async function dial(
+  { identity, signal }: StepContext,
+  { addr, nodeId, ticket }: DatabaseAccess,
+): Promise<Duplex> {
+  const socket = await connectForTransfer(addr, identity, nodeId);
+  const end = () => socket.destroy();
+  signal.addEventListener("abort", end);
+  socket.once("close", () => signal.removeEventListener("abort", end));
+  if (signal.aborted) end();
+  socket.write(ticket);
+  const isConnected = await new Promise<boolean>((resolve) => {
+    socket.once("readable", () => resolve(socket.read(1) !== null));
+    socket.once("close", () => resolve(false));
+  });
+  signal.throwIfAborted();
+  if (!isConnected) throw failure("the database takes no connection");
+  return socket;
+}

@@ -1,0 +1,158 @@
+import assert from "node:assert/strict";
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { OfferLog, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { LogFolder } from "../src/volumes/continuous/log-folder.ts";
+import { changesFor, postgres, type State } from "../src/volumes/continuous/postgres.ts";
+import { gather, piecesFor } from "../src/volumes/continuous/replay.ts";
+import { retainSpans } from "../src/volumes/log-pieces.ts";
+
+const DAY = 86_400_000;
+const T = 1_800_000_000_000;
+const layout = { system: "1", timeline: 1, segmentBytes: 1024 };
+const piece = (id: string, from: number, to: number, until: number) => ({
+  id,
+  chainId: id[0] ?? "",
+  from,
+  to,
+  sure: to,
+  until,
+});
+
+describe("continuous backups on a node", () => {
+  let dir = "";
+  beforeEach(() => {
+    dir = mkdtempSync(join(tmpdir(), "cw-"));
+  });
+  afterEach(() => rmSync(dir, { recursive: true }));
+
+  it("the retention keeps each span whole over its days", () => {
+    const base = (id: string, day: number, start: number) =>
+      RepositorySnapshot.fromPartial({
+        id,
+        series: "v",
+        time: day * DAY,
+        base: { chainId: id[0], start, end: start + 1 },
+      });
+    const snapshots = [
+      base("o1", 1, 0),
+      base("a1", 2, 0),
+      base("a2", 12, 150),
+      base("a3", 14, 250),
+      base("b1", 16, 0),
+    ];
+    const pieces = [
+      piece("o0", 0, 50, 2 * DAY),
+      piece("a0", 0, 100, 9 * DAY),
+      piece("a1", 100, 200, 13 * DAY),
+      piece("a2", 200, 300, 15 * DAY),
+      piece("b0", 0, 10, 20 * DAY),
+      piece("n0", 0, 10, 20 * DAY),
+      piece("x0", 0, 10, DAY),
+    ];
+    const kept = (last: number, daily: number, spared: string[] = []) => {
+      const { bases, expired } = retainSpans(snapshots, pieces, {
+        keep: { last, daily, weekly: 0, monthly: 0 },
+        spared,
+        now: 20 * DAY,
+      });
+      return `${[...bases]} without ${expired.map(({ id }) => id)}`;
+    };
+    assert.equal(kept(1, 7), "a2,b1 without o0,a0,x0");
+    assert.equal(kept(1, 0), "b1 without o0,a0,a1,a2,x0");
+    assert.equal(kept(2, 0), "a3,b1 without o0,a0,a1,x0");
+    assert.equal(kept(1, 0, ["v"]), "o1,a1,b1 without x0");
+  });
+
+  it("a replay takes the pieces up to its time, and none across a gap", () => {
+    const all = [
+      piece("a0", 0, 100, T),
+      piece("a1", 100, 200, T + DAY),
+      piece("a2", 200, 300, T + 2 * DAY),
+      piece("a4", 400, 500, T + 3 * DAY),
+    ];
+    const ids = (time: number, to = 300) =>
+      piecesFor(all, { chainId: "a", start: 110, end: 120 }, Replay.fromPartial({ time, to })).map(
+        ({ id }) => id,
+      );
+    assert.deepEqual([ids(0), ids(T + 1), ids(T + DAY)], [["a1", "a2"], ["a1"], ["a1", "a2"]]);
+    assert.throws(() => ids(0, 500), /log is missing/);
+  });
+
+  it("a receiver claims only the times whose log has arrived, and a replay ends with a pause", () => {
+    const owner = {
+      chain: { id: "a", database: "postgres", layout },
+      series: "v",
+      clusterId: "c",
+      writer: "",
+    };
+    const folder = LogFolder.create(join(dir, "a"), owner, 1100, "x");
+    folder.beginSession();
+    const [first = "", second = ""] = [1024, 2048].map((at) => postgres.fileAt(layout, at));
+    assert.deepEqual(readdirSync(folder.log), [`${first}.partial`]);
+    const note = (seconds: number, committed: number, received: number) =>
+      folder.note({ time: T + seconds * 1000, committed, written: committed, received });
+    note(1, 1500, 1200);
+    assert.equal(folder.state.piece.until, 0);
+    note(2, 1500, 1500);
+    note(3, 2100, 1600);
+    note(9, 2200, 1600);
+    assert.deepEqual([folder.state.piece.until, folder.lag], [T + 2000, 6000]);
+    note(10, 2200, 2100);
+    assert.throws(() => folder.stage(), /ENOENT/);
+    writeFileSync(join(folder.log, `${first}.partial`), Buffer.alloc(1024, 1));
+    renameSync(join(folder.log, `${first}.partial`), join(folder.log, first));
+    writeFileSync(join(folder.log, `${second}.partial`), Buffer.alloc(1024, 2));
+    const pieces = [{ ...folder.stage(), id: "p", folder: folder.outgoing }];
+    const log = join(dir, "log");
+    assert.equal(
+      gather(
+        postgres,
+        layout,
+        { base: { chainId: "a", start: 1100, end: 1200 }, time: T + 1500, pieces },
+        log,
+      ),
+      1500,
+    );
+    assert.deepEqual(
+      [readFileSync(join(log, first)).indexOf(0), existsSync(join(log, second))],
+      [1500 - 1024, false],
+    );
+  });
+
+  it("PostgreSQL gets its limit before its slot, and no new slot for a chain that has lost its own", () => {
+    const unset = (value: string) => ({ value, isFixed: false });
+    const changes = (slots: State["slots"], request = {}, more = {}, free = 2 ** 32) =>
+      changesFor(
+        { position: "1/0", limit: unset("100"), standbys: unset(""), slots, ...more } as State,
+        OfferLog.fromPartial({ of: { chain: { id: "a", layout } }, ...request }),
+        free,
+      ).join("; ");
+    assert.match(
+      changes({ creel_log_b: "0/1" }, { of: { chain: { id: "a" } } }, { limit: unset("-1") }),
+      /max_slot_wal_keep_size = '1024MB'.*reload.*drop.*_b'.*create.*_a'/,
+    );
+    assert.equal(changes({}), "");
+    assert.match(changes({ creel_log_a: null }), /drop.*create/);
+    assert.match(changes({ creel_log_a: "0/10" }, { stored: 255 }), /advance\('creel_log_a', '0\/FF'\)$/);
+    assert.match(
+      changes({ creel_log_a: "0/10" }, { stored: 255 }, {}, 2 ** 20),
+      /advance\('creel_log_a', '1\/0'\)$/,
+    );
+    assert.match(
+      changes({ creel_log_a: "0/10" }, { end: true }, { standbys: unset("creel_receiver") }),
+      /reset synchronous.*drop/,
+    );
+    assert.equal(changes({}, {}, { standbys: unset("mine") }), "");
+  });
+});
