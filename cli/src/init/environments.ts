@@ -27,7 +27,7 @@ export function environmentsText(answers: Answers, production: Sources, staging:
     stack
       .toLowerCase()
       .slice(0, MAX_PREFIX)
-      .match(/[a-z0-9]+/g) ?? [];
+      .match(/[a-z0-9]+(_[a-z0-9]+)*/g) ?? [];
   const tree = {
     environments: {
       production: { context, stack, ...from(production, hostname) },
