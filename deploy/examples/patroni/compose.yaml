@@ -36,7 +36,8 @@ services:
     healthcheck:
       test: [CMD, curl, -fsS, "http://localhost:8008/readiness"]
       interval: 5s
-      retries: 24
+      # a former primary must not be stopped while it rewinds
+      retries: 120
       # a new member copies the whole database first
       start_period: 2h
       start_interval: 1s

@@ -230,8 +230,10 @@ export class Endpoints {
       // the service's tasks share a fixed MAC address, so a task that is not started yet or whose node is down gets no FDB entry
       const isWithheld =
         chosen !== undefined && (task.desiredState < TaskState.TASK_STATE_RUNNING || isDown(node));
+      // the others have to give up a member that cannot have the address, and its clients their connections
+      const isLostMember = task.spec.members !== undefined && isDown(node);
       const peer = { address, mac: chosen ?? macOf(address), vtep, node: false, key };
-      const peers = vtep === "" || address === "" || isWithheld ? [] : [peer];
+      const peers = vtep === "" || address === "" || isWithheld || isLostMember ? [] : [peer];
       this.#tables.get(networkId)?.setPeers(task.id, task.nodeId, peers);
     }
   }

@@ -58,6 +58,18 @@ describe("the names and the address of members", () => {
     assert.match(sim.why(), /db-2 on host-n\d has the service's address/);
   });
 
+  it("a member whose node is down is taken off the network, which ends the connections to it", () => {
+    const sim = new MemberSim();
+    const endpoints = new Endpoints();
+    endpoints.apply(fullChange(sim.view.index, sim.now), sim.view);
+    sim.onApply = (view, changed) => endpoints.apply(changed, view);
+    const peers = () => endpoints.table("net")?.delta("other", undefined)?.setPeers.length;
+    assert.equal(peers(), 3);
+    sim.kill(sim.member(1).nodeId);
+    sim.run(10_000);
+    assert.equal(peers(), 2);
+  });
+
   it("stays with the primary when another member starts as one", () => {
     const sim = new MemberSim();
     sim.check(2, 0);
