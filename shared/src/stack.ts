@@ -1,4 +1,5 @@
 // What clients, managers and workers agree on about stacks.
+import { invalid } from "./errors/error.ts";
 import type { ContainerSpec, ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
 import { digestOf, fullName } from "./image-reference.ts";
 
@@ -60,4 +61,12 @@ export function pinnedImages(specs: (ServiceSpec | undefined)[]): string[] {
     return [image, ...mounts.filter(({ type }) => type === "image").map(({ source }) => source)];
   });
   return [...new Set(images)].filter((image) => digestOf(image));
+}
+
+/** Throws if a stack's name, which begins the names of its objects, is invalid. */
+export function validStackName(name: string): string {
+  if (STACK_NAME.test(name)) return name;
+  throw invalid(
+    `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
+  );
 }

@@ -14,7 +14,7 @@ import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { DEPLOYMENTS, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
-import { STACK_NAME } from "@creel/shared/stack";
+import { validStackName } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ClusterView } from "../backend.ts";
@@ -196,12 +196,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
 
 const requestOf = (value: Deploy): ControlRequest => ({ kind: { $case: "deploy", value } });
 
-function stackOf({ params: { name } }: Pick<StackRequest, "params">): string {
-  if (STACK_NAME.test(name)) return name;
-  throw invalid(
-    `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
-  );
-}
+const stackOf = ({ params }: Pick<StackRequest, "params">): string => validStackName(params.name);
 
 function baseOf(
   request: StackRequest,

@@ -8,10 +8,8 @@ export function collect(value: string, before: string[] | undefined): string[] {
 }
 
 export function parseWholeNumber(text: string): number {
-  const value = Number(text);
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value))
-    throw new InvalidArgumentError("a whole number is needed");
-  return value;
+  if (text.startsWith("-")) throw new InvalidArgumentError("a whole number is needed");
+  return parseInteger(text);
 }
 
 /** Bytes with an optional unit: 512m, 1g. */

@@ -46,13 +46,9 @@ async function* fromNode(
   const node = view.node(nodeId);
   const addr = node ? nodeAddress(node) : "";
   if (addr === "") throw new CreelError("no_such_node", { id: nodeId });
-  const client = connect(NodeStreamsClient, addr, identity, { nodeId });
-  try {
-    await connected(client, addr);
-    yield* call(createPromiseClient(client, NodeStreamsService, addr, 0));
-  } finally {
-    client.close();
-  }
+  using client = connect(NodeStreamsClient, addr, identity, { nodeId });
+  await connected(client, addr);
+  yield* call(createPromiseClient(client, NodeStreamsService, addr, 0));
 }
 
 function connected(client: NodeStreamsClient, addr: string): Promise<void> {

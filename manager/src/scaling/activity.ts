@@ -10,7 +10,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
 import type { ControllerContext } from "../controllers/controller.ts";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { isDown } from "../store/mod.ts";
 
 const TIMEOUT_MS = 2_000;
@@ -146,12 +146,7 @@ export function connectTo(
   node: Node,
   timeoutMs: number,
 ): NodeConnection<NodeActivityServer> {
-  return peers.open<NodeActivityServer>(
-    NodeActivityService,
-    nodeAddress(node),
-    { nodeId: node.id },
-    timeoutMs,
-  );
+  return openNode<NodeActivityServer>(peers, NodeActivityService, node, timeoutMs);
 }
 
 /** A proxy that was restarted counts from 0. */

@@ -11,7 +11,7 @@ import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { pinnedImages } from "@creel/shared/stack";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { changesOf, isReady, type StoreView } from "../store/mod.ts";
 import { removeOldImages } from "./node-resources.ts";
 
@@ -32,12 +32,7 @@ export function keptImages(peers: NodeConnector): Controller {
 
   /** Whether the node has them all. */
   async function ask({ logger, signal }: ControllerContext, node: Node, images: string[]): Promise<boolean> {
-    const peer = peers.open<NodeStacksServer>(
-      NodeStacksService,
-      nodeAddress(node),
-      { nodeId: node.id },
-      TIMEOUT_MS,
-    );
+    using peer = openNode<NodeStacksServer>(peers, NodeStacksService, node, TIMEOUT_MS);
     try {
       return (await peer.calls.keepImages({ images }, { signal })).missing.length === 0;
     } catch (error) {
@@ -46,8 +41,6 @@ export function keptImages(peers: NodeConnector): Controller {
         "a node could not keep the images of deployments",
       );
       return false;
-    } finally {
-      peer.close();
     }
   }
 

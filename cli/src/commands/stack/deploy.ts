@@ -1,5 +1,6 @@
 import type { DeployResponse } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
+import { validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -15,14 +16,7 @@ import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { commitOf } from "./commit.ts";
 import { loadWithEnv } from "./env-values.ts";
-import {
-  collectFiles,
-  ENV_NAME_LABEL,
-  type FileOptions,
-  projectOptions,
-  stackName,
-  validStackName,
-} from "./files.ts";
+import { collectFiles, ENV_NAME_LABEL, type FileOptions, projectOptions, stackName } from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import { pullOption } from "./images.ts";
 import { stackFilter } from "./objects.ts";

@@ -1,6 +1,6 @@
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import { invalid } from "@creel/shared/errors";
-import { STACK_LABEL } from "@creel/shared/stack";
+import { STACK_LABEL, validStackName } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { LoadedStack } from "../../compose/load.ts";
@@ -8,7 +8,7 @@ import { type Context, forEachName } from "../../context.ts";
 import { DaemonError, Exit, unlessOlderDaemon } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { confirm } from "../prune.ts";
-import { type FileOptions, loadFiles, projectOptions, stackName, validStackName } from "./files.ts";
+import { type FileOptions, loadFiles, projectOptions, stackName } from "./files.ts";
 import { findServices } from "./objects.ts";
 import { previewDown } from "./preview.ts";
 import { removeServices, removeStack } from "./remove.ts";

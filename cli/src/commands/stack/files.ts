@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { invalid } from "@creel/shared/errors";
-import { STACK_NAME } from "@creel/shared/stack";
+import { validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { findFiles } from "../../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../../compose/load.ts";
@@ -127,12 +127,4 @@ export async function stackName(
     `.env names the stack ${wanted}, but it was deployed as ${own} and keeps that name: for a second stack, use --project ${wanted}`,
   );
   return own;
-}
-
-/** Throws if a stack's name, which begins the names of its objects, is invalid. */
-export function validStackName(name: string): string {
-  if (STACK_NAME.test(name)) return name;
-  throw invalid(
-    `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
-  );
 }

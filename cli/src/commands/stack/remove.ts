@@ -1,12 +1,12 @@
 import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
+import { validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { environmentOption } from "../../environments/option.ts";
 import { DaemonError, Exit, unlessOlderDaemon } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
-import { validStackName } from "./files.ts";
 import { fetchStackObjects, findServices, stackFilter } from "./objects.ts";
 import { reportHooks, tasksWithHooks } from "./stop-hooks.ts";
 

@@ -2,6 +2,7 @@
 
 import { hostname } from "node:os";
 import { relative, resolve, sep } from "node:path";
+import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import type { DeployBody } from "@creel/shared/api/stacks";
 import { factsIn } from "@creel/shared/service-facts";
@@ -27,19 +28,11 @@ export interface Summary {
   NeedsConsent: boolean;
 }
 
-interface Port {
-  Protocol?: string | null;
-  TargetPort?: number | null;
-  PublishedPort?: number | null;
-  PublishMode?: string | null;
-  HostIP?: string | null;
-}
-
 /** The parts of a service's spec that a summary is made of. */
 interface Spec {
   Name: string;
   Labels?: Record<string, string> | null;
-  EndpointSpec?: { Ports?: Port[] | null } | null;
+  EndpointSpec?: ServiceSpec["EndpointSpec"];
   TaskTemplate: { ContainerSpec: { Mounts?: DeployedMount[] | null } };
 }
 

@@ -1,4 +1,4 @@
-import { Backoff, isCreelError, messageOf, sleep } from "@creel/shared";
+import { Backoff, messageOf, sleep, unless } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
@@ -51,10 +51,8 @@ export class DemandWatch implements Controller {
       const sleeper = sleepersOf(view).get(id);
       return sleeper ? [write([wake(view, sleeper, record, "a request has come", context.clock.now())])] : [];
     });
-    await context.propose(actions).catch((error: unknown) => {
-      // the change that came first calls for another run, which has no pause before it
-      if (!isCreelError(error, "out_of_sequence")) throw error;
-    });
+    // the change that came first calls for another run, which has no pause before it
+    await context.propose(actions).catch(unless("out_of_sequence"));
     return undefined;
   }
 

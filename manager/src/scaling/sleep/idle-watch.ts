@@ -1,4 +1,4 @@
-import { isCreelError, type Millis, minOf } from "@creel/shared";
+import { type Millis, minOf, unless } from "@creel/shared";
 import { humanDuration } from "@creel/shared/duration";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
@@ -51,10 +51,8 @@ export class IdleWatch implements Controller {
         const sleeper = (due.get(id) ?? Infinity) <= now ? sleepersOf(view).get(id) : undefined;
         return (sleeper && this.#judge(view, sleeper, services.get(id), now)) ?? [];
       });
-      await context.propose(writes.map((each) => write([each]))).catch((error: unknown) => {
-        // a request has come first
-        if (!isCreelError(error, "out_of_sequence")) throw error;
-      });
+      // a request has come first
+      await context.propose(writes.map((each) => write([each]))).catch(unless("out_of_sequence"));
     }
     const next = minOf([...this.#dueTimes(context.view(), clock.now()).values()]);
     return Number.isFinite(next) ? Math.max(next, clock.now() + CONFIRM_MS) : undefined;
