@@ -12,6 +12,8 @@ export interface Installation {
   bin: string;
   lib: string;
   share: string;
+  /** Links that it needs. */
+  links?: ImageFile[];
 }
 
 /** Debian's. */
@@ -33,7 +35,7 @@ export function filesBelow(share: string): ImageFile[] {
 /** An image that behaves as the official one: its variables, user, entry point, stop signal and pg_hba.conf. It makes the table `rows`. */
 export function officialImage(
   tag = "postgres:test",
-  { bin, lib, share }: Installation = installedPostgres(),
+  { bin, lib, share, links = [] }: Installation = installedPostgres(),
 ): Promise<Buffer> {
   const text = (path: string, content: string): ImageFile => ({ path, content: Buffer.from(content) });
   const files: ImageFile[] = [
@@ -46,6 +48,7 @@ export function officialImage(
       "/usr/bin/setpriv",
     ),
     ...filesBelow(share),
+    ...links,
     { path: "usr/share/zoneinfo/UTC", content: readFileSync("/usr/share/zoneinfo/UTC") },
     {
       path: "usr/local/bin/docker-entrypoint.sh",

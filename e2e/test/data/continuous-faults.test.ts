@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel, docker } from "../../src/cli.ts";
+import { creel, docker, program } from "../../src/cli.ts";
 import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
 import { BALANCED, FolderRepository } from "../../src/database/backups.ts";
 import { instant, Shop } from "../../src/database/continuous.ts";
@@ -202,7 +202,10 @@ describeLong("a continuous backup in trouble", function () {
   it("it goes on with a new major version, and the old one's times can still be reached", async () => {
     const { lab } = fixture;
     const prefix = condaPackages("postgresql=17");
-    const newer = { bin: join(prefix, "bin"), lib: join(prefix, "lib"), share: join(prefix, "share") };
+    // its programs look for their files where they were installed, before that folder got its name
+    const first = dirname(program(join(prefix, "bin/pg_config"), ["--sharedir"]).stdout.trim());
+    const links = [{ path: first.slice(1), link: prefix }];
+    const newer = { bin: join(prefix, "bin"), lib: join(prefix, "lib"), share: join(prefix, "share"), links };
     await loadEverywhere(lab, [await officialImage("postgres:newer", newer)]);
     await shop.commit();
     const old = await instant();
