@@ -67,12 +67,6 @@ export async function continuousBackup({ cleanup, rounds, log }: Run): Promise<M
     times.plain.push(await restorePlainly(repository, join(dir, "plain")));
     await lab.restart(Node);
     await nodeState(lab, "node1", Node, "ready");
-    await until(
-      "the old copy is removed",
-      () => shop.creel("volume", "rm", "--node", Node, "shop_data"),
-      WAIT_MS,
-      1_000,
-    );
   }
   return [
     measure(

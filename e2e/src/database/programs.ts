@@ -1,7 +1,7 @@
-import { readdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { readdirSync, readFileSync } from "node:fs";
 import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
 import { busyboxFiles, withLibraries } from "../images.ts";
+import { filesBelow } from "./official-image.ts";
 
 /** This machine's PostgreSQL with these further programs and modules, and the folder of its programs. */
 export function postgresFiles(
@@ -24,16 +24,10 @@ export function postgresFiles(
     ].map((name) => `${home}/bin/${name}`),
     ...["plpgsql", "dict_snowball", ...modules].map((name) => `${home}/lib/${name}.so`),
   ];
-  const data = readdirSync(share, { recursive: true, encoding: "utf8" })
-    .filter((path) => !/^(man|extension\/(?!plpgsql))/.test(path))
-    .map((path) => join(share, path))
-    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
   const files: ImageFile[] = [
     ...withLibraries(...programs),
-    ...[...data, "/usr/share/zoneinfo/UTC"].map((path) => ({
-      path: path.slice(1),
-      content: readFileSync(path),
-    })),
+    ...filesBelow(share),
+    { path: "usr/share/zoneinfo/UTC", content: readFileSync("/usr/share/zoneinfo/UTC") },
   ];
   return { files, bin: `${home}/bin` };
 }

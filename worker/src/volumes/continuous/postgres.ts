@@ -53,7 +53,7 @@ const hex = (value: number, digits = 0): string => value.toString(16).toUpperCas
 const lsnOf = (position: number): string => `${hex(Math.floor(position / HALF))}/${hex(position % HALF)}`;
 
 function positionOf(lsn: string | undefined): number {
-  const [, high, low] = /^([\dA-F]{1,8})\/([\dA-F]{1,8})$/.exec(lsn ?? "") ?? [];
+  const [, high, low] = /^([\dA-F]{1,5})\/([\dA-F]{1,8})$/.exec(lsn ?? "") ?? [];
   if (!high || !low) throw failure(`PostgreSQL has named no position in its log: ${lsn?.slice(0, 100)}`);
   return Number.parseInt(high, 16) * HALF + Number.parseInt(low, 16);
 }
@@ -172,7 +172,7 @@ export const postgres: Database = {
 
   markOf(line) {
     const [time, flushed, inserted, received] = line.split("|");
-    if (received === undefined) return undefined;
+    if (received === undefined || !/^\d{10}(\.\d+)?$/.test(time ?? "")) return undefined;
     const next = positionOf(inserted);
     return {
       time: Math.floor(Number(time) * 1000),
