@@ -143,7 +143,9 @@ async function costOfSleepers(lab: Lab, log: Run["log"]): Promise<Measure[]> {
   }
   const many = await idleCosts(lab);
   return ["the leader", "a worker"].flatMap((node, i) => {
-    const more = (of: "memory" | "cpu"): number[] => [Math.max(0, (many[i]?.[of] ?? 0) - (few[i]?.[of] ?? 0))];
+    const more = (of: "memory" | "cpu"): number[] => [
+      Math.max(0, (many[i]?.[of] ?? 0) - (few[i]?.[of] ?? 0)),
+    ];
     const name = `${SLEEPERS} sleeping services on ${node}`;
     return [
       measure({ name, unit: "MB", better: "less" }, more("memory"), undefined, { of: "value", atMost: 20 }),

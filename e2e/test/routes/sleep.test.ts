@@ -1,0 +1,247 @@
+import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
+import { removeServices } from "../../src/cleanup.ts";
+import { creel, docker } from "../../src/cli.ts";
+import { killProgram, leader, note } from "../../src/faults.ts";
+import { useLab } from "../../src/fixture.ts";
+import { Project } from "../../src/project.ts";
+import { startPebble } from "../../src/sites/pebble.ts";
+import {
+  type Answer,
+  ask,
+  everywhere,
+  MOUNTS,
+  openWebSocket,
+  prepareSites,
+  seen,
+  siteArguments,
+  siteAuthority,
+} from "../../src/sites/sites.ts";
+import { until } from "../../src/wait.ts";
+
+const LONG = process.env.CREEL_TEST_LONG !== undefined;
+const long = LONG ? it : it.skip;
+const RELEASE = "/creel/e2e/src/sites/release.ts";
+/** No slow machine makes a request wait for so long. */
+const SLEEPS = { "creel.scale.min": "0", "creel.scale.idle": "1s", "creel.scale.wait": "95s" };
+
+type Task = { ID: string; CreatedAt: string; Status: { State: string; Timestamp: string } };
+
+describe("a service that sleeps", function () {
+  this.timeout(600_000);
+  const fixture = useLab({ nodes: 3 });
+  before(() => prepareSites(fixture.lab));
+  // so that a slow machine does not count as the loss of a node
+  before(() => docker(fixture.lab).ok("swarm", "update", "--dispatcher-heartbeat", "30s"));
+  afterEach(() => removeServices(fixture.lab));
+  const own = () => creel(fixture.lab);
+  const address = (i: number): string => fixture.lab.nodes[i % 3]?.address ?? "";
+
+  const tasksOf = (name: string): Promise<Task[]> =>
+    fixture.lab
+      .rest("node1")
+      .get(`/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [name] }))}`);
+  const replicasOf = (name: string): Promise<string> =>
+    own().ok("service", "ls", "--filter", `name=${name}`, "--format", "{{.Replicas}}");
+
+  async function isAsleep(name: string): Promise<boolean> {
+    type Service = { Spec: { Name: string }; ServiceStatus: { Asleep?: boolean } };
+    const services = await fixture.lab.rest("node1").get<Service[]>("/services?status=true");
+    const { Asleep = false } = services.find(({ Spec }) => Spec.Name === name)?.ServiceStatus ?? {};
+    return Asleep && (await tasksOf(name)).length === 0;
+  }
+  const asleep = (name: string): Promise<boolean> => until(`${name} sleeps`, () => isAsleep(name), 150_000);
+
+  async function create(name: string, labels: Record<string, string>, ...options: string[]): Promise<void> {
+    const all = Object.entries({ ...SLEEPS, ...labels }).flatMap((label) => ["--label", label.join("=")]);
+    const route = { hosts: `${name}.internal`, https: "optional" };
+    await docker(fixture.lab).ok(...siteArguments(name, route, "--detach", ...all, ...options));
+  }
+
+  /** A site that has fallen asleep, and whose next tasks run the code `fault`. */
+  async function createFragile(name: string, labels: Record<string, string>, fault: string): Promise<void> {
+    const folder = new Project(fixture.lab, name, "node1");
+    const script = `(async () => require("fs").existsSync("/flag/bad") ? ${fault} : import("${RELEASE}"))()`;
+    const all = Object.entries({ ...SLEEPS, ...labels }).flatMap((label) => ["--label", label.join("=")]);
+    const options = [
+      ...[
+        "--detach",
+        "--entrypoint",
+        "/node",
+        "--restart-delay",
+        "100ms",
+        "--constraint",
+        "node.hostname==node1",
+      ],
+      ...["--mount", `type=bind,src=${folder.dir},dst=/flag`, ...all],
+    ];
+    const route = { hosts: `${name}.internal`, https: "off" };
+    await docker(fixture.lab).ok(...siteArguments(name, route, ...options), "-e", script);
+    await asleep(name);
+    folder.write({ bad: "" });
+  }
+
+  it("is no problem, wakes for 500 requests through three nodes, and stays awake for a WebSocket", async () => {
+    await Promise.all([create("docs", {}), create("witness", {})]);
+    const ca = await siteAuthority(fixture.lab);
+    await Promise.all([asleep("docs"), asleep("witness")]);
+    assert.equal(await replicasOf("docs"), "0/0 (asleep)");
+    assert.match(await own().ok("route", "ls"), /docs\.internal\/ +docs +asleep/);
+    assert.match(await own().ok("why", "service", "docs"), /it sleeps, as it had no request for 1 second/);
+    const { Problems } = await fixture.lab
+      .rest("node1")
+      .get<{ Problems: { Subject: { Kind: string } }[] }>("/creel/status");
+    assert.deepEqual(
+      Problems.filter(({ Subject }) => ["service", "route"].includes(Subject.Kind)),
+      [],
+    );
+    assert.equal((await ask(address(1), "http://docs.internal/.creel/ready")).status, 200);
+    assert.ok(await isAsleep("docs"));
+
+    const post = (_: unknown, i: number) =>
+      seen(address(i), "http://docs.internal/", { method: "POST", body: "order" });
+    const [socket, ...answers] = await Promise.all([
+      openWebSocket(address(1), "docs.internal", ca),
+      ...Array.from({ length: 500 }, post),
+    ]);
+    assert.deepEqual(new Set(answers.map(({ site, bytes }) => `${site} ${bytes}`)), new Set(["docs 5"]));
+
+    // another site's whole time awake passes meanwhile
+    await seen(address(2), "http://witness.internal/");
+    await asleep("witness");
+    await socket.echo();
+    socket.close();
+    await asleep("docs");
+  });
+
+  long(
+    "loses no request at the moment of stopping, and none that outlasts the time for stopping",
+    async () => {
+      await create("edge", {}, "--stop-grace-period", "1s");
+      await asleep("edge");
+      const tasks = new Set<string>();
+      for (let i = 0; i < 30; i++) {
+        const url = `http://edge.internal/${i % 10 === 5 ? "?wait=3000" : ""}`;
+        tasks.add((await seen(address(i), url, { method: "POST", body: "order" })).task);
+        await delay(980 + 5 * i);
+      }
+      note(`${tasks.size} tasks have answered`);
+    },
+  );
+
+  long("wakes its database first, and goes through the probation of a deployment", async () => {
+    const project = new Project(fixture.lab, "shop");
+    const program = (environment: object, labels: object, more: object = {}) => ({
+      image: "site",
+      entrypoint: ["/node", RELEASE],
+      volumes: MOUNTS.map(([from, to]) => `${from}:${to}:ro`),
+      environment,
+      deploy: { labels },
+      ...more,
+    });
+    const connect = 'require("net").connect(8000, "127.0.0.1", process.exit)';
+    const healthcheck = { test: ["CMD", "/node", "-e", connect], interval: "1s", start_period: "2m" };
+    const write = (environment: object) => {
+      const route = { "creel.http.hosts": "shop.internal", "creel.http.https": "off" };
+      const web = program(
+        { DATABASE: "db:8000", ...environment },
+        { ...route, ...SLEEPS },
+        { depends_on: ["db"] },
+      );
+      const db = program({ DELAY_MS: "2000" }, { "creel.scale.with": "web" }, { healthcheck });
+      return project.write({ "compose.yaml": JSON.stringify({ services: { web, db } }) });
+    };
+    const visit = async (): Promise<string> => {
+      const { status, body } = await ask(address(1), "http://shop.internal/");
+      return `${status} ${body}`;
+    };
+    await write({ VERSION: "v1" }).ok("up");
+    await asleep("shop_db");
+    assert.ok(await isAsleep("shop_web"));
+    assert.equal(await visit(), "200 v1");
+
+    await asleep("shop_db");
+    assert.match(await write({ VERSION: "v2", FAULT: "errors" }).fails("up"), /500/);
+    await asleep("shop_db");
+    assert.equal(await visit(), "200 v1");
+
+    await asleep("shop_db");
+    await write({ VERSION: "v3" }).ok("up");
+    await asleep("shop_db");
+    assert.equal(await visit(), "200 v3");
+    await project.ok("down");
+  });
+
+  long("answers 503 with the cause if it crashes when woken, until an update mends it", async () => {
+    await createFragile("frail", {}, "process.exit(7)");
+    const { status, body, headers } = await ask(address(1), "http://frail.internal/");
+    assert.deepEqual([status, headers["retry-after"]], [503, "10"]);
+    assert.match(body, /its program has failed when it was started/);
+    await until("the log has the cause", async () => /wake-crashed/.test(await own().ok("route", "logs")));
+    const { stdout } = await own().run(["status"]);
+    assert.match(stdout, /it has failed to wake: frail\.1 failed on node1: exit 7/);
+    await until("its tasks are gone", async () => (await tasksOf("frail")).length === 0);
+    await own().ok("service", "update", "--mount-rm", "/flag", "frail");
+    assert.equal((await ask(address(2), "http://frail.internal/")).status, 200);
+  });
+
+  long(
+    "holds a bounded number of requests for a bounded time if it never gets ready, and starts one task",
+    async () => {
+      await createFragile("deaf", { "creel.scale.wait": "20s" }, "setInterval(() => {}, 1000)");
+      const answers = await Promise.all(
+        Array.from({ length: 2_100 }, () => ask(address(1), "http://deaf.internal/")),
+      );
+      const texts = new Set(answers.map(({ status, body }: Answer) => `${status} ${body.trim()}`));
+      assert.deepEqual([...texts].sort(), [
+        "503 This site is waking up, and too many requests wait for it.",
+        "503 This site was asleep, and has not become ready in time.",
+      ]);
+      assert.equal((await tasksOf("deaf")).length, 1);
+    },
+  );
+
+  long("is given its rule, woken, stopped and kept awake by the commands of the manual", async () => {
+    const route = { hosts: "hand.internal", https: "off" };
+    await docker(fixture.lab).ok(...siteArguments("hand", route, "--detach"));
+    await own().ok("service", "scale", "hand", "--min", "0", "--idle", "20s");
+    await asleep("hand");
+    await own().ok("service", "restart", "hand");
+    assert.equal(await replicasOf("hand"), "1/1");
+    await asleep("hand");
+    await own().ok("service", "scale", "hand=0");
+    await until("it is stopped", async () => (await replicasOf("hand")) === "0/0");
+    await everywhere(fixture.lab, "http://hand.internal/", 503);
+    await own().ok("service", "scale", "hand=1");
+    await asleep("hand");
+    await own().ok("service", "scale", "hand", "--no-rule");
+    await until("it runs", async () => (await replicasOf("hand")) === "1/1");
+  });
+
+  long("gets and renews its certificate without waking", async () => {
+    const pebble = await startPebble(fixture.lab);
+    await create("paper", { "creel.http.hosts": "paper.example.org" });
+    await asleep("paper");
+    const why = async (): Promise<unknown> =>
+      (await fixture.lab.rest("node1").get<{ Causes: { Text: string }[] }>("/creel/why?service=paper"))
+        .Causes;
+    const before = await why();
+    await own().ok("swarm", "update", "--acme-email", "admin@example.org", ...pebble.options);
+    await until("it has a certificate", async () => /ACME/.test(await own().ok("route", "ls")), 150_000);
+    await own().ok("route", "renew", "paper.example.org");
+    assert.deepEqual(await why(), before);
+    await seen(address(0), "https://paper.example.org/", { ca: pebble.root });
+  });
+
+  long("holds a request while there is no leader, and the next one wakes it", async () => {
+    await create("night", {});
+    await asleep("night");
+    const old = await until("there is a leader", () => leader(fixture.lab, "node1"));
+    const other = fixture.lab.nodes.findIndex(({ name }) => name !== old);
+    await killProgram(fixture.lab, old, "creeld");
+    await seen(address(other), "http://night.internal/");
+    for (const { name } of fixture.lab.nodes)
+      await until(`${name} has a leader`, () => leader(fixture.lab, name));
+    await asleep("night");
+  });
+});
