@@ -36,7 +36,7 @@ export function loadEnvironment(
       `WARNING: the compose files name .env, so ${preview ? "preview" : "environment"} ${name} gets values from it: give it an env_file of its own, or list .env under its env_files`,
     );
   if (preview && !more.namesOnly && !more.raw)
-    for (const note of makePreview(stack.model, project, preview)) stack.warnings.push(note);
+    for (const note of makePreview(stack.model, project, preview, more.services)) stack.warnings.push(note);
   return { ...stack, nameInEnvFile: undefined };
 }
 

@@ -3,7 +3,7 @@ import { ROUTE_LABEL } from "@creel/shared/route-labels";
 import { SCALE_LABEL } from "@creel/shared/scale-labels";
 import { isScheduled } from "@creel/shared/schedule";
 import { runsOnce } from "../compose/convert/jobs.ts";
-import { imageName } from "../compose/convert/names.ts";
+import { clusterName, imageName } from "../compose/convert/names.ts";
 import { dependenciesOf, JOINING_KEYS, referencedService, volumesSource } from "../compose/dependencies.ts";
 import type { Model, Service } from "../compose/model.ts";
 import type { PreviewOptions } from "../stack-environment.ts";
@@ -15,9 +15,14 @@ const START_INTERVAL = "250ms";
 
 type Labels = Record<string, string>;
 
-/** Changes the model into that of the preview with this stack. Returns notes for the user. */
-export function makePreview(model: Model, stack: string, options: PreviewOptions): string[] {
-  const notes = dropScheduled(model);
+/** Changes the model into that of the preview with this stack. `named`: the services that the user asks for. Returns notes for them. */
+export function makePreview(
+  model: Model,
+  stack: string,
+  options: PreviewOptions,
+  named: string[] = [],
+): string[] {
+  const notes = dropSchedules(model, named);
   useOwnImages(model, stack);
   useOwnObjects(model);
   referByKeys(model);
@@ -31,7 +36,7 @@ export function makePreview(model: Model, stack: string, options: PreviewOptions
     notes.push(
       `WARNING: no service has the label ${ROUTE_LABEL}hosts, so the preview has no address, and does not sleep`,
     );
-  else if (options.idle !== undefined) letSleep(model, sites, options.idle);
+  else if (options.idle !== undefined) letSleep(model, stack, sites, options.idle);
   return notes;
 }
 
@@ -53,7 +58,13 @@ const isHostsLabel = (name: string): boolean => name.startsWith(ROUTE_LABEL) && 
 
 const isSite = (service: Service | undefined): boolean => Object.keys(allLabels(service)).some(isHostsLabel);
 
-function dropScheduled({ services }: Model): string[] {
+/** A scheduled job is left out. One that the user asks for runs once. */
+function dropSchedules({ services }: Model, named: string[]): string[] {
+  for (const [key, service] of Object.entries(services)) {
+    if (!named.includes(key) || !isScheduled(allLabels(service))) continue;
+    dropLabels(service, (label) => label.startsWith("creel.schedule"));
+    service.deploy = { restart_policy: { condition: "none" }, ...service.deploy, mode: "replicated-job" };
+  }
   const keys = Object.keys(services).filter((key) => isScheduled(allLabels(services[key])));
   for (const key of keys) {
     delete services[key];
@@ -198,13 +209,14 @@ function dropRedirects(service: Service, isOwn: (host: string) => boolean): void
 }
 
 /** Each service sleeps with those that need it, also by way of a job; one that none needs sleeps with the sites. */
-function letSleep(model: Model, sites: string[], idle: string): void {
+function letSleep(model: Model, stack: string, sites: string[], idle: string): void {
   const { services } = model;
   const lasting = Object.keys(services).filter((key) => runsOnce(key, model) === "no");
   const needs = (key: string): string[] =>
     [...dependenciesOf(services[key] ?? {}, services).keys()].flatMap((other) =>
       lasting.includes(other) ? [other] : needs(other),
     );
+  const shortName = (key: string) => clusterName(stack, key).slice(stack.length + 1);
   const usersOf = (key: string): string[] => lasting.filter((other) => needs(other).includes(key));
   const sitesAbove = (key: string): string[] =>
     usersOf(key).flatMap((user) => (sites.includes(user) ? [user] : sitesAbove(user)));
@@ -213,7 +225,7 @@ function letSleep(model: Model, sites: string[], idle: string): void {
     const users = isOwnSite ? sitesAbove(key) : usersOf(key).length > 0 ? usersOf(key) : sites;
     const labels: Labels = {
       ...(isOwnSite && { [`${SCALE_LABEL}min`]: "0", [`${SCALE_LABEL}idle`]: idle }),
-      ...(users.length > 0 && { [`${SCALE_LABEL}with`]: [...new Set(users)].join(",") }),
+      ...(users.length > 0 && { [`${SCALE_LABEL}with`]: [...new Set(users)].map(shortName).join(",") }),
     };
     service.deploy = { ...service.deploy, labels: { ...service.deploy?.labels, ...labels } };
   }

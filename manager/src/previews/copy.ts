@@ -57,9 +57,7 @@ export function copyFor(
     name,
     nodeId: "",
     services: users.map(({ spec }) => Service.fromPartial({ id: spec.name, spec })),
-    snapshot: users
-      .map(({ spec, mount }) => lastBackup(view, request.copyFrom, spec.name.slice(preview.id.length), mount))
-      .find(Boolean),
+    snapshot: users.map(({ spec, mount }) => lastBackup(view, request.copyFrom, spec, mount)).find(Boolean),
   }));
   const copied = volumes.flatMap(({ snapshot, ...volume }) => (snapshot ? [{ ...volume, snapshot }] : []));
   if (!isNonEmpty(copied)) {
@@ -90,18 +88,25 @@ export function copyFor(
 /** The volume that a mount gives the first replica. */
 const firstVolume = ({ source }: Mount): string => source.replace(/\{\{ ?\.Task\.Slot ?\}\}/g, "1");
 
-/** The last backup of what the stack's service with this end of its name writes to at the same place. What it only reads may be another stack's. */
+/** The last backup of what the same service of the stack writes to at the same place. What it only reads may be another stack's. */
 function lastBackup(
   view: StoreView,
   stack: string,
-  suffix: string,
+  spec: ServiceSpec,
   { target, subpath }: Mount,
 ): RepositorySnapshot | undefined {
-  const service = view.serviceByName(stack + suffix);
+  const services = view
+    .services()
+    .filter((each) => stackOf(each) === stack && each.spec.facts.runOf === undefined);
+  const aliasesOf = ({ task }: ServiceSpec) => task.networks.flatMap(({ aliases }) => aliases);
+  // a long name is shortened, but its key in the compose file is an alias too
+  const service =
+    services.find((each) => each.spec.name === stack + spec.name.slice(stackOf({ spec })?.length)) ??
+    services.find((each) => aliasesOf(each.spec).some((alias) => aliasesOf(spec).includes(alias)));
   const mount = service?.spec.task.container.mounts.find(
     (each) => isNamedVolume(each) && !each.readOnly && each.target === target && each.subpath === subpath,
   );
-  if (!mount || stackOf(service) !== stack) return undefined;
+  if (!mount) return undefined;
   return recordedHoldings(view, firstVolume(mount))
     .map(({ series }) => view.of(BACKUP_RECORDS).get(series)?.last)
     .find(Boolean);

@@ -12,13 +12,15 @@ import { OWNERSHIPS } from "@creel/shared/kinds/owners";
 import { expiryOf, PREVIEWS } from "@creel/shared/kinds/previews";
 import { envOf, STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { pinnedImages } from "@creel/shared/stack";
-import { ended, isActive, operationsIn } from "../locations/mod.ts";
+import { ended, isActive, Locations, operationsIn, putVolume } from "../locations/mod.ts";
 import type { Loop } from "../loops/mod.ts";
 import { SECRETS_AND_CONFIGS, servicesUsing } from "../secrets-and-configs.ts";
 import { findAttachment, type StoreView, stackOf } from "../store/mod.ts";
 
 /** How long a deployment that is under way puts the expiry off. */
 const DEPLOYMENT_MS = 3_600_000;
+/** A timer cannot wait for weeks. */
+const LONGEST_WAIT_MS = 86_400_000;
 
 /** Begins the removal of previews that have expired, and removes the objects of those that are on their way out. */
 export const previewRemovals: Loop = (view, _changed, { now }) => {
@@ -33,7 +35,7 @@ export const previewRemovals: Loop = (view, _changed, { now }) => {
     if (due <= now && currentDeployment(view, preview.id)) due += DEPLOYMENT_MS;
     // alone in its round, so that nothing is removed if a renewal was faster
     if (due <= now) actions.push(beginRemoval(view, preview));
-    else wakeAt = Math.min(wakeAt, due);
+    else wakeAt = Math.min(wakeAt, due, now + LONGEST_WAIT_MS);
   }
   return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
 };
@@ -72,7 +74,10 @@ function nextRemovals(view: StoreView, preview: Preview, now: Millis): Action[] 
         write([OPERATIONS.put(ended(each, false, "its preview was removed", now), each.meta?.version)]),
       );
   if (Object.keys(preview.nodes).some((id) => view.node(id))) return [];
-  return [write([PREVIEWS.remove(preview.id, preview.meta?.version), ...recordsOf(view, preview.id)])];
+  return [
+    ...lostVolumes(view, preview.id),
+    write([PREVIEWS.remove(preview.id, preview.meta?.version), ...recordsOf(view, preview.id)]),
+  ];
 }
 
 /** The stack's services; without any, its other objects, unless something else uses them. */
@@ -122,4 +127,16 @@ function recordsOf(view: StoreView, stack: string): ObjectWrite[] {
     ...owned.map(({ id }) => OWNERSHIPS.remove(id)),
     ...envOf(view, stack).map(({ id }) => STACK_ENV.remove(id)),
   ];
+}
+
+/** Forgets the preview's volumes on nodes that have left the cluster, which would keep its name from a new one. */
+function lostVolumes(view: StoreView, stack: string): Action[] {
+  const isOwn = (name: string) => name.startsWith(`${stack}_`);
+  return view
+    .volumes()
+    .filter(({ id }) => isOwn(id) && Locations.of(view).servicesOf(id).length === 0)
+    .filter(({ copies }) =>
+      copies.every(({ nodeId, users }) => !view.node(nodeId) && Object.keys(users).every(isOwn)),
+    )
+    .map(({ id, meta }) => putVolume(id, [], meta?.version));
 }

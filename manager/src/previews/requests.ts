@@ -31,6 +31,8 @@ import { beginRemoval } from "./removal.ts";
 /** How long a preview is kept at least for a client that builds its images. */
 const BUILD_MS = 3_600_000;
 const MAX_REPOSITORIES = 1_000;
+/** Beyond so many prefixes, one is reserved only while it has previews. */
+const MAX_RESERVED = 500;
 
 /** Makes a preview without services, or keeps one from expiring before its next deployment. */
 export function openPreview(request: OpenPreview, { view, clock }: RequestContext): Proposal {
@@ -156,11 +158,19 @@ function traceOf(view: StoreView, stack: string): string | undefined {
   return deploymentsOf(view, stack).length > 0 || recordOf(view, stack) ? "a history" : undefined;
 }
 
-/** A new preview also writes the settings, so that two at once cannot both take the last place. */
+/** A new preview reserves its prefix. It writes the settings in any case, so that two at once cannot both take the last place. */
 function writesOf(view: StoreView, preview: Preview): ObjectWrite[] {
   if (preview.meta) return [PREVIEWS.put(preview, preview.meta.version)];
   const settings = previewSettings(view);
-  return [PREVIEWS.put(preview, ABSENT), PREVIEW_SETTINGS.put(settings, settings.meta?.version ?? ABSENT)];
+  const isCovered = settings.reserved.some((prefix) => preview.id.startsWith(`${prefix}-`));
+  const reserved =
+    isCovered || settings.reserved.length >= MAX_RESERVED
+      ? settings.reserved
+      : [...settings.reserved, preview.prefix];
+  return [
+    PREVIEWS.put(preview, ABSENT),
+    PREVIEW_SETTINGS.put({ ...settings, reserved }, settings.meta?.version ?? ABSENT),
+  ];
 }
 
 function lifetimeWarnings(view: StoreView, lifetime: Millis): string[] {

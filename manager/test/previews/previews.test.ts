@@ -7,7 +7,7 @@ import { BackupRecord, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
-import { PREVIEW_SETTINGS, PREVIEWS, previewOf } from "@creel/shared/kinds/previews";
+import { PREVIEW_SETTINGS, PREVIEWS, previewOf, reservingPrefix } from "@creel/shared/kinds/previews";
 import { STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { Decider } from "../../src/alerts/decide.ts";
@@ -102,6 +102,7 @@ describe("previews", () => {
     cluster.apply(write([PREVIEWS.put({ ...record, nodes: {} })]));
     cluster.run(1_000);
     assert.equal(cluster.view.of(PREVIEWS).size, 0);
+    assert.equal(reservingPrefix(cluster.view, "p-2"), "p");
     assert.deepEqual(
       cluster.view
         .of(STACK_ENV)
@@ -109,6 +110,17 @@ describe("previews", () => {
         .map(({ id }) => id),
       ["p-/A"],
     );
+  });
+
+  it("free their name when the node with their volume has left the cluster", () => {
+    deploy("p-1", {});
+    cluster.request("removePreview", "p-1");
+    for (const { id } of cluster.view.nodes()) cluster.kill(id);
+    cluster.run(HOUR, 600_000);
+    assert.throws(() => open("p-1"), /is being removed/);
+    for (const { id } of cluster.view.nodes()) cluster.request("removeNode", { id, force: false });
+    cluster.run(1_000);
+    assert.equal(open("p-1").id, "p-1");
   });
 
   it("are never made of a stack that exists, or has left data", () => {
