@@ -1,7 +1,7 @@
 // Stand-ins for the images that e2e/stacks/django would pull, made of this machine's Python, PostgreSQL and Redis.
 import { execFileSync } from "node:child_process";
 import { cpSync, readdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { buildImage, type ImageFile } from "../../tools/src/image.ts";
 import { root } from "../../tools/src/root.ts";
 import { installed } from "./clients.ts";
@@ -84,9 +84,14 @@ function pythonImage(): Promise<Buffer> {
       .filter((path) => statSync(join(folder, path), { throwIfNoEntry: false })?.isFile())
       .map((path) => ({ path: join(to, path), content: readFileSync(join(folder, path)), mode: 0o755 }));
   const modules = readdirSync(join(library, "lib-dynload")).map((name) => join(library, "lib-dynload", name));
+  const programs = withLibraries(PYTHON, ...modules);
+  // wheels still ask for the parts that glibc once had
+  const folder = dirname(programs.find(({ path }) => path.endsWith("/libc.so.6"))?.path ?? "");
+  const parts = ["libpthread.so.0", "libdl.so.2", "librt.so.1", "libresolv.so.2"];
   const files = [
     ...busyboxFiles(),
-    ...withLibraries(PYTHON, ...modules),
+    ...programs,
+    ...withLibraries(...parts.map((name) => `/${folder}/${name}`)),
     ...filesIn(library, library.slice(1)),
     ...filesIn(packages, "packages"),
     { path: "usr/bin/python", link: "python3" },

@@ -202,7 +202,6 @@ if (process.env.CREEL_TEST_LONG)
           /^staging environment .* staging.notes.internal \w{7,} Deploy with Creel .* ago/,
         );
         assert.match(texts[3] ?? "", /^pr-3 preview .* pr-3.preview.internal \w{7,} Say v2 .* in \d days$/);
-        await page.screenshot({ path: "/tmp/pv_shot.png" });
       } finally {
         await browser.close();
         await dashboard.stop();

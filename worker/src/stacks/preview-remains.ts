@@ -17,6 +17,7 @@ export async function removePreviewRemains(engine: EngineClient, remains: Previe
   const labels = { [STACK_LABEL]: remains.stack, [TASK_LABEL]: "" };
   const [container] = (await engine.containers.list({ all: true, labels })).containers;
   if (container) throw new CreelError("conflict", { message: `container ${container.name} is still there` });
+  await engine.containers.forgetLogs({ stack: remains.stack });
   const volumes = volumesOf((await engine.volumes.list({ sizes: false })).volumes, remains);
   for (const { name } of volumes)
     await engine.volumes.remove({ name, force: true }, { timeoutMs: REMOVE_TIMEOUT_MS });
