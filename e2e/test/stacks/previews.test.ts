@@ -34,7 +34,7 @@ const FILES = {
 volumes:
   data: {name: shop_data}`,
   Dockerfile:
-    "FROM busybox\nRUN touch /built\nCMD echo $WHO > /data/index.html && exec busybox httpd -f -h /data\n",
+    "FROM busybox\nRUN touch /built\nCMD echo $WHO | busybox tee /data/index.html && exec busybox httpd -f -h /data\n",
 };
 
 describe("previews, as a deployer", function () {
@@ -78,6 +78,10 @@ describe("previews, as a deployer", function () {
       [first, second].map(() => [1 << 30, []]),
     );
 
+    await until("its log has a line", async () =>
+      /pr-12$/.test(await creel(lab).ok("stack", "logs", "--project", first.Stack)),
+    );
+
     const refusals = [
       [
         ["--preview", "pr-12", "service", "update", "--publish-add", "8080:80", "web"],
@@ -107,6 +111,8 @@ describe("previews, as a deployer", function () {
       120_000,
       500,
     );
+    for (const { Stack } of [first, second])
+      assert.equal((await creel(lab).run(["stack", "logs", "--project", Stack])).stdout, "");
     await until("its image is gone", async () => String(await images()) === String(before));
     assert.equal(await shop.ok("down", "--preview", second.Name), `Preview ${second.Name} does not exist`);
   });
