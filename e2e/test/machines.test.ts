@@ -230,6 +230,37 @@ describe("machines that become a cluster over SSH", function () {
     },
   );
 
+  long("does not upgrade a node with a member while another member is missing", async () => {
+    // the fourth has no node
+    await creel(
+      "service",
+      "create",
+      "-d",
+      "--name",
+      "quorum",
+      "--replicas",
+      "4",
+      "-l",
+      "creel.members=true",
+      "whoami",
+    );
+    await until(
+      "three run",
+      async () => (await creel("service", "ls", "-f", "name=quorum", "--format", "{{.Replicas}}")) === "3/4",
+    );
+    const upgrade = ["cluster", "upgrade", "--package", build("members"), "root@node3"];
+    const installed = () => hosts.sh("node3", "cat /usr/lib/creel/build/name");
+    assert.match(
+      await refusal(...upgrade, "--timeout", "3s"),
+      /stops before root@node3, because it has a member of quorum, and quorum-4 is missing/,
+    );
+    assert.notEqual(installed(), "members");
+    await creel("service", "scale", "quorum=3");
+    await creel(...upgrade);
+    assert.equal(installed(), "members");
+    await creel("service", "rm", "quorum");
+  });
+
   it("adds a node, and retires one with its tasks and its data", async () => {
     assert.match(await creel("node", "add", "root@node4", "--package", deb), /root@node4: worker at 10\.213/);
     const on = (service: string) =>
