@@ -18,7 +18,7 @@ describe("the option --environment", function () {
     const without = (await leavesOf(makeProgram()))
       .filter(isAboutStack)
       .filter(({ options }) => !options.some(({ long }) => long === "--environment"));
-    // the first is told its stack and files, as with docker; the second lists all stacks
-    assert.deepEqual(without.map(fullName), ["creel stack deploy", "creel stack ls"]);
+    // these need no project: they are told their stack in full, or list all
+    assert.deepEqual(without.map(fullName), ["creel preview rm", "creel stack deploy", "creel stack ls"]);
   });
 });
