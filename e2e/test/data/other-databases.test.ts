@@ -120,6 +120,8 @@ describeLong("the manual's examples for other databases", function () {
     await ok("node", "update", "--availability", "active", "node1");
     await nodeState(lab, "node1", "node2", "down");
     await ok("volume", "adopt", "notes_data", "node1");
+    // unlike S3, the folder that stands in for it ties the service to its node
+    await ok("up", "-d", "-f", join(lab.dir, "notes/compose.yaml"), "--reset-path", replica);
     assert.equal(await exec("notes_app", "sqlite3", "/data/app.db", "select id from rows"), "kept");
   });
 });
