@@ -86,11 +86,9 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
         onScroll={onScroll}
       >
         {first && shown && shown.length >= LOG_TAIL && (
-          <p>
-            <button type="button" onClick={() => setParameter("until", first.Time)}>
-              Earlier lines
-            </button>
-          </p>
+          <button type="button" class="earlier" onClick={() => setParameter("until", first.Time)}>
+            Earlier lines
+          </button>
         )}
         {shown?.map((entry) => (
           <Row key={entry.key} entry={entry} search={search} named={kind === "service"} />
