@@ -89,6 +89,8 @@ if (process.env.CREEL_TEST_LONG)
         assert.match(text, from);
         notes.write({ [file]: text.replace(from, to) });
       };
+      // else each change of it below would be a new build
+      edit(".dockerignore", /^media$/m, "media\ncreel.yaml");
       git("init", "-qb", "main");
       commit("Keep notes");
       await notes.ok(
