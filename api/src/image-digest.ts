@@ -4,6 +4,9 @@ import { digestOf, fullName, hasRegistry, withoutDigest, withoutTag } from "@cre
 import type { NodeImage } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 
+/** Reproducible builds have no creation time, or one of 1970 or 1980. */
+const NO_REAL_TIME = BigInt(Date.UTC(2000, 0)) * 1_000_000n;
+
 /** How long to wait for a registry: short if a node has an image that can be used instead. */
 const NODE_IMAGE_TIMEOUT_MS = 5_000;
 const REMOTE_IMAGE_TIMEOUT_MS = 60_000;
@@ -89,7 +92,8 @@ export async function resolveImage(
   else if (/index|list/.test(remote.mediaType))
     remote = await lookUp(`${withoutTag(ref)}@${remote.digest}`, true).catch(() => remote);
   if (best && isTrusted(best) && !known.includes(best)) {
-    const isCreatedLater = BigInt(best.image.createdNanos) > BigInt(remote.createdNanos);
+    const remoteTime = BigInt(remote.createdNanos);
+    const isCreatedLater = remoteTime > NO_REAL_TIME && BigInt(best.image.createdNanos) > remoteTime;
     // A build from the cache keeps an old creation time.
     const isTaggedLater = known.some(({ since }) => since > 0 && since < best.since);
     // A registry's tag may have been set back, so only an image that it has never seen is newer.

@@ -10,7 +10,7 @@ const digest = (letter: string) => `sha256:${letter.repeat(64)}`;
 const image = (letter: string, more: DeepPartial<ResolveReply> = {}) =>
   ResolveReply.fromPartial({
     digest: digest(letter),
-    createdNanos: `${letter.charCodeAt(0)}000000000`,
+    createdNanos: `${1_700_000_000 + letter.charCodeAt(0)}000000000`,
     ...more,
   });
 const specOf = (ref: string, more: DeepPartial<ServiceSpec> = {}) =>
@@ -101,6 +101,8 @@ describe("a service's image", () => {
     const older = await cluster.pin("host:5000/app");
     assert.equal(older.image, `host:5000/app@${digest("b")}`);
     assert.match(older.warnings[0]!, /its registry has an older one/);
+    cluster.registry = [image("a", { createdNanos: "0" })];
+    assert.equal(await cluster.means("host:5000/app"), "a", "a reproducible build has no creation time");
     cluster.registry = [image("c")];
     cluster.has("node3", "c", 5, { tagged: false, pulled: true });
     assert.equal(await cluster.means("host:5000/app"), "b", "it was tagged after the registry's had run");

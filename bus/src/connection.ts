@@ -1,5 +1,10 @@
 import { readFileSync } from "node:fs";
-import { type ConnectionOptions, checkServerIdentity, type PeerCertificate } from "node:tls";
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  getCACertificates,
+  type PeerCertificate,
+} from "node:tls";
 import { messageOf } from "@creel/shared";
 import { pemOf, textOf } from "@creel/shared/text";
 import {
@@ -29,7 +34,9 @@ export async function connectBus(
   const tls: TlsOptions & ConnectionOptions = {
     // the client does not compare the certificate with the address of a server that has no name
     checkServerIdentity: (_, certificate) => identityError(options.servers, certificate),
-    ...(tlscacert !== "" && { ca: pemOf(readFileSync(tlscacert)).toString() }),
+    ...(options.tls && {
+      ca: tlscacert === "" ? systemAuthorities() : pemOf(readFileSync(tlscacert)).toString(),
+    }),
     ...(tlscert !== "" && {
       cert: pemOf(readFileSync(tlscert)).toString(),
       key: pemOf(readFileSync(tlskey)).toString(),
@@ -49,6 +56,11 @@ export async function connectBus(
     ...(token !== "" && { token }),
     ...(options.tls && { tls }),
   });
+}
+
+/** Node by itself trusts only those that it was built with. */
+function systemAuthorities(): string {
+  return [...getCACertificates("default"), ...getCACertificates("system")].join("\n");
 }
 
 /** The servers form one NATS cluster, so a certificate may be that of any of them. */

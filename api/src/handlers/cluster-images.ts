@@ -1,5 +1,6 @@
 import { type DistributionProgress, invalid } from "@creel/shared";
 import { type NodeProgress, PushToNodesSchema } from "@creel/shared/api/images";
+import { architectureOf } from "@creel/shared/architecture";
 import { withoutTag } from "@creel/shared/image-reference";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
@@ -17,14 +18,21 @@ export function clusterImageHandlers(rest: RestTable, { cluster, engine }: ApiCo
         `${Name} has a digest: name the image by its tag, for example ${withoutTag(Name)}:latest`,
       );
     }
-    await cluster.view();
+    const view = await cluster.view();
     const image = withoutTag(Name) === Name ? `${Name}:latest` : Name;
     const { digest } = await engine.images.getManifest({ ref: image });
+    const { architecture } = await engine.images.inspect({ ref: image });
+    const warningFor = (nodeId: string): string | undefined => {
+      const own = architectureOf(view.node(nodeId)?.description?.platform?.architecture ?? "");
+      const fits = own === "" || architecture === "" || own === architectureOf(architecture);
+      return fits ? undefined : `${image} is for ${architecture}, and this node is ${own}`;
+    };
     const distribution = { image: `${image}@${digest}`, nodeLabels: NodeLabels ?? {} };
     try {
       for await (const progress of cluster.distributeImage(distribution, disconnectSignal(reply.raw))) {
         if (!reply.sent) openStream(reply, "application/json");
-        if (!(await writeLine(reply.raw, toLine(progress)))) return;
+        if (!(await writeLine(reply.raw, { ...toLine(progress), Warning: warningFor(progress.nodeId) })))
+          return;
       }
     } catch (error) {
       if (!reply.sent) throw error;

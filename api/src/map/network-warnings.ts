@@ -10,6 +10,7 @@ const SERIAL = "com.docker.network.ipam.serial";
 /** Docker's options that have an effect, with the values that do. Those that begin with `bridge.` are for bridges only. */
 const OPTIONS = new Map<string, RegExp>([
   ["driver.mtu", /^\+?\d+$/],
+  ["container_iface_prefix", /^[\w-]{1,12}$/],
   ["bridge.name", ANY],
   ["bridge.host_binding_ipv4", ANY],
   ["bridge.enable_icc", BOOLEAN],
@@ -17,7 +18,7 @@ const OPTIONS = new Map<string, RegExp>([
 ]);
 
 /** What a new network does not take literally from POST /networks/create. */
-export function networkWarnings({ Driver, Scope, IPAM, Options }: NetworkCreate): string[] {
+export function networkWarnings({ Driver, Scope, Internal, IPAM, Options }: NetworkCreate): string[] {
   const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet }) => {
     const exact = withoutHostBits(Subnet ?? "");
     return exact === undefined ? [] : `the subnet ${Subnet} has host bits: using ${exact}`;
@@ -26,7 +27,9 @@ export function networkWarnings({ Driver, Scope, IPAM, Options }: NetworkCreate)
   const options = Object.entries(Options ?? {}).flatMap(([key, value]) => {
     if (!key.startsWith(PREFIX)) return [];
     const name = key.slice(PREFIX.length);
-    const hasEffect = OPTIONS.get(name)?.test(value) && (isBridge || !name.startsWith("bridge."));
+    const isIsolation = Internal && /^bridge\.gateway_mode_ipv[46]$/.test(name) && value === "isolated";
+    const hasEffect =
+      (isIsolation || OPTIONS.get(name)?.test(value)) && (isBridge || !name.startsWith("bridge."));
     return hasEffect ? [] : `the option ${key}=${value} has no effect`;
   });
   const unknown = Object.keys(IPAM?.Options ?? {}).filter((name) => name !== SERIAL);

@@ -91,4 +91,29 @@ describe("less usual requests of Docker's client", function () {
     await cli.ok("network", "disconnect", "-f", "my net", "member");
     await run("start -a member");
   });
+
+  it("fill an empty subpath of a volume from the image, and no other", async () => {
+    await cli.ok("run", "-v", "parts:/v", "busybox", "sh", "-c", "mkdir /v/empty /v/used; touch /v/used/own");
+    const listed = (subpath: string) =>
+      lines(`run --mount src=parts,dst=/etc,volume-subpath=${subpath} busybox ls /etc`);
+    assert.ok((await listed("empty")).includes("passwd"));
+    assert.ok(!(await listed("used")).includes("passwd"));
+  });
+
+  it("publish a port only once the container has a network that is not internal", async () => {
+    await run("network create --internal closed");
+    await run("run -d --init --name hidden --network closed -p 8099:80 busybox sleep 1000");
+    assert.deepEqual(await lines("port hidden"), []);
+    await run("network connect bridge hidden");
+    assert.match(await run("port hidden"), /8099/);
+  });
+
+  it("keep the node off an isolated network, and name interfaces by its prefix", async () => {
+    const options = ["bridge.gateway_mode_ipv4=isolated", "container_iface_prefix=lan", "bridge.name=island"];
+    await run(
+      `network create --internal ${options.map((it) => `-o com.docker.network.${it}`).join(" ")} island`,
+    );
+    assert.match(await run("run --network island busybox ip -4 -o address"), /\slan0\s/);
+    assert.deepEqual(fixture.lab.exec("node1", "ip -4 -o address show island".split(" ")).stdout, "");
+  });
 });

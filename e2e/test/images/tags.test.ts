@@ -132,6 +132,8 @@ describe("what runs is what the user has named", function () {
     await create("foreign", "-d", "foreign:1");
     const state = () => cli().ok("service", "ps", "--no-trunc", "foreign");
     await until("no node suits", async () => /unsupported platform on 3 nodes/.test(await state()));
+    const pushed = await succeeds("image", "push", "--cluster", "foreign:1");
+    assert.match(pushed, new RegExp(`node3: foreign:1 is for ${other}, and this node is`));
   });
 
   it("a service that is not restarted runs once, also after a rotation; lists show failures and addresses", async () => {

@@ -1,6 +1,6 @@
+import { architectureOf } from "@creel/shared/architecture";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { contains, parseCidr, parseIp } from "../store/mod.ts";
-import { architectureOf } from "./platform.ts";
 
 /** A parsed placement constraint. */
 export interface Constraint {

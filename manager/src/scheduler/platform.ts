@@ -1,12 +1,5 @@
+import { architectureOf } from "@creel/shared/architecture";
 import type { Platform, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-
-const SAME: Record<string, string> = { x86_64: "amd64", aarch64: "arm64", "x86-64": "amd64", armv7l: "arm" };
-
-/** Normalizes the name of an architecture. */
-export function architectureOf(name: string): string {
-  const low = name.toLowerCase();
-  return SAME[low] ?? low;
-}
 
 /** The platforms that the user has named, otherwise those of the image. */
 export function platformsOf({ placement }: TaskSpec): Platform[] {

@@ -15,8 +15,12 @@ use std::net::IpAddr;
 
 impl Controller {
     pub(crate) fn connect(&mut self, mut endpoint: Endpoint) -> Result<Endpoint> {
-        if endpoint.ifname.is_empty() {
-            endpoint.ifname = self.free_interface_name(&endpoint.sandbox);
+        if let Some(prefix) = endpoint
+            .ifname
+            .strip_suffix('%')
+            .or(endpoint.ifname.is_empty().then_some("eth"))
+        {
+            endpoint.ifname = self.free_interface_name(&endpoint.sandbox, prefix);
         }
         endpoint.default_route = false;
         let spec = self.networks.get(&endpoint.network_id).map(|n| &n.record.spec);
@@ -38,13 +42,16 @@ impl Controller {
         Ok(made.cloned().unwrap_or(endpoint))
     }
 
-    fn free_interface_name(&self, sandbox: &str) -> String {
+    fn free_interface_name(&self, sandbox: &str, prefix: &str) -> String {
         let endpoints = self
             .sandboxes
             .get(sandbox)
             .map_or(&[][..], |s| &s.record.endpoints);
         let free = |name: &String| endpoints.iter().all(|e| e.ifname != *name);
-        (0..).map(|n| format!("eth{n}")).find(free).unwrap_or_default()
+        (0..)
+            .map(|n| format!("{prefix}{n}"))
+            .find(free)
+            .unwrap_or_default()
     }
 
     fn check(&self, endpoint: &Endpoint) -> Result<()> {

@@ -50,6 +50,12 @@ pub struct BridgeSpec {
     pub mtu: u32,
     /// Whether connections to and from other networks are blocked.
     pub internal: bool,
+    /// Whether the node itself has no IPv4 address on it, and so is no neighbour of its containers.
+    #[serde(default)]
+    pub isolated: bool,
+    /// The same for IPv6.
+    #[serde(default)]
+    pub isolated6: bool,
     /// Whether its containers may communicate with each other.
     pub icc: bool,
     /// Whether outgoing packets get the node's address.
@@ -228,7 +234,7 @@ pub struct Endpoint {
     pub sandbox: String,
     /// The network's id.
     pub network_id: String,
-    /// The interface's name in the sandbox; empty: the first free one of `eth0`, `eth1`, …
+    /// The interface's name in the sandbox; empty: the first free one of `eth0`, `eth1`, …; `net%`: of `net0`, `net1`, …
     pub ifname: String,
     /// Its address, in the network's subnet.
     pub address: Ipv4Addr,

@@ -368,8 +368,9 @@ pub(crate) fn vip_of(balancer: &Balancer) -> Option<Vip> {
 
 /// Creates a bridge with its address, or takes over an existing one with this address. Returns its index.
 pub(crate) fn ensure_bridge(host: &Netns, links: &mut Links, spec: &BridgeSpec) -> Result<u32> {
+    let has_address = !spec.no_ipv4 && !spec.isolated;
     if let Some(link) = links.get(&spec.name)? {
-        let ours = spec.no_ipv4
+        let ours = !has_address
             || links
                 .addresses()?
                 .contains(&(link.index, spec.gateway, spec.subnet.prefix));
@@ -402,7 +403,7 @@ pub(crate) fn ensure_bridge(host: &Netns, links: &mut Links, spec: &BridgeSpec) 
     }
     let index = links.add_bridge(&spec.name, Some(crate::Mac::derived(spec.gateway)), spec.mtu)?;
     let finish = |links: &mut Links| {
-        match spec.ipv6 {
+        match spec.ipv6.filter(|_| !spec.isolated6) {
             None => sysctl::disable_ipv6(host, &spec.name)?,
             Some(ipv6) => {
                 sysctl::enable_ipv6(host, &spec.name)?;
@@ -413,7 +414,7 @@ pub(crate) fn ensure_bridge(host: &Netns, links: &mut Links, spec: &BridgeSpec) 
             host,
             &[(sysctl::interface_setting(&spec.name, "route_localnet"), "1")],
         )?;
-        if !spec.no_ipv4 {
+        if has_address {
             links.add_address(index, IpAddr::V4(spec.gateway), spec.subnet.prefix)?;
         }
         links.set_up(index)

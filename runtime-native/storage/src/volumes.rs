@@ -269,12 +269,14 @@ impl VolumeStore {
     }
 
     /// Fills an empty volume with a copy of the content of `source`, completely or not at all.
-    pub fn fill(&self, name: &str, source: &Path) -> Result<()> {
+    pub fn fill(&self, name: &str, source: &Path, directory: Option<&Path>) -> Result<()> {
         let data = self.inspect(name)?.mountpoint;
-        match tree::is_mount_point(&data) {
-            true => fill(&data, &data, source),
-            false => fill(&data, &self.root, source),
-        }
+        let staging = if tree::is_mount_point(&data) {
+            &data
+        } else {
+            &self.root
+        };
+        fill(directory.unwrap_or(&data), staging, source)
     }
 
     /// Disk usage of the volume's content.

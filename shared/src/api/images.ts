@@ -95,6 +95,8 @@ export interface NodeProgress {
   /** Bytes of the layers whose download has begun. */
   Total: number;
   Error?: string;
+  /** The node has another architecture than the image. */
+  Warning?: string;
 }
 
 /** A record of the build cache. */

@@ -5,7 +5,7 @@ import { humanSize } from "../../output/format.ts";
 
 /** `creel image push --cluster`: copies an image to other nodes of the cluster, and prints a line for each. */
 export async function pushToNodes(
-  { client, print }: Context,
+  { client, print, warn }: Context,
   name: string,
   o: { allTags?: boolean; platform?: string; nodeLabel?: string[]; quiet?: boolean },
 ): Promise<void> {
@@ -17,6 +17,7 @@ export async function pushToNodes(
     if ("error" in progress) throw invalid(progress.error);
     if (progress.State === "fetching") continue;
     if (progress.State === "failed") failed++;
+    if (progress.Warning) warn(`${progress.Node.Hostname}: ${progress.Warning}`);
     if (!o.quiet || progress.State === "failed")
       print(`${progress.Node.Hostname}: ${progressText(progress)}`);
   }

@@ -102,7 +102,7 @@ impl Networks {
             .min_by_key(|i| gateway_order(plans[*i].gateway_priority(), &plans[*i].entry.record.name));
         if let Some(first) = first {
             plans[first].published = true;
-        } else if let Some(bridge) = plans.iter_mut().find(|p| p.entry.is_bridge()) {
+        } else if let Some(bridge) = plans.iter_mut().find(|p| p.entry.can_publish()) {
             bridge.published = true;
         }
         Ok(plans)
@@ -179,7 +179,7 @@ impl Networks {
         let wanted = request.networks.last().cloned().unwrap_or_default();
         let entry = self.find(&wanted.network)?;
         let plan = PlannedEndpoint {
-            published: publish && entry.is_bridge(),
+            published: publish && entry.can_publish(),
             entry,
             wanted,
             hidden: false,

@@ -107,7 +107,7 @@ impl Networks {
             let endpoint = creel_net::Endpoint {
                 sandbox: attachment.sandbox.clone(),
                 network_id: network.id.clone(),
-                ifname: interface.name,
+                ifname: interface.name_on(network),
                 address: addresses.v4.ok_or_else(lacking)?.addr(),
                 address6: addresses.v6,
                 link_local,

@@ -17,6 +17,13 @@ impl Networks {
             let text = format!("invalid MTU {}: use a number from 68 to 65535", network.mtu);
             return Err(EngineError::invalid(text));
         }
+        let is_isolated = |version: &str| {
+            let mode = network
+                .options
+                .get(&format!("com.docker.network.bridge.gateway_mode_{version}"));
+            (network.internal && mode.is_some_and(|mode| mode == "isolated")).then_some(true)
+        };
+        (network.isolated, network.isolated6) = (is_isolated("ipv4"), is_isolated("ipv6"));
         match connection {
             Connection::LocalAddress => match (network.no_ipv4, network.ipv6) {
                 (true, false) => Err(EngineError::invalid("IPv4 or IPv6 must be enabled")),

@@ -46,6 +46,10 @@ impl Entry {
         self.driver.is_bridge()
     }
 
+    pub(super) fn can_publish(&self) -> bool {
+        self.is_bridge() && !self.record.internal
+    }
+
     /// Whether the network has an IPv4 gateway to the outside.
     pub(super) fn is_outward(&self) -> bool {
         self.driver.way_out() == WayOut::Gateway && !self.record.internal && !self.record.no_ipv4

@@ -6,9 +6,11 @@ use creel_net::netns::Netns;
 
 use super::net_error;
 use crate::error::{EngineError, Result};
-use crate::proto::NetworkAttachment;
+use crate::proto::{Network, NetworkAttachment};
 
 const NAME: &str = "com.docker.network.endpoint.ifname";
+/// An option of the network.
+const PREFIX: &str = "com.docker.network.container_iface_prefix";
 const SYSCTLS: &str = "com.docker.network.endpoint.sysctls";
 
 /// The interface of an endpoint, as it was requested.
@@ -42,6 +44,20 @@ impl Interface {
             name: name.to_owned(),
             sysctls: sysctls.map(Sysctl::parse).collect::<Result<_>>()?,
         })
+    }
+
+    /// The name for the network layer, which numbers the interfaces that have none.
+    pub(super) fn name_on(&self, network: &Network) -> String {
+        let is_valid = |prefix: &&String| {
+            (1..=12).contains(&prefix.len())
+                && prefix
+                    .bytes()
+                    .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
+        };
+        match network.options.get(PREFIX).filter(is_valid) {
+            Some(prefix) if self.name.is_empty() => format!("{prefix}%"),
+            _ => self.name.clone(),
+        }
     }
 
     /// Whether a name is requested.

@@ -33,6 +33,6 @@ pub(super) trait VolumeDriver: Send + Sync {
     /// The directory with the content of a volume that the user has mounted. Does not wait for another program.
     fn path(&self, name: &str, user: &str) -> Result<PathBuf>;
 
-    /// Copies `source` into a mounted volume, if that is empty. Blocks.
-    fn fill(&self, name: &str, user: &str, source: &Path) -> Result<()>;
+    /// Copies `source` into a mounted volume, or into this directory of it, if that is empty. Blocks.
+    fn fill(&self, name: &str, user: &str, source: &Path, directory: Option<&Path>) -> Result<()>;
 }

@@ -97,8 +97,8 @@ impl VolumeDriver for Local {
         Ok(self.0.inspect(name).map_err(volume_error)?.mountpoint)
     }
 
-    fn fill(&self, name: &str, _: &str, source: &Path) -> Result<()> {
-        self.0.fill(name, source).map_err(storage_error)
+    fn fill(&self, name: &str, _: &str, source: &Path, directory: Option<&Path>) -> Result<()> {
+        self.0.fill(name, source, directory).map_err(storage_error)
     }
 }
 

@@ -113,8 +113,8 @@ impl Volumes {
     }
 
     /// Fills an acquired volume, if it is empty, with the image's content. Blocks.
-    pub fn fill(&self, name: &str, container: &str, source: &Path) -> Result<()> {
-        self.driver_of(name).fill(name, container, source)
+    pub fn fill(&self, name: &str, container: &str, source: &Path, directory: Option<&Path>) -> Result<()> {
+        self.driver_of(name).fill(name, container, source, directory)
     }
 
     /// A mount as the gRPC API shows it: that of a volume has its name, its driver, and its path as the source.

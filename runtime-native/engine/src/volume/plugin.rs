@@ -215,9 +215,9 @@ impl VolumeDriver for PluginDriver {
             .ok_or_else(|| EngineError::conflict(format!("the volume {name} is not mounted")))
     }
 
-    fn fill(&self, name: &str, user: &str, source: &Path) -> Result<()> {
+    fn fill(&self, name: &str, user: &str, source: &Path, directory: Option<&Path>) -> Result<()> {
         let path = self.path(name, user)?;
-        creel_storage::volumes::fill(&path, &path, source).map_err(storage_error)
+        creel_storage::volumes::fill(directory.unwrap_or(&path), &path, source).map_err(storage_error)
     }
 }
 

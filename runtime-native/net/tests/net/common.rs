@@ -172,6 +172,8 @@ pub fn bridge(id: &str, third: u8) -> BridgeSpec {
         gateway: Ipv4Addr::new(172, 30, third, 1),
         mtu: 0,
         internal: false,
+        isolated: false,
+        isolated6: false,
         icc: true,
         masquerade: true,
         ipv6: None,

@@ -223,8 +223,25 @@ pub fn copy_image_content(definition: &Definition, rootfs: &Path, volumes: &Volu
         };
         let fd = std::os::fd::AsRawFd::as_raw_fd(&inside);
         let source = fs::read_link(format!("/proc/self/fd/{fd}")).map_err(failed)?;
+        let subpath = match mount.subpath.is_empty() {
+            true => None,
+            false => Some(subpaths::open(
+                mount,
+                &volumes.path(&mount.source, &definition.id)?,
+            )?),
+        };
+        // By its descriptor, as another container may replace it by a link.
+        let directory = subpath.as_ref().map(|found| {
+            PathBuf::from(format!(
+                "/proc/self/fd/{}/.",
+                std::os::fd::AsRawFd::as_raw_fd(found)
+            ))
+        });
+        if directory.as_ref().is_some_and(|path| !path.is_dir()) {
+            continue;
+        }
         volumes
-            .fill(&mount.source, &definition.id, &source)
+            .fill(&mount.source, &definition.id, &source, directory.as_deref())
             .map_err(|e| {
                 e.context(format_args!(
                     "failed to copy the image's {} into its volume",
@@ -237,7 +254,7 @@ pub fn copy_image_content(definition: &Definition, rootfs: &Path, volumes: &Volu
 
 /// Whether a mount is a volume that may have to be filled from the image.
 pub fn needs_image_content(mount: &Mount) -> bool {
-    mount.r#type == "volume" && !mount.no_copy && mount.subpath.is_empty()
+    mount.r#type == "volume" && !mount.no_copy
 }
 
 #[cfg(test)]

@@ -47,6 +47,8 @@ impl NetworkDriver for Bridge {
             no_ipv4: network.no_ipv4,
             mtu: network.mtu,
             internal: network.internal,
+            isolated: network.isolated(),
+            isolated6: network.isolated6(),
             icc: is_enabled("com.docker.network.bridge.enable_icc"),
             masquerade: is_enabled("com.docker.network.bridge.enable_ip_masquerade"),
         };

@@ -73,7 +73,12 @@ export interface Network {
     | string
     | undefined;
   /** overlay: more addresses of IPv4 on the same link; it is never taken away */
-  secondSubnet?: string | undefined;
+  secondSubnet?:
+    | string
+    | undefined;
+  /** an internal bridge on which the node has no IPv4 address; written by the engine, from the options */
+  isolated?: boolean | undefined;
+  isolated6?: boolean | undefined;
 }
 
 export interface Network_LabelsEntry {
@@ -278,6 +283,8 @@ function createBaseNetwork(): Network {
     ipamPool: undefined,
     ipamPool6: undefined,
     secondSubnet: undefined,
+    isolated: undefined,
+    isolated6: undefined,
   };
 }
 
@@ -381,6 +388,12 @@ export const Network: MessageFns<Network> = {
     }
     if (message.secondSubnet !== undefined) {
       writer.uint32(306).string(message.secondSubnet);
+    }
+    if (message.isolated !== undefined) {
+      writer.uint32(312).bool(message.isolated);
+    }
+    if (message.isolated6 !== undefined) {
+      writer.uint32(320).bool(message.isolated6);
     }
     return writer;
   },
@@ -677,6 +690,22 @@ export const Network: MessageFns<Network> = {
             message.secondSubnet = reader.string();
             continue;
           }
+          case 39: {
+            if (tag !== 312) {
+              break;
+            }
+
+            message.isolated = reader.bool();
+            continue;
+          }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.isolated6 = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -874,6 +903,8 @@ export const Network: MessageFns<Network> = {
         : isSet(object.second_subnet)
         ? globalThis.String(object.second_subnet)
         : undefined,
+      isolated: isSet(object.isolated) ? globalThis.Boolean(object.isolated) : undefined,
+      isolated6: isSet(object.isolated6) ? globalThis.Boolean(object.isolated6) : undefined,
     };
   },
 
@@ -1008,6 +1039,12 @@ export const Network: MessageFns<Network> = {
     if (message.secondSubnet !== undefined) {
       obj.secondSubnet = message.secondSubnet;
     }
+    if (message.isolated !== undefined) {
+      obj.isolated = message.isolated;
+    }
+    if (message.isolated6 !== undefined) {
+      obj.isolated6 = message.isolated6;
+    }
     return obj;
   },
 
@@ -1089,6 +1126,8 @@ export const Network: MessageFns<Network> = {
     message.ipamPool = object.ipamPool ?? undefined;
     message.ipamPool6 = object.ipamPool6 ?? undefined;
     message.secondSubnet = object.secondSubnet ?? undefined;
+    message.isolated = object.isolated ?? undefined;
+    message.isolated6 = object.isolated6 ?? undefined;
     return message;
   },
 };
