@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -113,6 +114,10 @@ export function balancers(edge: Edge): void {
       await until("HAProxy takes node2", async () => (await node()) === "two");
       await pause(600);
       await until("HAProxy leaves node2", async () => (await node()) === "one");
+      assert.match(await curl(two, "http://unknown.example/"), /^connection: close/m);
+      const session = connectHttp2(`http://${two}`);
+      session.request({ ":authority": "unknown.example" }).resume();
+      await once(session, "goaway").finally(() => session.destroy());
       await pause(0);
       await until("HAProxy takes node2 again", async () => (await node()) === "two");
       await own().ok("service", "rm", "site");

@@ -49,7 +49,7 @@ where
         .max_pending_accept_reset_streams(max_streams as usize)
         .handshake::<_, Bytes>(stream);
     // Boxed, so that its memory is freed.
-    let (handshake, is_to_close) = (Box::pin(handshake), AtomicBool::new(false));
+    let (handshake, is_to_close) = (Box::pin(handshake), Arc::new(AtomicBool::new(false)));
     let served = pin!(async {
         let Ok(mut streams) = handshake.await else { return };
         poll_fn(|context| {
@@ -59,7 +59,8 @@ where
             }
             while let Some(Ok((request, respond))) = ready!(streams.poll_accept(context)) {
                 // Boxed, as tokio moves it several times.
-                tokio::spawn(Box::pin(exchange(proxy, connection.clone(), request, respond)));
+                let exchanged = exchange(proxy, connection.clone(), request, respond, is_to_close.clone());
+                tokio::spawn(Box::pin(exchanged));
             }
             Poll::Ready(())
         })
@@ -91,8 +92,9 @@ async fn exchange(
     connection: Arc<Connection>,
     request: Request<RecvStream>,
     mut respond: SendResponse<Bytes>,
+    is_to_close: Arc<AtomicBool>,
 ) {
-    let is_head = request.method() == Method::HEAD;
+    let (is_head, is_peer) = (request.method() == Method::HEAD, connection.role == Role::Peers);
     let length = request
         .headers()
         .get(CONTENT_LENGTH)
@@ -118,9 +120,17 @@ async fn exchange(
             Poll::Pending => respond.poll_reset(context).map(|_| None),
         }
     });
-    if let Some(answer) = answer.await
-        && let Err(reason) = send(answer, is_head, &mut respond).await
+    let Some(mut answer) = answer.await else { return };
+    if answer
+        .headers_mut()
+        .remove(CONNECTION)
+        .is_some_and(|it| it == "close")
+        && !is_peer
     {
+        // sending the answer wakes the connection
+        is_to_close.store(true, Relaxed);
+    }
+    if let Err(reason) = send(answer, is_head, &mut respond).await {
         respond.send_reset(reason);
     }
 }
@@ -128,7 +138,6 @@ async fn exchange(
 async fn send(answer: Answer, is_head: bool, respond: &mut SendResponse<Bytes>) -> Result<(), Reason> {
     let failed = |_| Reason::INTERNAL_ERROR;
     let (mut head, mut body) = answer.into_parts();
-    head.headers.remove(CONNECTION);
     head.headers.entry(DATE).or_insert_with(|| {
         HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now())).expect("a date is ASCII")
     });

@@ -32,6 +32,17 @@ impl Standing {
             false => Self::Member(Duration::from_millis(node.paused_until)),
         }
     }
+
+    /// Why the node is not ready.
+    fn obstacle(&self) -> Option<&'static str> {
+        let is_ahead = |time: &Duration| SystemTime::UNIX_EPOCH.elapsed().is_ok_and(|now| now < *time);
+        match self {
+            Self::Outside => Some("This node is not in the cluster.\n"),
+            Self::Drained => Some("This node is drained.\n"),
+            Self::Member(until) if !until.is_zero() && is_ahead(until) => Some("This node takes a pause.\n"),
+            Self::Member(_) => None,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -42,15 +53,16 @@ pub struct Readiness {
 impl Readiness {
     pub fn answer(&self, table: &Table) -> Answer {
         *lock(&self.asked) = Some(Instant::now());
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let no = |why: &'static str| answers::text(StatusCode::SERVICE_UNAVAILABLE, why);
-        let answer = match table.standing {
-            Standing::Outside => no("This node is not in the cluster.\n"),
-            Standing::Drained => no("This node is drained.\n"),
-            Standing::Member(paused_until) if now < paused_until => no("This node takes a pause.\n"),
-            Standing::Member(_) => answers::text(StatusCode::OK, "This node is ready.\n"),
+        let answer = match table.standing.obstacle() {
+            Some(why) => answers::text(StatusCode::SERVICE_UNAVAILABLE, why),
+            None => answers::text(StatusCode::OK, "This node is ready.\n"),
         };
         answers::with(answer, CACHE_CONTROL, "no-store")
+    }
+
+    /// A balancer of TCP moves a client to another node only with its next connection.
+    pub fn sends_clients_away(&self, table: &Table) -> bool {
+        table.standing.obstacle().is_some() && self.has_balancer()
     }
 
     pub fn has_balancer(&self) -> bool {

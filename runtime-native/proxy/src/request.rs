@@ -52,7 +52,10 @@ pub async fn answer(
         false if request.uri().path() == readiness::PATH => proxy.readiness.answer(&proxy.table()),
         false => from_client(proxy, &mut exchange, request, hints).await,
     };
-    if *proxy.retired.borrow() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+    let may_close = answer.status() != StatusCode::SWITCHING_PROTOCOLS;
+    if may_close && !is_peer && proxy.readiness.sends_clients_away(&proxy.table()) {
+        answer = answers::with(answer, CONNECTION, "close");
+    } else if may_close && *proxy.retired.borrow() {
         if !is_http2 {
             answer = answers::with(answer, CONNECTION, "close");
         } else if is_peer {
