@@ -3,6 +3,8 @@ import { AdoptSchema, type Volume as DockerVolume, VolumeCreateSchema } from "@c
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import { isNamedVolume } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, text } from "../http/query.ts";
@@ -80,11 +82,12 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
     const all = booleanFilter(filters, "all") ?? false;
     const isWanted = pruneTest(filters, context.clock.now());
     const isUsed = await usageTest();
+    const awaited = all ? await volumesOfSleepers(context) : [];
     const VolumesDeleted: string[] = [];
     let SpaceReclaimed = 0;
     for (const volume of (await volumes.list({ sizes: true })).volumes) {
       if (isUsed(volume) || !(all || Object.hasOwn(volume.labels, ANONYMOUS))) continue;
-      if (!isWanted(volume.labels, volume.createdNanos)) continue;
+      if (!isWanted(volume.labels, volume.createdNanos) || awaited.includes(volume.name)) continue;
       try {
         await volumes.remove({ name: volume.name, force: false });
         VolumesDeleted.push(volume.name);
@@ -96,6 +99,18 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
     context.events.publishLocal("volume", "prune", "", { reclaimed: `${SpaceReclaimed}` });
     return { VolumesDeleted, SpaceReclaimed };
   });
+}
+
+/** The volumes that sleeping services mount when they wake. Only a manager knows them. */
+async function volumesOfSleepers({ cluster }: ApiContext): Promise<string[]> {
+  if (!cluster.local().isManager) return [];
+  const view = await cluster.view();
+  return view
+    .of(SLEEPS)
+    .list()
+    .flatMap(({ id }) => view.service(id)?.spec.task.container?.mounts ?? [])
+    .filter(isNamedVolume)
+    .map(({ source }) => source);
 }
 
 /** How many containers mount the volume. */

@@ -1,6 +1,6 @@
 import { backoff, type Millis, messageOf } from "@creel/shared";
 import { DEPLOYING, levelOf } from "@creel/shared/features";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import {
   type Deployment,
@@ -12,6 +12,7 @@ import { pinnedImages } from "@creel/shared/stack";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
+import { isMeantToSleep } from "../scaling/sleep/sleepers.ts";
 import { changesOf, isReady, type StoreView } from "../store/mod.ts";
 import { removeOldImages } from "./node-resources.ts";
 
@@ -22,8 +23,8 @@ const TIMEOUT_MS = 60 * 60_000;
 const PAUSE_MS = { first: 10_000, longest: 60 * 60_000 };
 
 /**
- * Keeps the images of the deployments in the history on several nodes, so that a rollback needs no certain node or registry. All nodes
- * remove those that have left the history.
+ * Keeps the images of the deployments in the history on several nodes, so that a rollback needs no certain node or registry. So it does
+ * for services that sleep, as no container keeps theirs from a prune. All nodes remove those that are no longer needed.
  */
 export function keptImages(peers: NodeConnector): Controller {
   let failures = 0;
@@ -50,6 +51,9 @@ export function keptImages(peers: NodeConnector): Controller {
         changesOf(DEPLOYMENTS, changes).some(
           ({ before, after }) => !before || !after || after.endedAt !== before.endedAt,
         ) ||
+        [...changes.services.values()].some(
+          ({ before, after }) => imagesToWake([before]).join() !== imagesToWake([after]).join(),
+        ) ||
         (isUsed &&
           [...changes.nodes.values()].some(({ before, after }) => isReady(before) !== isReady(after)));
       if (isNews) failures = 0;
@@ -57,7 +61,9 @@ export function keptImages(peers: NodeConnector): Controller {
     },
     async run(context): Promise<Millis | undefined> {
       const view = context.view();
-      const images = imagesOf(view, view.of(DEPLOYMENTS).list());
+      const images = [
+        ...new Set([...imagesOf(view, view.of(DEPLOYMENTS).list()), ...imagesToWake(view.services())]),
+      ];
       if (images.length === 0 && !isUsed) return undefined;
       isUsed = images.length > 0;
       const nodes = view
@@ -73,6 +79,10 @@ export function keptImages(peers: NodeConnector): Controller {
       return isUsed ? context.clock.now() + backoff(PAUSE_MS.first, PAUSE_MS.longest, failures) : undefined;
     },
   };
+}
+
+function imagesToWake(services: (Service | undefined)[]): string[] {
+  return pinnedImages(services.map((each) => (each && isMeantToSleep(each) ? each.spec : undefined)));
 }
 
 /** Those of the newest deployments first. */

@@ -55,6 +55,11 @@ function policyOf(spec: ServiceSpec): Policy | undefined {
   });
 }
 
+/** Whether its labels let a service sleep. */
+export function isMeantToSleep({ spec }: Service): boolean {
+  return policyOf(spec) !== undefined;
+}
+
 /** The service that a name in the label means. It is of the same stack, so that nobody starts another's. */
 function dependentOf(view: StoreView, spec: ServiceSpec, name: string): Service | undefined {
   return nameCandidates(spec, name)
