@@ -4,6 +4,7 @@ import { removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { killProgram, leader, note } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
+import { busyboxImage } from "../../src/images.ts";
 import { Project } from "../../src/project.ts";
 import { startPebble } from "../../src/sites/pebble.ts";
 import {
@@ -170,6 +171,42 @@ describe("a service that sleeps", function () {
     await asleep("shop_db");
     assert.equal(await visit(), "200 v3");
     await project.ok("down");
+  });
+
+  long("keeps its image and its moved volume through a prune", async () => {
+    const { lab } = fixture;
+    // an image that is lost is asked for at this address, where nothing listens
+    const image = "127.0.0.1:1/rare:1";
+    await lab.rest("node1").post("/images/load", await busyboxImage(image));
+    const route = { "creel.http.hosts": "rare.internal", "creel.http.https": "off", "creel.http.port": "80" };
+    const labels = Object.entries({ ...SLEEPS, ...route }).flatMap((label) => ["--label", label.join("=")]);
+    const script = "echo start >>/data/index.html; exec busybox httpd -f -h /data";
+    const options = ["--detach", "--init", "--name", "rare", "--mount", "src=rare,dst=/data", ...labels];
+    await own().ok("service", "create", ...options, image, "sh", "-c", script);
+    const rests = (name: string): Promise<boolean> =>
+      until(`it rests on ${name}`, async () => {
+        const filters = ["--filter", "name=rare", "--filter", "status=exited"];
+        const stopped = await docker(lab, name).ok("ps", "--all", "--quiet", ...filters);
+        return stopped !== "" && /asleep/.test(await replicasOf("rare"));
+      });
+    const from = await until("it has a node", () =>
+      own().ok("service", "ps", "--format", "{{.Node}}", "rare"),
+    );
+    const to = from === "node2" ? "node3" : "node2";
+    await rests(from);
+    await own().ok("volume", "move", "rare", to);
+    await rests(to);
+
+    await until("its image is kept", async () => {
+      const { RepoTags } = await lab.rest("node1").get<{ RepoTags: string[] }>(`/images/${image}/json`);
+      return RepoTags.some((tag) => tag.startsWith("creel-history:"));
+    });
+    // the other tests need their image
+    await Promise.all(lab.nodes.map(({ name }) => docker(lab, name).ok("create", "site", "true")));
+    await docker(lab, to).ok("rm", await docker(lab, to).ok("ps", "-aq", "--filter", "name=rare"));
+    for (const { name } of lab.nodes)
+      for (const kind of ["volume", "image"]) await docker(lab, name).ok(kind, "prune", "--all", "--force");
+    assert.equal((await ask(address(0), "http://rare.internal/")).body, "start\n".repeat(3));
   });
 
   long("answers 503 with the cause if it crashes when woken, until an update mends it", async () => {

@@ -79,7 +79,9 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const { tasks } = progress;
   const progressedAt = lastProgress(tasks, expected?.since ?? now);
   const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
-  const isReplaced = progress.outdated.length === 0 && !isUpdating(service);
+  // a sleeping service has no outdated task, and its new version is yet to be tried
+  const isUntried = (view.of(SLEEPS).get(service.id) ?? service).specVersion !== service.specVersion;
+  const isReplaced = progress.outdated.length === 0 && !isUpdating(service) && !isUntried;
   let replicas: Replicas | undefined;
   const slots = () => {
     replicas ??= replicasOf(view, service, now);

@@ -3,6 +3,7 @@ import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1
 import type { VerdictCode } from "@creel/shared/verdict";
 import { memberWaits } from "../loops/member-turns.ts";
 import {
+  awaitedByJob,
   errorCodeOf,
   isDown,
   isJob,
@@ -34,6 +35,8 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
   const running = tasks.findLast(isLive);
   if (running && isJob(service))
     return { code: "running", text: `${taskName(view, running)} still runs`, task: running };
+  const waking = isJob(service) ? awaitedByJob(view, service).map(({ spec }) => spec.name) : [];
+  if (waking.length > 0) return { code: "preparing", text: `it waits for ${waking.join(" and ")} to wake` };
   if (progress.readyFor(0) < wanted) return { code: "preparing", text: "tasks are still to be created" };
   if (lacksAddress(view, service)) return { code: "no-member", text: unaddressedText(view, service) };
   return { code: isUpdating(service) ? "updating" : "settling", text: "waiting to see that they stay" };

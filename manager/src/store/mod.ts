@@ -41,7 +41,7 @@ export {
   isUpdating,
   stackOf,
 } from "./service-state.ts";
-export { expectedReplicas, isAsleep, sleepsEndedBy, wantedReplicas } from "./sleep-state.ts";
+export { awaitedByJob, expectedReplicas, isAsleep, sleepsEndedBy, wantedReplicas } from "./sleep-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";

@@ -1,8 +1,11 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { contentOf } from "@creel/shared/kinds/deployment";
+import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
+import { scaleLabels } from "@creel/shared/scale-labels";
+import { WITH_LABEL } from "@creel/shared/sleep-labels";
+import { isUpdating, stackOf } from "./service-state.ts";
 import type { StoreView } from "./view.ts";
 
 /** Whether the service is to have no tasks until it is woken. Its spec keeps its number of replicas. */
@@ -37,4 +40,19 @@ export function sleepsEndedBy(view: StoreView, { steps, content }: Deployment): 
     const sleep = sleeps.get(view.serviceByName(name)?.id ?? "");
     return sleep && (changed.has(name) || needed.has(name) || sleep.failure) ? [sleep] : [];
   });
+}
+
+/**
+ * The services that have to wake before a run of the job begins: those of its stack that sleep with others, such as its database. One
+ * that has failed to wake holds nothing back, as the job may be its repair. A deployment has its own order, and a wake in it or in an
+ * update has no time limit.
+ */
+export function awaitedByJob(view: StoreView, job: Service): Service[] {
+  const stack = stackOf(job);
+  const sleeps = view.of(SLEEPS);
+  if (stack === undefined || sleeps.size === 0 || currentDeployment(view, stack)) return [];
+  return sleeps
+    .list()
+    .flatMap(({ id, failure }) => (failure ? [] : (view.service(id) ?? [])))
+    .filter((each) => stackOf(each) === stack && scaleLabels(each.spec)[WITH_LABEL] && !isUpdating(each));
 }

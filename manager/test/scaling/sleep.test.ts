@@ -8,6 +8,7 @@ import { sleepCauses } from "../../src/scaling/sleep/why.ts";
 import { servingTasks } from "../../src/store/mod.ts";
 import { service } from "../stacks/cluster.ts";
 import { HandClock } from "../support/hand-clock.ts";
+import { aReference, aSecret, putSecret } from "../support/specs.ts";
 import { SleepingCluster } from "./sleeping-cluster.ts";
 
 type Options = NonNullable<Parameters<typeof service>[2]>;
@@ -153,6 +154,27 @@ describe("a service with a minimum of 0", function () {
     assert.equal(starts(sim), 1);
   });
 
+  for (const [value, state, revision] of [
+    ["good", "completed", 2],
+    ["bad", "undone", 1],
+  ] as const) {
+    it(`tries a ${value} value of its secret, and the rotation is ${state}`, async () => {
+      const sim = new SleepingCluster();
+      sim.apply(putSecret(aSecret("key")));
+      const container = { secrets: [aReference("key")] };
+      sim.request("createService", { spec: site("web", "web:1", {}, { container }).spec });
+      await sim.asleep("web");
+      if (value === "bad") sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
+      sim.request("rotateSecret", { id: "key", data: Buffer.from(value) });
+      await sim.until("it ends", () => sim.view.secret("key")?.rotation?.state !== "rotating");
+      const secret = sim.view.secret("key");
+      assert.deepEqual([secret?.rotation?.state, secret?.revision], [state, revision]);
+      sim.broken.clear();
+      await served(sim);
+      await sim.asleep("web");
+    });
+  }
+
   it("keeps one stopped container with its volume, also through a failed wake and a failed update", async () => {
     const container = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
     const more = { container, update: { parallelism: 1, failureAction: "rollback", monitor: 5_000 } };
@@ -222,6 +244,22 @@ describe("what a sleeping service depends on", function () {
       sleepCauses(sim.view, sim.view.service(sim.id(key)) ?? assert.fail())[0]?.text;
     assert.match(`${sim.phase("cache")} ${why("cache")}`, /^awake .* names worker, which does not sleep/);
     assert.match(`${sim.phase("queue")} ${why("queue")}`, /^awake .* names wbe, which is no service/);
+  });
+
+  it("runs before a job of its stack starts, and sleeps again after it", async () => {
+    const sim = await sleeping(follower("db", "web"), site("web"));
+    sim.request("createService", { spec: service("report", "migrate:1", { job: true }).spec });
+    await sim.until("the job starts", () => sim.log.includes("report starts"));
+    assert.deepEqual(sim.log.slice(0, 3), ["db starts", "db runs", "report starts"]);
+    await sim.asleep("db");
+  });
+
+  it("does not hold a job back if it fails to wake", async () => {
+    const sim = await sleeping(follower("db", "web"), site("web"));
+    sim.broken.set("db:1", TaskState.TASK_STATE_STARTING);
+    sim.request("createService", { spec: service("report", "migrate:1", { job: true }).spec });
+    await sim.until("the job starts", () => sim.log.includes("report starts"));
+    assert.equal(sim.phase("db"), "failed");
   });
 
   it("wakes for a job of its stack", async () => {

@@ -1,7 +1,11 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import {
+  awaitedByJob,
+  changesOf,
   isJob,
   isLive,
   isOfCurrentRun,
@@ -14,15 +18,19 @@ import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { changedServices } from "../changed-services.ts";
 import { fillSlots } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { currentSlots, emptySlots, isActive, isUnderWay } from "./run.ts";
+import { currentSlots, emptySlots, isActive, isUnderWay, lacksFirstTask } from "./run.ts";
 
 /**
  * Runs the tasks of each job to completion, once per iteration. Completed tasks are kept; failed tasks are replaced by
  * the restart loop. A job with a schedule has tasks only for the runs that the loop `schedules` begins.
  */
 export const jobs: Loop = (view, changed, context) => {
-  const nodesChanged = changed.full || changed.nodes.size > 0;
-  const services = nodesChanged
+  const concernsAll =
+    changed.full ||
+    changed.nodes.size > 0 ||
+    changesOf(SLEEPS, changed).length > 0 ||
+    (view.of(SLEEPS).size > 0 && changesOf(DEPLOYMENTS, changed).length > 0);
+  const services = concernsAll
     ? view.services()
     : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
   return { actions: services.filter(isJob).flatMap((service) => reconcile(view, service, context)) };
@@ -39,6 +47,7 @@ function reconcile(view: StoreView, job: Service, context: LoopContext): Action[
     if (run?.endedAt) return [...actions, ...stop(all.filter(isLive), CauseKind.CAUSE_MODE)];
     if (!run || earlier.some((task) => isUnderWay(view, task))) return actions;
   }
+  if (lacksFirstTask(view, job) && awaitedByJob(view, job).length > 0) return actions;
   return [...actions, ...fill(view, job, context)];
 }
 

@@ -1,6 +1,7 @@
 // The state of a job's current run: which tasks it still needs, and how it has ended.
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import {
   acceptsTasks,
@@ -34,6 +35,14 @@ export function currentSlots(view: StoreView, job: Service): Map<SlotKey, TaskRe
     else slots.delete(key);
   }
   return slots;
+}
+
+/** Whether a run has begun, and is yet to get its first task. */
+export function lacksFirstTask(view: StoreView, job: Service): boolean {
+  if (isResting(job) || view.recordsOfService(job.id).some((task) => isOfCurrentRun(job, task))) return false;
+  const { iteration, schedule } = job.jobStatus ?? {};
+  const isOpen = schedule?.runs.some((run) => run.iteration === iteration && run.endedAt === 0);
+  return (isOpen || !hasSchedule(job.spec)) && emptySlots(view, job, new Map(), 0).length > 0;
 }
 
 /** The slots that need a task now: numbers for a replicated job, node ids for a global one. */
