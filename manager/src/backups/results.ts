@@ -7,9 +7,8 @@ import { streamOf } from "./continuous/status.ts";
 /** How the backups of a series have gone, in the API's form. */
 export function resultOf(view: StoreView, series: string): BackupResult {
   const record = view.of(BACKUP_RECORDS).get(series);
-  const Stream = streamOf(view, series);
   return {
-    ...(Stream && { Stream }),
+    ...streamOf(view, series),
     ...(record?.last && { At: timeText(record.last.time), Method: record.last.method as BackupMethod }),
     ...(record?.last && hasSize(record.last) && { Size: record.last.bytes }),
     Error: record?.failure?.message ?? "",

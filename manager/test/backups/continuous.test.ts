@@ -1,13 +1,16 @@
 import assert from "node:assert/strict";
 import { LogOffered, LogPiece, LogReceived, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
-import { Operation, Phase, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BackupRecord, Operation, Phase, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
-import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { breakIn } from "../../src/backups/continuous/keeper.ts";
+import { BACKUP_CONFIGS, BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { breakIn, lateBaseText } from "../../src/backups/continuous/keeper.ts";
 import { parseTime, pointFor } from "../../src/backups/continuous/points.ts";
 import { isCurrent, receiverFor } from "../../src/backups/continuous/streams.ts";
 import type { Holding } from "../../src/backups/holding.ts";
+import { holdingsNamed } from "../../src/backups/inventory.ts";
 import { checkBackupLabels } from "../../src/backups/labels.ts";
+import { resultOf } from "../../src/backups/results.ts";
+import { defaultConfig } from "../../src/backups/settings.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -85,6 +88,57 @@ describe("continuous backups", () => {
     assert.equal(point(0, [...bases, snapshot("files", 5_500)]), "b1");
     assert.equal(point(0, [...bases, snapshot("files", 7_000)]), undefined);
     assert.throws(() => point(1_000, [snapshot("files", 500)]), /has no continuous backup/);
+  });
+
+  it("names the spans next to a time that it refuses", () => {
+    const seconds = [10, 20, 30, 40, 50, 60, 70];
+    const bases = seconds.map((second) =>
+      RepositorySnapshot.fromPartial({
+        id: `${second}`,
+        time: second * 1_000,
+        volume: "v",
+        base: { chainId: `${second}`, end: 10 },
+      }),
+    );
+    const pieces = seconds.map((second) =>
+      LogPiece.fromPartial({ chainId: `${second}`, to: 20, until: (second + 2) * 1_000 }),
+    );
+    assert.throws(
+      () => pointFor(cluster("n1").view, { Volume: "v" }, bases, { pieces, time: 15_000, note: "" }),
+      /only to the times from \S+:10Z to \S+:12Z, and from \S+:20Z .* and in 4 other spans/,
+    );
+  });
+
+  it("says when a restore would miss new commits, and reports a base backup that is late", () => {
+    const sim = cluster("n1");
+    const mounts = [{ type: "volume", source: "v", target: "/data" }];
+    const task = aTaskSpec({ container: { image: "postgres", mounts } });
+    sim.apply(write([BACKUP_CONFIGS.put(defaultConfig(sim.now))]));
+    sim.service("db", aServiceSpec("db", 1, { task, labels: { "creel.backup.continuous": "postgres" } }));
+    sim.run(10_000);
+    const createdAt = holdingsNamed(sim.view, "v")[0]?.createdAt ?? 0;
+    const own = { ...stream, id: "v", volume: "v", createdAt, receiverId: "n1", streaming: true };
+    const shown = (streaming: boolean, chainId: string) => {
+      const record = BackupRecord.fromPartial({ id: "v", last: { base: { chainId } } });
+      sim.apply(write([LOG_STREAMS.put({ ...own, streaming }), BACKUP_RECORDS.put(record)]));
+      const { Stream, StreamWaitsFor } = resultOf(sim.view, "v");
+      return StreamWaitsFor ?? (Stream && "streams");
+    };
+    const backup = Operation.fromPartial({ id: "1", kind: "backup", volumes: [{ name: "v" }] });
+    sim.apply(write([OPERATIONS.put(backup)]));
+    const lateAfter = (minutes: number) => lateBaseText(sim.view, own, sim.now + minutes * 60_000);
+    assert.deepEqual([shown(true, "a"), shown(false, "a"), lateAfter(11)], ["streams", "log", ""]);
+    assert.deepEqual([shown(true, "earlier"), lateAfter(9)], ["base", ""]);
+    assert.match(lateAfter(11), /new commits have no backup/);
+    const volumes = [{ name: "v", toCreatedAt: createdAt || 1 }];
+    sim.apply(
+      write([
+        OPERATIONS.put(
+          Operation.fromPartial({ id: "2", kind: "restore", volumes, phase: Phase.PHASE_SUCCEEDED }),
+        ),
+      ]),
+    );
+    assert.equal(shown(true, "a"), "base");
   });
 
   it("ends a chain when the database is another, has gone back, or has dropped log", () => {

@@ -34,6 +34,8 @@ export interface BackupResult {
     /** The repository has what was committed until then. */
     StoredUntil?: string;
   };
+  /** Instead of `Stream`, while a restore would miss what is committed: a base backup is missing, or no node receives the log. */
+  StreamWaitsFor?: "base" | "log";
 }
 
 /** How many backups of each volume are kept: the newest, and one for each of so many days, weeks and months. */

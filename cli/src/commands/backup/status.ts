@@ -1,4 +1,4 @@
-import type { BackupPlace } from "@creel/shared/api/backups";
+import type { BackupPlace, BackupResult } from "@creel/shared/api/backups";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -6,6 +6,16 @@ import { Exit } from "../../error.ts";
 import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListView } from "../../output/listing.ts";
 import { backupText } from "../volume/cluster-list.ts";
+
+const WAITS = {
+  base: ", later commits have no backup until a new base backup is done",
+  log: ", no node receives the log",
+};
+
+function streamText({ Stream, StreamWaitsFor }: BackupResult): string {
+  if (StreamWaitsFor) return WAITS[StreamWaitsFor];
+  return Stream ? `, log ${Stream.Synchronous ? "synchronously " : ""}to ${Stream.Receiver}` : "";
+}
 
 const PLACES: ListView<BackupPlace> = {
   fields: {
@@ -18,9 +28,7 @@ const PLACES: ListView<BackupPlace> = {
       if (NotBackedUp || !Backup) return `not backed up: ${NotBackedUp}`;
       if (!Backup.At)
         return `not backed up: ${Backup.Error ? "the last try failed" : "its first backup is to come"}`;
-      const { Stream } = Backup;
-      const stream = Stream ? `, log ${Stream.Synchronous ? "synchronously " : ""}to ${Stream.Receiver}` : "";
-      return `${backupText(Backup)}${stream}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
+      return `${backupText(Backup)}${streamText(Backup)}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
     },
   },
   headings: { Name: "PLACE", Backup: "LAST BACKUP" },

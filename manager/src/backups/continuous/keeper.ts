@@ -33,6 +33,8 @@ const LAG_MS = { receiver: 10_000, repository: 60_000 };
 const GAP_SHOWN_MS = 30_000;
 /** How often the database's settings are checked, and the time that the repository reaches is recorded. */
 const REFRESH_MS = 60_000;
+/** A chain may be without a base backup for so long, such as after a restore. */
+const BASE_LATE_MINUTES = 10;
 const WAIT_MS = { first: 500, longest: 10_000 };
 const BASE_RETRY_MS = { first: 60_000, longest: 4 * 3_600_000 };
 
@@ -226,7 +228,9 @@ export class StreamKeeper {
       (each) => each.kind === "backup" && concerns(each, stream.volume) && !isActive(each),
     );
     const hasTried = last && this.#bases.tried > 0 && last.phaseSince >= this.#bases.at;
-    return hasTried && !hasBase(view, stream) ? `it has no base backup: ${last.message}` : "";
+    return hasTried && !hasBase(view, stream)
+      ? `it has no base backup: ${last.message}`
+      : lateBaseText(view, stream, this.#context.clock.now());
   }
 
   /** Stores a change, and the trouble once that has lasted. */
@@ -332,6 +336,17 @@ export class StreamKeeper {
 function unstoredText({ unstoredFor, storeError }: LogReceived): string {
   if (storeError) return `it does not get into the repository: ${storeError}`;
   return unstoredFor > LAG_MS.repository ? "the repository is more than a minute behind" : "";
+}
+
+/** Empty unless the base backup without which the log is of no use has waited or run for long. */
+export function lateBaseText(view: StoreView, stream: LogStream, now: Millis): string {
+  if (hasBase(view, stream)) return "";
+  const backup = operationsIn(view).find(
+    (each) => each.kind === "backup" && isActive(each) && concerns(each, stream.volume),
+  );
+  return backup?.meta && now - backup.meta.createdAt > BASE_LATE_MINUTES * 60_000
+    ? `new commits have no backup, as its base backup is not done after ${BASE_LATE_MINUTES} minutes (creel operation ls shows it as ${backup.id})`
+    : "";
 }
 
 /** Whether the chain cannot go on, and with which gap; a new database has none. `report`: of the receiver, if it has answered. */

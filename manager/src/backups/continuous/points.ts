@@ -1,5 +1,6 @@
 // To which times a database can be restored, and from which base backup.
 import { type Clock, CreelError, invalid, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
 import type { LogPiece, LogStream, Receiver, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
@@ -13,6 +14,8 @@ import { isOwn, isRehearsal } from "../recovery.ts";
 import type { StreamNodes } from "./nodes.ts";
 
 const DAY_MS = 24 * 3_600_000;
+/** So many spans are named on each side of a time that none has. */
+const NAMED_SPANS = 2;
 const UNREACHABLE_MS = 90_000;
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/;
 
@@ -175,6 +178,18 @@ export function pointFor(
   const message =
     spans.length === 0
       ? `${holdingText(name)} has no continuous backup, which a time needs: choose one of creel backup ls with --snapshot`
-      : `${holdingText(name)} cannot be restored to ${secondText(time)}, only to the times ${spans.slice(-5).map(spanText).join(", and ")}`;
+      : `${holdingText(name)} cannot be restored to ${secondText(time)}, only to the times ${spansAround(spans, time)}`;
   throw new CreelError("no_such_backup", { message });
+}
+
+/** The spans next to a time that is in none, and how many others there are. */
+function spansAround(spans: Span[], time: Millis): string {
+  const named = [
+    ...spans.filter(({ until }) => until < time).slice(-NAMED_SPANS),
+    ...spans.filter(({ from }) => from > time).slice(0, NAMED_SPANS),
+  ];
+  const others = spans.length - named.length;
+  return [...named.map(spanText), ...(others > 0 ? [`in ${plural(others, "other span")}`] : [])].join(
+    ", and ",
+  );
 }

@@ -7,7 +7,7 @@ import { nodeName } from "../../task-texts.ts";
 import { holdingText } from "../holding.ts";
 import { allHoldings, includedHoldings } from "../inventory.ts";
 import type { BackupProblem } from "../problems.ts";
-import { hasBase, isCurrent } from "./streams.ts";
+import { hasBase, isCurrent, wantedFor } from "./streams.ts";
 
 /** The streams that lag, and those that have a gap. */
 export function streamProblems(view: StoreView): BackupProblem[] {
@@ -33,15 +33,18 @@ export function streamProblems(view: StoreView): BackupProblem[] {
     });
 }
 
-/** The stream of a series, while a restore would get what is committed now. */
-export function streamOf(view: StoreView, series: string): BackupResult["Stream"] {
+/** The stream of a series while a restore would get what is committed now; otherwise what it waits for, if one is wanted. */
+export function streamOf(view: StoreView, series: string): Pick<BackupResult, "Stream" | "StreamWaitsFor"> {
   const stream = view.of(LOG_STREAMS).get(series);
-  if (!stream?.streaming || !hasBase(view, stream)) return undefined;
-  const holding = allHoldings(view).find((each) => each.series === series);
-  if (holding?.state !== "present" || !isCurrent(view, stream, holding)) return undefined;
+  const holding = stream && allHoldings(view).find((each) => each.series === series);
+  if (!stream || holding?.state !== "present" || !wantedFor(view, holding)) return {};
+  if (!isCurrent(view, stream, holding) || !hasBase(view, stream)) return { StreamWaitsFor: "base" };
+  if (!stream.streaming) return { StreamWaitsFor: "log" };
   return {
-    Receiver: nodeName(view, stream.receiverId),
-    Synchronous: stream.synchronous,
-    ...(stream.storedUntil > 0 && { StoredUntil: timeText(stream.storedUntil) }),
+    Stream: {
+      Receiver: nodeName(view, stream.receiverId),
+      Synchronous: stream.synchronous,
+      ...(stream.storedUntil > 0 && { StoredUntil: timeText(stream.storedUntil) }),
+    },
   };
 }
