@@ -63,7 +63,11 @@ function readRoster(view: StoreView, service: Service): Roster {
   for (const { slot } of healthy) slots.delete(slot);
 
   const addressed = new Set(hasMemberCheck(service) ? addressedTasks(view, service) : []);
-  const rank = ({ task, reason }: Turn) => 2 * REASONS.indexOf(reason) + Number(addressed.has(task));
+  const order = (a: Turn, b: Turn) =>
+    REASONS.indexOf(a.reason) - REASONS.indexOf(b.reason) ||
+    drainOrder(view, a.task, b.task) ||
+    Number(addressed.has(a.task)) - Number(addressed.has(b.task)) ||
+    b.task.slot - a.task.slot;
   const turns = healthy.flatMap((task) => {
     const reason = reasonToStop(view, service, task);
     return reason ? [{ task, reason }] : [];
@@ -71,13 +75,20 @@ function readRoster(view: StoreView, service: Service): Roster {
   return {
     healthy,
     missing: [...slots].sort((a, b) => a - b),
-    turns: turns.sort((a, b) => rank(a) - rank(b) || b.task.slot - a.task.slot),
+    turns: turns.sort(order),
     settledAt:
       maxOf(
         healthy.map(({ runningSince }) => runningSince),
         0,
       ) + SETTLE_MS,
   };
+}
+
+/** All services leave drained nodes in the same order. If each began with another node, none would get empty. */
+function drainOrder(view: StoreView, a: TaskRecord, b: TaskRecord): number {
+  const [first, second] = [view.node(a.nodeId), view.node(b.nodeId)];
+  if (!isDrained(first) || !isDrained(second)) return Number(isDrained(second)) - Number(isDrained(first));
+  return (first?.meta?.updatedAt ?? 0) - (second?.meta?.updatedAt ?? 0) || a.nodeId.localeCompare(b.nodeId);
 }
 
 function reasonToStop(view: StoreView, service: Service, task: TaskRecord): Turn["reason"] | undefined {
