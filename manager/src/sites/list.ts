@@ -2,6 +2,7 @@ import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { sleepsSoundly } from "@creel/shared/kinds/sleep";
+import { lacksAddress } from "../causes/members.ts";
 import {
   acceptsTraffic,
   expectedReplicas,
@@ -74,7 +75,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
     Tasks: {
       // during an update, two tasks of a replica may serve
       Serving:
-        fault === SiteFault.SITE_FAULT_UNREACHABLE
+        fault === SiteFault.SITE_FAULT_UNREACHABLE || lacksAddress(view, service)
           ? 0
           : new Set(tasks.filter(acceptsTraffic).map(slotOf)).size,
       Desired:

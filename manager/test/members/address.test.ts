@@ -3,6 +3,7 @@ import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { verdictOf } from "../../src/causes/verdict.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { memberFindings } from "../../src/members/describe.ts";
+import { listRoutes } from "../../src/sites/list.ts";
 import { fullChange, isLive } from "../../src/store/mod.ts";
 import { MemberSim } from "./support.ts";
 
@@ -43,6 +44,15 @@ describe("the names and the address of members", () => {
     sim.deploy({ replicas: 1 });
     sim.run(10_000);
     assert.deepEqual(resolve("db-2"), []);
+  });
+
+  it("a route counts no task as serving while no member has the address", () => {
+    const labels = { "creel.http.hosts": "db.example", "creel.http.port": "80" };
+    const sim = new MemberSim(3, { spec: { labels } });
+    const serving = () => listRoutes(sim.view).map(({ Tasks }) => Tasks.Serving);
+    assert.deepEqual(serving(), [0]);
+    sim.promote(2);
+    assert.deepEqual(serving(), [3]);
   });
 
   it("leads to the last to be promoted alone, and tasks.NAME to all", () => {
