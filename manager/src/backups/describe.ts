@@ -98,6 +98,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     To: nodeName(view, operation.toNodeId),
     State: phase === Phase.PHASE_WAITING ? "waiting" : isActive(operation) ? "running" : last,
     Message: message || (planOf(stepsLeft(operation), operation)[0] ?? ""),
+    ...(kind === "move" && phase === Phase.PHASE_STOPPING && message !== "" && { WaitsForMember: true }),
     CreatedAt: timeText(meta?.createdAt ?? 0),
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
     StoppedMs: operation.stoppedFor,

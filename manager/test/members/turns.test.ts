@@ -3,6 +3,7 @@ import { Availability, TaskState, UpdateConfig } from "@creel/shared/gen/cluster
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { describeOperation } from "../../src/backups/describe.ts";
 import { moveOf } from "../../src/backups/requests.ts";
 import { withdraw } from "../../src/loops/updater/failures.ts";
 import { memberFindings } from "../../src/members/describe.ts";
@@ -123,6 +124,17 @@ describe("members take turns", () => {
     assert.deepEqual([sim.stopped, sim.fewest], [[1, 2], 2]);
   });
 
+  it("of two drains at once, the same node comes first whichever members it has", () => {
+    for (const primary of [1, 2, 3]) {
+      const sim = new MemberSim();
+      sim.promote(primary);
+      const slot = sim.live("db").find(({ nodeId }) => nodeId === "n1")?.slot;
+      for (const id of ["n1", "n2"]) sim.availability(id, DRAIN);
+      sim.run(60_000);
+      assert.deepEqual(sim.stopped, [slot], `with db-${primary} as the primary`);
+    }
+  });
+
   it("drains and an update at the same moment take one at a time, also when leaders change", () => {
     const seed = Number(process.env.CREEL_TEST_SEED);
     const sim = new MemberSim(6, { volume: false }, seed);
@@ -149,8 +161,11 @@ describe("members take turns", () => {
     const current = () => sim.view.of(OPERATIONS).get("1");
     assert.deepEqual(sim.stopped, []);
     assert.equal(current()?.message, "the move of the volume of db-1 waits while db-2 is missing");
+    const waits = () => describeOperation(sim.view, current() ?? assert.fail()).WaitsForMember;
+    assert.equal(waits(), true);
     sim.revive(homes[2] ?? "");
     sim.run(30_000);
+    assert.equal(waits(), undefined);
     assert.deepEqual([sim.stopped, sim.fewest, current()?.phase], [[1], 2, Phase.PHASE_FINISHING]);
   });
 });

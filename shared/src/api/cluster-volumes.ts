@@ -57,6 +57,8 @@ export interface VolumeOperation {
   State: "waiting" | "running" | "succeeded" | "failed";
   /** The current step, the result, or the cause of the failure. */
   Message: string;
+  /** A move waits for another member of the service, as `Message` says. */
+  WaitsForMember?: boolean;
   CreatedAt: string;
   EndedAt?: string;
   /** How long the services stood still. */

@@ -53,9 +53,12 @@ export async function planRetirement(context: Context, given: string): Promise<R
   const managers = others.filter(({ Spec }) => Spec.Role === "manager");
   // One takes its place if an even number would be left, which tolerates no more losses than the odd number below it.
   const workers = others.filter(({ Spec }) => Spec.Role === "worker");
+  // a node that is drained or paused may be about to be switched off
+  const active = workers.filter(({ Spec }) => Spec.Availability === "active");
+  const candidates = active.length > 0 ? active : workers;
   const successor =
     node.Spec.Role === "manager" && managers.length % 2 === 0
-      ? (workers.find(sshTargetOf) ?? workers[0])
+      ? (candidates.find(sshTargetOf) ?? candidates[0])
       : undefined;
   const notes = [
     ...folders.map((each) => `WARNING: ${folderText(each, name)}.`),

@@ -31,11 +31,16 @@ export async function followOperations(
   for (const { ID: id } of operations) {
     const lines = new StatusLines(false);
     const ask = () => context.client.call("GET /creel/operations/:id", { params: { id } });
+    let told = "";
     const operation = await follow(context, {
       afterwards: "the cluster goes on: see creel operation ls.",
       states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
       show(now) {
         if (!now.EndedAt && process.stdout.isTTY) lines.show(`${subjectOf(now)}: ${now.Message}`, []);
+        else if (now.WaitsForMember && now.Message !== told) {
+          told = now.Message;
+          context.print(`${subjectOf(now)}: ${told}`);
+        }
         return Boolean(now.EndedAt);
       },
     });

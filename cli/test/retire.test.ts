@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { clientClock } from "../src/clock.ts";
+import { planRetirement } from "../src/commands/node/retire-plan.ts";
+import { followOperations } from "../src/commands/operation/follow.ts";
+import type { Context } from "../src/context.ts";
+
+/** A context whose manager answers with `answer`. */
+function contextWith(answer: (route: string) => unknown, printed: string[] = []): Context {
+  const client = { clock: clientClock, call: async (route: string) => answer(route) };
+  return { client, print: (line: string) => printed.push(line) } as unknown as Context;
+}
+
+describe("retiring a node", () => {
+  it("prefers an active worker as the next manager", async () => {
+    const node = (ID: string, Role: string, Availability = "active") => ({
+      ID,
+      Version: { Index: 1 },
+      Description: { Hostname: ID },
+      Status: { State: "ready" },
+      Spec: { Role, Availability, Labels: {} },
+      ...(Role === "manager" && { ManagerStatus: { Reachability: "reachable" } }),
+    });
+    const managers = ["a", "b", "c"].map((id) => node(id, "manager"));
+    const answers: Record<string, unknown> = {
+      "GET /nodes": [...managers, node("d", "worker", "drain"), node("e", "worker")],
+      "GET /nodes/:id": managers[2],
+      "GET /info": { Swarm: { NodeID: "a" } },
+      "POST /creel/plan": { Services: [] },
+    };
+    const context = contextWith((route) => answers[route] ?? []);
+    assert.equal((await planRetirement(context, "c")).successor?.ID, "e");
+  });
+
+  it("says once for which member a move waits, also without a terminal", async () => {
+    const move = {
+      ID: "1",
+      Kind: "move" as const,
+      Volumes: ["db"],
+      From: "a",
+      To: "b",
+      CreatedAt: "",
+      StoppedMs: 0,
+    };
+    const waiting = { ...move, State: "running" as const, Message: "db-2 is missing", WaitsForMember: true };
+    const states = [waiting, waiting, { ...move, State: "succeeded", Message: "moved", EndedAt: "now" }];
+    const printed: string[] = [];
+    const { isTTY } = process.stdout;
+    process.stdout.isTTY = false;
+    try {
+      await followOperations(
+        contextWith(() => states.shift(), printed),
+        [waiting],
+      );
+    } finally {
+      process.stdout.isTTY = isTTY;
+    }
+    assert.deepEqual(printed, ["db: db-2 is missing", "db: moved"]);
+  });
+});
