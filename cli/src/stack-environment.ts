@@ -8,6 +8,8 @@ export interface StackEnvironment {
   envFiles: string[];
   profiles: string[];
   variables: Record<string, string>;
+  /** The names and paths of what it may use together with other environments. */
+  shared: string[];
   /** The same in all checkouts, and for all environments and previews of the project. */
   project: string;
   /** Of a preview: the stack whose values count after its own. */

@@ -45,6 +45,7 @@ interface Entry {
   env_files?: string[];
   profiles?: string[];
   variables?: Record<string, string>;
+  shared?: string[];
 }
 
 interface PreviewsEntry extends Entry {
@@ -68,6 +69,7 @@ const ENTRY_KEYS = {
   env_files: oneOrList(path),
   profiles: oneOrList(scalarText),
   variables: keyValueMap(""),
+  shared: oneOrList(scalarText),
 };
 
 const durationProblem = (text: string): string | undefined =>
@@ -110,7 +112,8 @@ export function parseEnvironments(text: string, folder: string, shown = ENVIRONM
     // it would go to whichever cluster is selected
     if (!context && scope.positions.has(`${key}.context`))
       fail(`${key}.context`, "is empty: name one, or remove the key");
-    return { name, context, stack, files, envFiles: env_files, profiles, variables, project };
+    const shared = (entry.shared ?? []).map((each) => (/^[./]/.test(each) ? resolve(folder, each) : each));
+    return { name, context, stack, files, envFiles: env_files, profiles, variables, shared, project };
   };
   const found = new Environments();
   for (const [name, entry] of Object.entries(environments)) {
@@ -150,7 +153,7 @@ export function parseEnvironments(text: string, folder: string, shown = ENVIRONM
 }
 
 /** Whether two may be on the same cluster. */
-function mayMeet(a: { context?: string | undefined }, b: { context?: string | undefined }): boolean {
+export function mayMeet(a: { context?: string | undefined }, b: { context?: string | undefined }): boolean {
   return !a.context || !b.context || a.context === b.context;
 }
 
@@ -178,13 +181,22 @@ export function findEnvironments(start: string): Environments | undefined {
 }
 
 function environmentsIn(folder: string): Environments | undefined {
-  const file = join(folder, ENVIRONMENTS_FILE);
-  if (!existsSync(file)) return undefined;
+  const [file, misnamed] = [join(folder, ENVIRONMENTS_FILE), join(folder, "creel.yml")];
+  if (!existsSync(file)) {
+    if (existsSync(misnamed) && hasEnvironments(readFileSync(misnamed, "utf8")))
+      throw invalid(`${misnamed} is not read: rename it to ${ENVIRONMENTS_FILE}`);
+    return undefined;
+  }
   const found = readText(readFileSync(file));
   if (!("text" in found)) throw invalid(`${file}: ${found.problem.message}`);
-  // a compose file, or another program's, may have this name too
-  if (!/^["']?(environments|previews)["']? *:/m.test(found.text)) return undefined;
+  if (!hasEnvironments(found.text)) return undefined;
   return parseEnvironments(found.text, folder, relative(process.cwd(), file));
+}
+
+/** A compose file, or another program's, may have this name too. A misspelt or missing first key must not make it one of those. */
+function hasEnvironments(text: string): boolean {
+  if (/^["']?(environments|previews)["']? *:/m.test(text)) return true;
+  return !/^["']?services["']? *:/m.test(text) && /\bstack *:/.test(text) && /\bfiles *:/.test(text);
 }
 
 /** The environment of this name in the project that a folder belongs to. */

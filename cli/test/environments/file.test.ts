@@ -64,6 +64,14 @@ describe("environments", function () {
     assert.throws(() => environmentNamed("staging", folder), /has no creel.yaml with the key environments/);
   });
 
+  it("are not overlooked for a slip in the first key or the file's name", () => {
+    write({ "creel.yaml": FILE.replace("environments", "enviroments") });
+    assert.throws(() => findEnvironments(folder), /did you mean environments/);
+    rmSync(join(folder, "creel.yaml"));
+    write({ "creel.yml": FILE });
+    assert.throws(() => findEnvironments(folder), /rename it to creel.yaml/);
+  });
+
   it("have their mistakes reported by line", () => {
     const parse = (text: string) => () => parseEnvironments(`environments:\n${text}`, folder);
     assert.throws(parse("  a: {stack: a, files: a, profile: b}"), /creel.yaml:2:27: .*did you mean profiles/);

@@ -76,4 +76,34 @@ describe("environments, as a deployer on two clusters", function () {
     await notes.ok("down", "-e", "demo");
     assert.equal(await creel(test.lab).ok("stack", "ls", "--format", "{{.Name}}"), "notes-staging");
   });
+
+  it("keeps two on one cluster from each other's volumes, secrets and networks", async () => {
+    const environments = (more: string) => ({
+      "creel.yaml": `environments:
+  production: {stack: pair, files: compose.yaml}
+  staging: {stack: pair-staging, files: compose.yaml, ${more}}`,
+    });
+    const pair = new Project(test.lab, "pair").write({
+      "creel.yaml": "environments: {production: {stack: pair, files: compose.yaml}}",
+      "compose.yaml": `services:
+  db: {image: busybox, command: sleep 1000, volumes: ["data:/data"], secrets: [key], ${QUICK}}
+volumes: {data: {name: pgdata}}
+networks: {default: {name: back}}
+secrets: {key: {name: key, file: key}}`,
+      key: "production's",
+    });
+    await pair.ok("up", "-q", "-e", "production");
+    pair.write(environments(""));
+    assert.match(
+      await pair.fails("up", "-e", "staging"),
+      /staging would use what production has: the volume pgdata, the network back, the secret key/,
+    );
+    await pair.ok("up", "-q", "-e", "production");
+    await pair.ok("down", "-e", "production");
+    assert.match(await pair.fails("up", "-e", "staging"), /production has: the volume pgdata\n/);
+    pair.write(environments("shared: pgdata"));
+    await pair.ok("up", "-q", "-e", "staging");
+    await pair.ok("down", "-e", "staging", "-v", "--force");
+    assert.match(await creel(test.lab).ok("volume", "ls", "-q"), /^pgdata$/m);
+  });
 });

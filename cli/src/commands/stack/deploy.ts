@@ -19,6 +19,7 @@ import { loadWithEnv } from "./env-values.ts";
 import { collectFiles, ENV_NAME_LABEL, type FileOptions, projectOptions, stackName } from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import { pullOption } from "./images.ts";
+import { checkNeighbours } from "./neighbours.ts";
 import { stackFilter } from "./objects.ts";
 import { checkOrphans, orphansOf } from "./orphans.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
@@ -175,6 +176,7 @@ async function run(
   const promotion =
     o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from, isPlan });
   const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan, promotion });
+  await checkNeighbours(context, stack.folder, prepared);
   const scope = scopeOf(context, { name, stack, named, paths }, prepared, o);
   const keepsName =
     stack.nameInEnvFile &&

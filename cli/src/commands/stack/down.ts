@@ -9,6 +9,7 @@ import { DaemonError, Exit, unlessOlderDaemon } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { confirm } from "../prune.ts";
 import { type FileOptions, loadFiles, projectOptions, stackName } from "./files.ts";
+import { volumesOfNeighbours } from "./neighbours.ts";
 import { findServices } from "./objects.ts";
 import { previewDown } from "./preview.ts";
 import { removeServices, removeStack } from "./remove.ts";
@@ -96,12 +97,10 @@ async function checkProject({ client, warn }: Context, name: string, files: Load
   await askOnTerminal(`This removes services of stack ${name}.`);
 }
 
-/** The stack's own volumes: not external ones, and none that a service of another stack uses. */
-async function volumesOf(
-  { client, warn }: Context,
-  stack: string,
-  declared: string[],
-): Promise<ClusterVolume[]> {
+/** The stack's own volumes: not external ones, and none that another environment, or a service of another stack, uses. */
+async function volumesOf(context: Context, stack: string, declared: string[]): Promise<ClusterVolume[]> {
+  const { client, warn } = context;
+  const ofNeighbours = volumesOfNeighbours(context);
   const [services, all] = await Promise.all([
     findServices(client, stack, []),
     client.call("GET /creel/volumes"),
@@ -129,7 +128,11 @@ async function volumesOf(
       return false;
     const others = Services.filter((name) => !isOfStack(name));
     if (others.length > 0) warn(`volume ${Name} stays: service ${others.join(", ")} uses it`);
-    return others.length === 0;
+    else if (ofNeighbours.has(Name))
+      warn(
+        `volume ${Name} stays: environment ${ofNeighbours.get(Name)} has it too (creel volume rm removes it)`,
+      );
+    return others.length === 0 && !ofNeighbours.has(Name);
   });
 }
 

@@ -1,0 +1,65 @@
+// Keeps an environment or preview from the data, secrets, networks and hosts of the project's other environments.
+
+import { resolve } from "node:path";
+import { invalid } from "@creel/shared/errors";
+import type { Context } from "../../context.ts";
+import { ENVIRONMENTS_FILE, findEnvironments, mayMeet } from "../../environments/file.ts";
+import { overlap, type Use, type UsingSpec, usesOf, writtenUses } from "../../environments/overlap.ts";
+import type { StackEnvironment } from "../../stack-environment.ts";
+import { stackFilter } from "./objects.ts";
+import type { Prepared } from "./prepare.ts";
+
+const ADVICE = `Give each its own, such as by a variable in the name; mount with :ro what is only read. If both are meant to use one, list its name under shared in ${ENVIRONMENTS_FILE}`;
+
+function neighboursOf({ stack }: StackEnvironment): StackEnvironment[] {
+  return [...(findEnvironments(process.cwd())?.values() ?? [])].filter((each) => each.stack !== stack);
+}
+
+/** Refuses a deployment that begins to use what another environment has. What the stack uses already gets a warning. */
+export async function checkNeighbours(
+  { environment, client, warn }: Context,
+  folder: string,
+  { services, places, objects }: Prepared,
+): Promise<void> {
+  if (!environment) return;
+  const networks = new Map(objects.networks.map(({ Id, Name }) => [Id, Name]));
+  const usedBy = (all: { Spec: unknown }[]): Use[] =>
+    usesOf(
+      all.map(({ Spec }) => Spec as UsingSpec),
+      networks,
+    );
+  // on a node, a folder that is sent may be the one that another environment writes to
+  const sent = places
+    .filter(({ kind }) => kind === "sent")
+    .map(({ shown }): Use => ({ kind: "path", name: resolve(folder, shown), isReadOnly: true }));
+  // all else of a preview is its own, or an admin has allowed it
+  const wanted = [...usedBy(services), ...sent].filter(({ kind }) => !environment.preview || kind === "path");
+  const present = usedBy(objects.services);
+  const what = `${environment.preview ? "preview" : "environment"} ${environment.name}`;
+  const refusals: string[] = [];
+  for (const other of neighboursOf(environment)) {
+    const theirs = [
+      ...usedBy(await client.call("GET /services", { query: stackFilter(other.stack) })),
+      ...(!environment.preview && mayMeet(environment, other) ? writtenUses(other, process.cwd()) : []),
+    ];
+    const shared = [...environment.shared, ...other.shared];
+    const [all = [], old = []] = [wanted, present].map((uses) => overlap(uses, theirs, shared));
+    if (all.some((each) => !old.includes(each)))
+      refusals.push(`${what} would use what ${other.name} has: ${all.join(", ")}`);
+    else if (all.length > 0)
+      warn(`WARNING: ${what} uses what ${other.name} has: ${all.join(", ")}. ${ADVICE}`);
+  }
+  if (refusals.length > 0) throw invalid([...refusals, ADVICE].join("\n"));
+}
+
+/** The volumes in the files of other environments that may be on the same cluster, each with that environment's name. */
+export function volumesOfNeighbours({ environment }: Context): Map<string, string> {
+  const others = environment ? neighboursOf(environment).filter((each) => mayMeet(environment, each)) : [];
+  return new Map(
+    others.flatMap((other) =>
+      writtenUses(other, process.cwd())
+        .filter(({ kind }) => kind === "volume")
+        .map(({ name }): [string, string] => [name, other.name]),
+    ),
+  );
+}
