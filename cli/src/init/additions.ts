@@ -51,8 +51,17 @@ export function additionsFor(project: ProjectFiles, files: string[], answers: An
       secrets: Object.fromEntries(secrets.map(({ key, variable }) => [key, { environment: variable }])),
     }),
   };
+  const unknown = Object.entries(model.services).flatMap(([key, { env_file = [] }]) =>
+    env_file
+      .filter(({ path }) => isLocal(path) && !existsSync(path))
+      .map(
+        ({ path }) =>
+          `${project.pathOf(path)} is not here, so ${key} gets none of its variables: add each as NAME: \${NAME:?} under its environment.`,
+      ),
+  );
   const notes = [
     ...route.notes,
+    ...unknown,
     ...(replaced.length > 0
       ? [
           `Git does not have ${[...new Set(replaced)].join(", ")}, so the services get those values from the cluster.`,
@@ -86,6 +95,9 @@ function routeOf(
     ({ target }) => written !== undefined || (target !== port && target !== TLS_PORT),
   );
   const isUnpublished = kept.length < ports.length;
+  const hostsOf = (list = "") => list.split(",").map((host) => host.trim());
+  const replaced = own === undefined && written !== undefined ? hostsOf(written) : [];
+  const lost = replaced.filter((host) => !hostsOf(hostname).includes(host));
   return {
     keys: {
       ...(isUnpublished && { ports: overriding(kept) }),
@@ -96,7 +108,14 @@ function routeOf(
       ...(Object.keys(labels).length > 0 && { deploy: { labels } }),
     },
     variable,
-    notes: isUnpublished ? [`Visitors reach ${key} by its host name, in place of its published port.`] : [],
+    notes: [
+      ...(isUnpublished ? [`Visitors reach ${key} by its host name, in place of its published port.`] : []),
+      ...(lost.length > 0
+        ? [
+            `Production will not serve ${lost.join(", ")}, unless you add that to ${HOST_VARIABLE} in creel.yaml, after a comma.`,
+          ]
+        : []),
+    ],
   };
 }
 

@@ -96,6 +96,11 @@ async function planEnvironments(
         ...names.map((name) => `    creel env set -e ${name} ${kept[0]}`),
       ].join("\n"),
     );
+  const [, ofProduction] = o.file ? [] : project.production;
+  if (hasOthers && ofProduction && staging.files.includes(ofProduction))
+    plan.steps.push(
+      `${ofProduction} is not for production alone in ${ENVIRONMENTS_FILE}: see that it names no password, env_file or server of production's.`,
+    );
   const exclusive =
     staging === production && answers.stagingHostname ? exclusiveParts(project, staging.files) : [];
   if (exclusive.length > 0)

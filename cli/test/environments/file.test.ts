@@ -86,6 +86,19 @@ describe("environments", function () {
     assert.throws(() => environmentNamed("stagin", folder), /did you mean staging/);
   });
 
+  it("give CI a document also if a preview fails before anything is done", () => {
+    const env = { ...process.env, DOCKER_CONFIG: folder, CREEL_HOST: `unix://${folder}/none.sock` };
+    const failure = (command: string): string => {
+      const args = [command, "--preview", "a", "--json"];
+      const { status, stdout } = spawnSync(creel, args, { cwd: folder, env, encoding: "utf8" });
+      assert.deepEqual([status, JSON.parse(stdout).Result], [1, "failed"]);
+      return JSON.parse(stdout).Error;
+    };
+    assert.match(failure("up"), /no creel.yaml with the key previews/);
+    write({ "creel.yaml": 'previews: {stack: p, files: compose.yaml, host: "{name}.example"}' });
+    assert.match(failure("down"), /cannot connect/);
+  });
+
   it("are never guessed, nor mixed with other options", () => {
     const nowhere = `unix://${folder}/none.sock`;
     const env = { ...process.env, DOCKER_CONFIG: folder, CREEL_HOST: nowhere };

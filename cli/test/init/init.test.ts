@@ -44,6 +44,18 @@ describe("creel init", function () {
     loadEnvironment(environmentNamed(name, folder), { clusterValues: new Set(values) }, { env: {}, folder })
       .model;
 
+  it("says what production would lose, and what staging would get of production's", async () => {
+    write({
+      "compose.yaml": `services:
+  web: {image: x, env_file: .env, labels: {creel.http.hosts: "shop.example,www.shop.example", creel.http.port: "80"}}`,
+      "compose.prod.yaml": "services: {web: {environment: {DATABASE: production}}}",
+    });
+    const { notes, steps } = await init({ ...ALL, ci: "none" });
+    assert.match(notes.join("\n"), /Production will not serve www.shop.example,/);
+    assert.match(notes.join("\n"), /\.env is not here, so web gets none of its variables/);
+    assert.match(steps.join("\n"), /compose.prod.yaml is not for production alone/);
+  });
+
   it("makes a site of a Dockerfile, by its questions", async () => {
     write(DOCKERFILE);
     const lines = [

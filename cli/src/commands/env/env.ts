@@ -4,6 +4,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { ALL_PREVIEWS } from "../../environments/file.ts";
 import { environmentOption } from "../../environments/option.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import { ago } from "../../output/format.ts";
@@ -34,16 +35,18 @@ export function set(command: Command, bind: Bind): void {
       bind(async (context: Context, names: string[], o: StackOptions & { fromFile?: string }) => {
         checkNames(names, o.fromFile);
         const stack = await projectOf(context, o);
+        const whose =
+          context.environment?.name === ALL_PREVIEWS && stack.endsWith("-")
+            ? `the previews ${stack}*`
+            : `stack ${stack}`;
         const [name = ""] = names;
         const values =
           o.fromFile === undefined
-            ? new Map([[name, await readValue(name, stack)]])
+            ? new Map([[name, await readValue(name, whose)]])
             : valuesOfFile(o.fromFile, readTextFile(o.fromFile), names);
         const body = { Set: [...values].map(([Name, Value]) => ({ Name, Value })), Author: author() };
         await context.client.call("POST /creel/stacks/:name/env", { params: { name: stack }, body });
-        context.print(
-          `Set ${[...values.keys()].join(", ")} for stack ${stack}: the next creel up deploys that`,
-        );
+        context.print(`Set ${[...values.keys()].join(", ")} for ${whose}: the next creel up deploys that`);
         for (const each of Object.keys(context.environment?.variables ?? {}).filter((key) => values.has(key)))
           context.warn(`WARNING: ${each} is under variables in creel.yaml too, which comes first`);
       }),
@@ -66,9 +69,9 @@ function checkNames(names: string[], file: string | undefined): void {
     throw invalid("a variable's name has up to 128 letters, digits and underscores, and no digit first");
 }
 
-function readValue(name: string, stack: string): Promise<string> {
+function readValue(name: string, whose: string): Promise<string> {
   return process.stdin.isTTY
-    ? prompt(`Value of ${name} for stack ${stack}: `, true)
+    ? prompt(`Value of ${name} for ${whose}: `, true)
     : valueOfStream(name, process.stdin);
 }
 

@@ -9,6 +9,7 @@ import {
   environmentNamed,
   previewNamed,
 } from "../../environments/file.ts";
+import { errorText } from "../../error.ts";
 import type { GlobalOptions } from "../../global-options.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import type { FileOptions } from "./files.ts";
@@ -24,6 +25,20 @@ const REPLACED = {
 
 /** The context of a command that names an environment or a preview, before or after its own name. */
 export async function enterEnvironment(context: Context, command: Command): Promise<Context> {
+  try {
+    return enter(context, command);
+  } catch (error) {
+    const { json, preview = context.globalOptions.preview } = command.opts<
+      GlobalOptions & { json?: boolean }
+    >();
+    const hasResult = command.parent === context.program && ["up", "down"].includes(command.name());
+    if (json && hasResult && preview !== undefined)
+      context.print(JSON.stringify({ Name: preview, Result: "failed", Error: errorText(error) }));
+    throw error;
+  }
+}
+
+function enter(context: Context, command: Command): Context {
   const own = command.opts<FileOptions & { composeFile?: string[] } & GlobalOptions>();
   const { host, context: chosen } = context.globalOptions;
   const environment = namedBy(command, context.globalOptions);

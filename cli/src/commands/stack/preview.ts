@@ -79,9 +79,21 @@ export async function previewDown(
   o: { detach?: boolean; json?: boolean },
 ): Promise<void> {
   const Name = context.environment?.name;
-  const Result = await removePreview(context, stack, o);
+  const Result = await removePreview(context, stack, o).catch((error: unknown) => {
+    if (o.json)
+      context.print(JSON.stringify({ Name, Stack: stack, Result: "failed", Error: errorText(error) }));
+    throw error;
+  });
+  if (Result === "absent") await warnOfValues(context, stack);
   const texts = { removed: "is removed", pending: "is being removed", absent: "does not exist" };
   context.print(o.json ? JSON.stringify({ Name, Stack: stack, Result }) : `Preview ${Name} ${texts[Result]}`);
+}
+
+/** Values may have been set for a preview that was never deployed. Nothing records that they are a preview's, so they stay. */
+async function warnOfValues({ client, warn }: Context, stack: string): Promise<void> {
+  const values = await client.call("GET /creel/env", { query: { stack } }).catch(unlessOlderDaemon);
+  const names = values?.map(({ Name }) => Name).join(" ");
+  if (names) warn(`the cluster has values for it: remove them with creel env rm --project ${stack} ${names}`);
 }
 
 /**
