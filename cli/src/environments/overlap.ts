@@ -2,6 +2,7 @@
 
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import type { Model } from "../compose/model.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { loadEnvironment } from "./load.ts";
 
@@ -75,29 +76,44 @@ function hostsIn(labels: Record<string, string>): Use[] {
     });
 }
 
-/** The volumes and hosts in an environment's files. They are its own also while it is not deployed. */
-export function writtenUses(environment: StackEnvironment, folder: string): Use[] {
+/** The files of another environment than the command's; undefined if they cannot be read. */
+function modelOf(environment: StackEnvironment, folder: string): Model | undefined {
   try {
     // the shell's variables are meant for the environment that the command is about
-    const { volumes, services } = loadEnvironment(
-      environment,
-      { namesOnly: true },
-      { env: { HOME: process.env.HOME }, folder },
-    ).model;
-    return [
-      ...Object.entries(volumes).map(
-        ([key, { name, external }]): Use => ({
-          kind: "volume",
-          name: name ?? (external ? key : `${environment.stack}_${key}`),
-        }),
-      ),
-      ...Object.values(services).flatMap(({ labels, deploy }) => hostsIn({ ...labels, ...deploy?.labels })),
-    ];
+    return loadEnvironment(environment, { namesOnly: true }, { env: { HOME: process.env.HOME }, folder })
+      .model;
   } catch (error) {
     // a checkout need not have the files of other environments
-    if (isCreelError(error, "invalid_stack_file") || isCreelError(error, "invalid_parameter")) return [];
+    if (isCreelError(error, "invalid_stack_file") || isCreelError(error, "invalid_parameter"))
+      return undefined;
     throw error;
   }
+}
+
+/** The volumes and hosts in an environment's files. They are its own also while it is not deployed. */
+export function writtenUses(environment: StackEnvironment, folder: string): Use[] {
+  const { volumes = {}, services = {} }: Partial<Model> = modelOf(environment, folder) ?? {};
+  return [
+    ...Object.entries(volumes).map(
+      ([key, { name, external }]): Use => ({
+        kind: "volume",
+        name: name ?? (external ? key : `${environment.stack}_${key}`),
+      }),
+    ),
+    ...Object.values(services).flatMap(({ labels, deploy }) => hostsIn({ ...labels, ...deploy?.labels })),
+  ];
+}
+
+/** The files of these secrets from which another environment takes a secret too. */
+export function commonSecretFiles(
+  secrets: Model["secrets"],
+  other: StackEnvironment,
+  folder: string,
+): string[] {
+  const filesOf = (all: Model["secrets"] = {}) => Object.values(all).flatMap(({ file }) => file ?? []);
+  const own = filesOf(secrets);
+  const theirs = own.length > 0 ? filesOf(modelOf(other, folder)?.secrets) : [];
+  return own.filter((file) => theirs.includes(file));
 }
 
 const isWithin = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);

@@ -3,7 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnvironments } from "../../src/environments/file.ts";
-import { overlap, type Use, type UsingSpec, usesOf, writtenUses } from "../../src/environments/overlap.ts";
+import {
+  commonSecretFiles,
+  overlap,
+  type Use,
+  type UsingSpec,
+  usesOf,
+  writtenUses,
+} from "../../src/environments/overlap.ts";
 
 type Mounts = NonNullable<UsingSpec["TaskTemplate"]["ContainerSpec"]["Mounts"]>;
 const mounting = (...Mounts: Mounts): Use[] =>
@@ -31,13 +38,14 @@ describe("what two environments would both use", () => {
     assert.deepEqual(overlap(nfs("a_d", "nas"), nfs("b_d", "test"), []), []);
   });
 
-  it("is a volume or host in the files of both, as far as the checkout has them", () => {
+  it("is a volume, host or secret file in the files of both, as far as the checkout has them", () => {
     const folder = mkdtempSync(join(tmpdir(), "creel-overlap-"));
     try {
       writeFileSync(
         join(folder, "compose.yaml"),
         `services: {web: {image: x, labels: {creel.http.hosts: "$HOST,admin.example"}}}
-volumes: {own: {}, named: {name: pgdata}, media: {external: true}}`,
+volumes: {own: {}, named: {name: pgdata}, media: {external: true}}
+secrets: {common: {file: key}, own: {file: "$HOST.key"}}`,
       );
       const text = `environments:
   a: {stack: a, files: compose.yaml, variables: {HOST: a.example}}
@@ -53,6 +61,9 @@ volumes: {own: {}, named: {name: pgdata}, media: {external: true}}`,
         "the host admin.example",
       ]);
       assert.deepEqual(c, []);
+      const secrets = { common: { file: join(folder, "key") }, own: { file: join(folder, "a.example.key") } };
+      const other = parseEnvironments(text, folder).get("b") ?? assert.fail();
+      assert.deepEqual(commonSecretFiles(secrets, other, folder), [join(folder, "key")]);
     } finally {
       rmSync(folder, { recursive: true });
     }

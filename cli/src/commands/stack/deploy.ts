@@ -176,7 +176,7 @@ async function run(
   const promotion =
     o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from, isPlan });
   const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan, promotion });
-  await checkNeighbours(context, stack.folder, prepared);
+  await checkNeighbours(context, stack, prepared);
   const scope = scopeOf(context, { name, stack, named, paths }, prepared, o);
   const keepsName =
     stack.nameInEnvFile &&

@@ -1,10 +1,18 @@
 // Keeps an environment or preview from the data, secrets, networks and hosts of the project's other environments.
 
-import { resolve } from "node:path";
+import { relative, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
+import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { ENVIRONMENTS_FILE, findEnvironments, mayMeet } from "../../environments/file.ts";
-import { overlap, type Use, type UsingSpec, usesOf, writtenUses } from "../../environments/overlap.ts";
+import {
+  commonSecretFiles,
+  overlap,
+  type Use,
+  type UsingSpec,
+  usesOf,
+  writtenUses,
+} from "../../environments/overlap.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { stackFilter } from "./objects.ts";
 import type { Prepared } from "./prepare.ts";
@@ -18,7 +26,7 @@ function neighboursOf({ stack }: StackEnvironment): StackEnvironment[] {
 /** Refuses a deployment that begins to use what another environment has. What the stack uses already gets a warning. */
 export async function checkNeighbours(
   { environment, client, warn }: Context,
-  folder: string,
+  { folder, model }: LoadedStack,
   { services, places, objects }: Prepared,
 ): Promise<void> {
   if (!environment) return;
@@ -43,6 +51,11 @@ export async function checkNeighbours(
       ...(!environment.preview && mayMeet(environment, other) ? writtenUses(other, process.cwd()) : []),
     ];
     const shared = [...environment.shared, ...other.shared];
+    for (const file of commonSecretFiles(model.secrets, other, process.cwd()))
+      if (!shared.includes(file))
+        warn(
+          `WARNING: ${what} has the same secret as ${other.name}, from ./${relative(folder, file)}: give each its own with creel env set, or list the path under shared in ${ENVIRONMENTS_FILE}`,
+        );
     const [all = [], old = []] = [wanted, present].map((uses) => overlap(uses, theirs, shared));
     if (all.some((each) => !old.includes(each)))
       refusals.push(`${what} would use what ${other.name} has: ${all.join(", ")}`);
