@@ -9,7 +9,9 @@ import { troubleOf } from "./nodes.ts";
 
 /** Three checks at the usual interval. */
 const DEFAULT_WAIT_MS = 30_000;
-/** How much longer than the wait a pause lasts if the command is interrupted. */
+/** A longer wait renews its pause so often, so that the pause of an interrupted command ends soon. */
+const RENEW_MS = 30_000;
+/** How long a pause lasts beyond its next renewal. */
 const SPARE_MS = 60_000;
 
 export interface BalancerOptions {
@@ -51,6 +53,17 @@ export async function pauseTraffic(client: Client, nodeId: string, ms: number): 
   await client.call("POST /creel/routes/pause", { body: { NodeID: nodeId, Seconds } });
 }
 
+/** Ends the pause that an interrupted command may have left. */
+export async function resumeTraffic(client: Client, nodeId: string): Promise<void> {
+  await pauseTraffic(client, nodeId, 0).catch(unlessOlderManager).catch(unlessOlderDaemon);
+}
+
+/** The cluster has no pauses while one of its managers does not know them. */
+function unlessOlderManager(error: DaemonError): false {
+  if (error.status !== 409) throw error;
+  return false;
+}
+
 /** If a balancer sends traffic to the node, turns it away and waits for it to notice. Then calls `drain`. */
 export async function turnAwayBefore(
   client: Client,
@@ -61,17 +74,15 @@ export async function turnAwayBefore(
 ): Promise<void> {
   const isBalanced = waitMs > 0 && Status.State === "ready" && (await balancedNodes(client)).includes(id);
   if (!isBalanced) return void (await drain());
-  const isPaused = await pauseTraffic(client, id, waitMs + SPARE_MS).then(
-    () => true,
-    (error: DaemonError) => {
-      if (error.status !== 409) throw error;
-      return false;
-    },
-  );
+  const pauseFor = (left: number) => pauseTraffic(client, id, Math.min(left, RENEW_MS) + SPARE_MS);
+  const isPaused = await pauseFor(waitMs).then(() => true, unlessOlderManager);
   // While a manager of an older release knows no pauses, only the drain turns the balancer away.
   if (!isPaused) await drain();
   say(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
-  await sleep(client.clock, waitMs);
+  for (let left = waitMs; left > 0; left -= RENEW_MS) {
+    if (isPaused && left < waitMs) await pauseFor(left);
+    await sleep(client.clock, Math.min(left, RENEW_MS));
+  }
   if (!isPaused) return;
   await drain();
   await pauseTraffic(client, id, 0);

@@ -7,10 +7,13 @@ import {
   type BalancerOptions,
   balancerOption,
   balancerWaitMs,
+  resumeTraffic,
   turnAwayBefore,
 } from "../../machines/balancers.ts";
+import { waitUntilEmpty } from "../../machines/draining.ts";
+import { STEP_MS } from "../../machines/nodes.ts";
 import { keyValues } from "../../options/key-values.ts";
-import { collect } from "../../options/values.ts";
+import { collect, parseDuration } from "../../options/values.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { Client } from "../../rest/client.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
@@ -23,6 +26,13 @@ interface UpdateOptions extends BalancerOptions {
   role?: string;
   labelAdd?: string[];
   labelRm?: string[];
+}
+
+interface DrainOptions extends BalancerOptions {
+  moveVolumes?: boolean;
+  wait?: boolean;
+  /** In nanoseconds. */
+  timeout?: number;
 }
 
 export function inspect(command: Command, bind: Bind): void {
@@ -46,6 +56,9 @@ export function update(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, name: string, o: UpdateOptions) => {
         const edit = (spec: NodeSpec): NodeSpec => withOptions(spec, o);
+        // first, as the update may demote the manager that answers
+        if (o.availability && o.availability !== "drain" && !context.planning)
+          await resumeTraffic(context.client, (await findNode(context, name)).ID);
         if (o.availability === "drain") await drainNode(context, name, edit, o);
         else await updateNode(context, name, edit);
         context.print(name);
@@ -76,23 +89,29 @@ export function drain(command: Command, bind: Bind): void {
   balancerOption(command)
     .argument("<node...>")
     .option("--move-volumes", "first move the volumes of its services to other nodes")
+    .option("--wait", "return only when no task runs on the node")
+    .option("--timeout <duration>", "how long --wait may take (default: 5m)", parseDuration)
     .action(
-      bind((context: Context, names: string[], o: BalancerOptions & { moveVolumes?: boolean }) =>
+      bind((context: Context, names: string[], o: DrainOptions) =>
         forEachName(context, names, async (name) => {
           if (o.moveVolumes && context.planning)
             throw invalid("a plan cannot move volumes: leave out --move-volumes");
-          const { ID, Description } = await findNode(context, name);
+          const node = await findNode(context, name);
+          const { ID, Description } = node;
           // not the client of a plan, which records what it is asked
           const folders = await foldersOn(new Client(context.client.host), ID);
           if (o.moveVolumes) await moveVolumesOff(context, ID);
           await drainNode(context, name, (spec) => ({ ...spec, Availability: "drain" }), o);
           for (const each of folders) context.warn(`WARNING: ${folderText(each, Description.Hostname)}`);
-          if (!context.planning) await warnOfStoppedServices(context, ID);
+          if (context.planning) return name;
+          await warnOfStoppedServices(context, ID);
+          if (o.wait)
+            await waitUntilEmpty(context.client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
           return name;
         }),
       ),
     );
-  examples(command, "creel node drain node2", "creel node drain --move-volumes node2 node3");
+  examples(command, "creel node drain --wait node2", "creel node drain --move-volumes node2 node3");
 }
 
 export const promote = (command: Command, bind: Bind) =>

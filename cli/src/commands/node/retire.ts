@@ -11,10 +11,11 @@ import {
   balancerWaitMs,
   turnAwayBefore,
 } from "../../machines/balancers.ts";
+import { tasksLeftOn } from "../../machines/draining.ts";
 import { promote } from "../../machines/joining.ts";
 import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
 import { waitUntilWell } from "../../machines/progress.ts";
-import { lostTasks, neededMember, servicesOf } from "../../machines/services.ts";
+import { lostTasks, servicesOf } from "../../machines/services.ts";
 import { parseDuration } from "../../options/values.ts";
 import { Client } from "../../rest/client.ts";
 import { targetUrl } from "../../ssh/target.ts";
@@ -28,9 +29,6 @@ interface RetireOptions extends BalancerOptions {
   /** In nanoseconds. */
   timeout?: number;
 }
-
-/** States in which a task has, or is about to have, a container. */
-const LIVE = ["assigned", "accepted", "preparing", "ready", "starting", "running"];
 
 /** `creel node retire` */
 export function retire(command: Command, bind: Bind): void {
@@ -149,28 +147,14 @@ async function remove({ client, print, warn }: Context, plan: Retirement): Promi
   print(`${name} is retired. Creel stays installed there.`);
 }
 
-async function drain(
-  client: Client,
-  { ID: id, Description, Status }: Node,
-  timeoutMs: number,
-): Promise<void> {
+async function drain(client: Client, node: Node, timeoutMs: number): Promise<void> {
   const before = await servicesOf(client);
-  await changeNode(client, id, { Availability: "drain" });
-  const query = { filters: JSON.stringify({ node: [id] }) };
-  const unfinished = async (): Promise<string | undefined> => {
-    const tasks = Status.State === "ready" ? await client.call("GET /tasks", { query }) : [];
-    if (tasks.some((task) => LIVE.includes(task.Status.State)))
-      return (
-        neededMember(await servicesOf(client), id) ??
-        `tasks still run there: see creel node ps ${Description.Hostname}`
-      );
-    return lostTasks(before, await servicesOf(client));
-  };
+  await changeNode(client, node.ID, { Availability: "drain" });
   await waitUntilWell(
     client,
     timeoutMs,
-    unfinished,
-    (problem) => `${Description.Hostname} is drained, and stays in the cluster, because ${problem}`,
+    async () => (await tasksLeftOn(client, node)) ?? lostTasks(before, await servicesOf(client)),
+    (problem) => `${node.Description.Hostname} is drained, and stays in the cluster, because ${problem}`,
   );
 }
 

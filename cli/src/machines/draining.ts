@@ -1,0 +1,32 @@
+// Tells when a drained node has no task left.
+import type { Node } from "@creel/shared/api/nodes";
+import type { Client } from "../rest/client.ts";
+import { waitUntilWell } from "./progress.ts";
+import { neededMember, servicesOf } from "./services.ts";
+
+/** States in which a task has, or is about to have, a container. */
+const LIVE = ["assigned", "accepted", "preparing", "ready", "starting", "running"];
+
+/** Says why the node still has tasks; undefined if it has none, or is down. */
+export async function tasksLeftOn(
+  client: Client,
+  { ID: id, Description, Status }: Node,
+): Promise<string | undefined> {
+  const query = { filters: JSON.stringify({ node: [id] }) };
+  const tasks = Status.State === "ready" ? await client.call("GET /tasks", { query }) : [];
+  if (!tasks.some((task) => LIVE.includes(task.Status.State))) return undefined;
+  return (
+    neededMember(await servicesOf(client), id) ??
+    `tasks still run there: see creel node ps ${Description.Hostname}`
+  );
+}
+
+/** Waits until a drained node can be switched off. */
+export function waitUntilEmpty(client: Client, node: Node, timeoutMs: number): Promise<void> {
+  return waitUntilWell(
+    client,
+    timeoutMs,
+    () => tasksLeftOn(client, node),
+    (problem) => `${node.Description.Hostname} is drained, but ${problem}`,
+  );
+}
