@@ -243,7 +243,7 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     typo.write({ "compose.yaml": "services: {web: {image: busybox, scale: 150000}}" });
     assert.match(
       await typo.run(["plan", "up"]).then(({ stdout, stderr }) => stdout + stderr),
-      /no address is left[\s\S]*Fits: no[\s\S]*150000 replicas: the plan shows only/,
+      /Fits: no[\s\S]*150000 replicas: the plan shows only/,
     );
     await typo.ok("down");
     bad.write(file("", `, post_start: [{command: "sh -c 'echo no key; exit 4'"}]`));

@@ -69,7 +69,10 @@ export class ChangePlan {
     const services = differences(this.#before, after);
     const changed = new Set(services.filter(({ change }) => change !== "none").map(({ id }) => id));
     const waiting = new Set(unplaced(this.#before).map((task) => task.id));
-    const fits = unplaced(after).every((task) => waiting.has(task.id) && !changed.has(task.serviceId));
+    const untried = [...changed].flatMap((id) => missingTasksText(after, id) ?? []);
+    const fits =
+      untried.length === 0 &&
+      unplaced(after).every((task) => waiting.has(task.id) && !changed.has(task.serviceId));
     const without = await simulateNodeLosses(this.#dryRun.store, this.#environment);
     return {
       index: this.#before.index,
@@ -80,7 +83,7 @@ export class ChangePlan {
       fits,
       withoutANode: { ...without, fits: fits && without.fits },
       complete,
-      warnings: [...this.#warnings, ...[...changed].flatMap((id) => missingTasksText(after, id) ?? [])],
+      warnings: [...this.#warnings, ...untried],
     };
   }
 }
