@@ -3,6 +3,7 @@ import { clientClock } from "../src/clock.ts";
 import { planRetirement } from "../src/commands/node/retire-plan.ts";
 import { followOperations } from "../src/commands/operation/follow.ts";
 import type { Context } from "../src/context.ts";
+import { DaemonError } from "../src/error.ts";
 
 /** A context whose manager answers with `answer`. */
 function contextWith(answer: (route: string) => unknown, printed: string[] = []): Context {
@@ -29,6 +30,29 @@ describe("retiring a node", () => {
     };
     const context = contextWith((route) => answers[route] ?? []);
     assert.equal((await planRetirement(context, "c")).successor?.ID, "e");
+  });
+
+  it("plans again if the node's version has changed meanwhile", async () => {
+    let version = 1;
+    const node = (ID: string) => ({
+      ID,
+      Version: { Index: version },
+      Description: { Hostname: ID },
+      Status: { State: "ready" },
+      Spec: { Role: "worker", Availability: "active", Labels: {} },
+    });
+    const context = contextWith((route) => {
+      if (route === "POST /creel/plan" && version++ === 1)
+        throw new DaemonError(500, "rpc error: code = Unknown desc = update out of sequence");
+      const answers: Record<string, unknown> = {
+        "GET /nodes": [node("a"), node("b")],
+        "GET /nodes/:id": node("b"),
+        "GET /info": { Swarm: { NodeID: "a" } },
+        "POST /creel/plan": { Services: [] },
+      };
+      return answers[route] ?? [];
+    });
+    assert.equal((await planRetirement(context, "b")).name, "b");
   });
 
   it("says once for which member a move waits, also without a terminal", async () => {

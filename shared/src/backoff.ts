@@ -37,7 +37,15 @@ export async function retryOutOfSequence<T>(change: () => Promise<T>, attempts =
     try {
       return await change();
     } catch (error) {
-      if (attempt >= attempts || !isCreelError(error, "out_of_sequence")) throw error;
+      if (attempt >= attempts || !isOutOfSequence(error)) throw error;
     }
   }
+}
+
+/** A client of the REST API gets only the text. */
+function isOutOfSequence(error: unknown): boolean {
+  return (
+    isCreelError(error, "out_of_sequence") ||
+    (error instanceof Error && error.message.endsWith("update out of sequence"))
+  );
 }

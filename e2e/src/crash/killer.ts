@@ -1,6 +1,6 @@
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import type { Random } from "../random.ts";
-import { type Program, type ProgramKind, programsOf } from "./programs.ts";
+import { containerOf, type Program, type ProgramKind, programsOf } from "./programs.ts";
 
 /** Kills programs of one host, and records the containers that this may have stopped. */
 export class Killer {
@@ -27,10 +27,22 @@ export class Killer {
     if (program.container !== undefined) this.orphans.add(program.container);
     this.kills[kind]++;
     try {
+      if (kind === "shim") this.#freeze(program.pid);
       process.kill(program.pid, "SIGKILL");
     } catch {
       return false;
     }
     return true;
+  }
+
+  /** A new shim may have got its container since it was listed. Once it is stopped, it gets none. */
+  #freeze(pid: number): void {
+    process.kill(pid, "SIGSTOP");
+    try {
+      const container = containerOf(String(pid));
+      if (container !== undefined) this.orphans.add(container);
+    } catch {
+      // it has exited, or has closed a file at this moment
+    }
   }
 }

@@ -18,7 +18,7 @@ function kindOf(command: string): ProgramKind | undefined {
   return /bin\/creeld|daemon\/src\/main|creeld\/main/.test(command) ? "creeld" : undefined;
 }
 
-function containerOf(pid: string): string | undefined {
+export function containerOf(pid: string): string | undefined {
   for (const fd of readdirSync(`/proc/${pid}/fd`)) {
     const log = /\/containers\/([0-9a-f]{64})\/.*log/.exec(readlinkSync(`/proc/${pid}/fd/${fd}`));
     if (log) return log[1];

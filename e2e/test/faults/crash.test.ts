@@ -97,7 +97,9 @@ describe(`crashes of creeld, engine and shims (seed ${SEED})`, function () {
     let now: string[] = [];
     await until("all is as it was before", async () => {
       now = inventory(lab, "node1");
-      return now.join() === before.join();
+      // a spare shim that was killed may be replaced only when a container needs it
+      const withSpare = [...now, "process creel-shim"].sort();
+      return [now, withSpare].some((found) => found.join() === before.join());
     }).catch(() => assert.deepEqual(now, before));
   });
 });

@@ -1,3 +1,4 @@
+import { retryOutOfSequence } from "@creel/shared";
 import type { NodeSpec } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
@@ -179,13 +180,15 @@ async function updateNode(
   name: string,
   edit: (spec: NodeSpec) => NodeSpec,
 ): Promise<boolean> {
-  const node = await findNode(context, name);
-  const spec = edit(node.Spec);
-  if (JSON.stringify(spec) === JSON.stringify(node.Spec)) return false;
-  await context.client.call("POST /nodes/:id/update", {
-    params: { id: node.ID },
-    query: { version: node.Version.Index },
-    body: spec,
+  return await retryOutOfSequence(async () => {
+    const node = await findNode(context, name);
+    const spec = edit(node.Spec);
+    if (JSON.stringify(spec) === JSON.stringify(node.Spec)) return false;
+    await context.client.call("POST /nodes/:id/update", {
+      params: { id: node.ID },
+      query: { version: node.Version.Index },
+      body: spec,
+    });
+    return true;
   });
-  return true;
 }

@@ -1,3 +1,4 @@
+import { retryOutOfSequence } from "@creel/shared";
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
@@ -94,13 +95,16 @@ async function visitorNotes(client: Client, { Description, Status }: Node): Prom
 const namesOf = (volumes: ClusterVolume[]): string => volumes.map(({ Name }) => Name).join(", ");
 
 async function planTasks({ client }: Context, node: Node, moving: ClusterVolume[]): Promise<string[]> {
-  const drain = {
-    Method: "POST" as const,
-    Path: `/nodes/${node.ID}/update`,
-    Query: { version: String(node.Version.Index) },
-    Body: { ...node.Spec, Availability: "drain" },
-  };
-  const plan = await client.call("POST /creel/plan", { body: { Requests: [drain] } });
+  const plan = await retryOutOfSequence(async () => {
+    const { Spec, Version } = await client.call("GET /nodes/:id", { params: { id: node.ID } });
+    const drain = {
+      Method: "POST" as const,
+      Path: `/nodes/${node.ID}/update`,
+      Query: { version: String(Version.Index) },
+      Body: { ...Spec, Availability: "drain" },
+    };
+    return await client.call("POST /creel/plan", { body: { Requests: [drain] } });
+  });
   // These wait for their data in the plan, and follow it in fact.
   const following = moving.flatMap(({ Services }) => Services);
   return plan.Services.filter(({ Name }) => !following.includes(Name)).flatMap(({ Name, Counts, Tasks }) => {
