@@ -16,11 +16,16 @@ export class DaemonError extends Error {
   }
 }
 
+/** Where an error in dockerd's exact words, which Docker's clients match, advises a command that `creel` has too. */
+const DOCKERDS_ADVICE = /(?<=")docker(?= swarm \w+")|(?<=')docker(?= login')/g;
+
 /** The text that is printed for an error: it shows whether the daemon or this program reports it. */
 export function errorText(error: unknown): string {
   const daemon = error instanceof DaemonError && error.status > 0;
   // One error, and those of older daemons, have this prefix for the sake of Docker's clients.
-  const message = (error as Error).message.replace(/rpc error: code = \w+ desc = /, "");
+  const message = (error as Error).message
+    .replace(/rpc error: code = \w+ desc = /, "")
+    .replace(DOCKERDS_ADVICE, "creel");
   return `${daemon ? "Error response from daemon" : "creel"}: ${message}`;
 }
 

@@ -314,7 +314,7 @@ describe("invalid requests", function () {
       const rotated = await on("node2").fails("swarm", "join", "--token", token, to);
       assert.match(
         rotated.stderr,
-        /the join token was refused: .*it has been rotated .*docker swarm join-token/,
+        /the join token was refused: .*it has been rotated .*creel swarm join-token/,
       );
       await on("node2").ok("swarm", "init", "--advertise-addr", fixture.lab.node("node2").address);
       const foreign = await on("node2").ok("swarm", "join-token", "-q", "worker");

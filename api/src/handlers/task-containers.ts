@@ -18,7 +18,7 @@ export async function checkStartOfTask({ cluster, engine }: ApiContext, id: stri
   for (const other of containers) {
     const volume = sharedVolume(spec.mounts, other.spec?.mounts);
     if (volume === undefined) continue;
-    const message = `${name} belongs to a task that does not run, and ${other.name} uses its volume ${volume}: to restart a service, use docker service update --force`;
+    const message = `${name} belongs to a task that does not run, and ${other.name} uses its volume ${volume}: to restart a service, use creel service update --force`;
     throw new CreelError("volume_in_use", { message });
   }
 }

@@ -22,7 +22,7 @@ export function requestedDevices(requests: DeviceRequest[], devices: NamedDevice
   const missing = names.filter((name) => !known.includes(name));
   if (missing.length === 0) return [...new Set(names)];
   const has = known.length > 0 ? `this node has ${known.slice(0, 20).join(", ")}` : "this node has none";
-  throw invalid(`unresolvable CDI devices ${missing.join(", ")}: ${has}; docker info names damaged specs`);
+  throw invalid(`unresolvable CDI devices ${missing.join(", ")}: ${has}; creel info names damaged specs`);
 }
 
 function gpusOf(request: DeviceRequest, devices: NamedDevice[], known: string[]): string[] {

@@ -103,7 +103,7 @@ export class ClusterPluginSync {
     const present = local && readSettings(local.settings);
     if (present && present.clusterVersion === undefined)
       throw new CreelError("conflict", {
-        message: `this node has a plugin ${name} of its own: remove it with docker plugin rm`,
+        message: `this node has a plugin ${name} of its own: remove it with creel plugin rm`,
       });
     let plugin = local;
     if (plugin?.digest !== digest) {

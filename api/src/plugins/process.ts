@@ -14,7 +14,7 @@ export function processOf(
   const cannotEnable = (why: string) => invalid(`cannot enable plugin ${name}: ${why}`);
   if (!config.Interface?.Socket) throw cannotEnable("its config.json has no interface.socket");
   const needed = (value: string | null | undefined, setting: string) => {
-    if (!value) throw cannotEnable(`${setting} is not set: use docker plugin set ${name} ${setting}=PATH`);
+    if (!value) throw cannotEnable(`${setting} is not set: use creel plugin set ${name} ${setting}=PATH`);
     return value;
   };
   const toMount = ({ Name, Source, Destination, Type, Options }: PluginSettings["Mounts"][number]) => {

@@ -69,7 +69,7 @@ export class ClusterNode implements ClusterBackend {
       if (!stored || this.#stopped) return;
       if (stored.sealed) {
         this.#state = "locked";
-        this.#dependencies.logger.warn("this manager is locked: unlock it with 'docker swarm unlock'");
+        this.#dependencies.logger.warn("this manager is locked: unlock it with 'creel swarm unlock'");
         return;
       }
       await this.#restart({ state: stored.state, ...stored.open("") }, {});

@@ -43,7 +43,7 @@ describe("a cluster whose certificates have expired", function () {
     await on("node2").ok("node", "update", "--label-add", "zone=a", id);
 
     await restoreOldCopy();
-    await says("node3", /expired at .* has used a newer one since .*docker swarm join/);
+    await says("node3", /expired at .* has used a newer one since .*creel swarm join/);
     const joinWith = (token: string) =>
       on("node3").run(["swarm", "join", "--token", token, lab.node("node1").address]);
     const token = await on("node1").ok("swarm", "join-token", "-q", "worker");

@@ -86,7 +86,7 @@ export class CertificateAuthority {
     if (request.token === "") checkLatest(certificate, node, clock.now());
     else if (roleForToken(request.token, this.#root(), clock.now()) !== role)
       throw invalid(
-        `node ${nodeId} is a ${roleName(role)}: use the token of docker swarm join-token ${roleName(role)}`,
+        `node ${nodeId} is a ${roleName(role)}: use the token of creel swarm join-token ${roleName(role)}`,
       );
     logger.info(
       { node: nodeId, expired: certificate.validTo },

@@ -52,12 +52,12 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds }: Symptom): s
       return `${name} cannot pass requests for routes to ${peers}: let it reach their ${proxyPort(firstPeer)}`;
     case SymptomKind.SYMPTOM_RAFT:
       return node.spec?.role === NodeRole.NODE_ROLE_MANAGER
-        ? `${name} is to be a manager, but does not keep up with the others: see docker info there`
+        ? `${name} is to be a manager, but does not keep up with the others: see creel info there`
         : `${name} is to be a worker, but has not left the managers: they need a majority without it`;
     case SymptomKind.SYMPTOM_FLAPPING:
       return `${name} goes down and comes back again and again: check its network, its power and its load`;
     case SymptomKind.SYMPTOM_CUT_OFF:
-      return `${name} runs, as ${peers} can connect to it: check its network path to the leader, and docker info there`;
+      return `${name} runs, as ${peers} can connect to it: check its network path to the leader, and run creel info there`;
     default:
       return "has a fault that only a newer release of Creel can name";
   }

@@ -293,7 +293,7 @@ function describe(view: StoreView, name: string, copies: VolumeCopy[]): DataNode
   }
   const otherwise =
     restoreOffer(view, name, present[0]) ||
-    "remove it with docker node rm --force to start with an empty volume";
+    "remove it with creel node rm --force to start with an empty volume";
   const remedy = present.every(({ nodeId }) => isDown(view.node(nodeId)))
     ? `, which is down: start it, or ${otherwise}`
     : "";

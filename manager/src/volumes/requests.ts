@@ -42,7 +42,7 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
     );
   if (user) {
     const where = hostnames([view.node(user.nodeId)!]);
-    const message = `volume ${name} is in use by service ${user.group.serviceName} on ${where}: stop it first, with docker service scale ${user.group.serviceName}=0`;
+    const message = `volume ${name} is in use by service ${user.group.serviceName} on ${where}: stop it first, with creel service scale ${user.group.serviceName}=0`;
     throw new CreelError("volume_in_use", { message });
   }
   const merged = copies.filter((copy) => replaced.includes(copy) || isHere(copy));

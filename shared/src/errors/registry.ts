@@ -201,19 +201,19 @@ export const ERRORS = {
   invalid_token: {
     ...INVALID,
     text: "invalid join token",
-    hint: "copy the whole token that a manager prints: docker swarm join-token worker|manager",
+    hint: "copy the whole token that a manager prints: creel swarm join-token worker|manager",
   },
   wrong_token: {
     ...UNAUTHENTICATED,
     status: 400,
     text: "the join token was refused: it belongs to another cluster, or it has been rotated",
-    hint: "get the current token on a manager: docker swarm join-token worker|manager",
+    hint: "get the current token on a manager: creel swarm join-token worker|manager",
   },
   expired_token: {
     ...UNAUTHENTICATED,
     status: 400,
     text: "the join token expired at {at}",
-    hint: "create a new one on a manager: docker swarm join-token --rotate worker|manager",
+    hint: "create a new one on a manager: creel swarm join-token --rotate worker|manager",
   },
   wrong_ca: {
     ...UNAUTHENTICATED,
@@ -229,13 +229,13 @@ export const ERRORS = {
   clocks_differ: {
     ...UNAVAILABLE,
     text: "cannot reach {addr}: {message}",
-    hint: "compare the clocks of the two machines, and run chrony or systemd-timesyncd on both; if they are right, docker info on that machine says why its certificate is not renewed",
+    hint: "compare the clocks of the two machines, and run chrony or systemd-timesyncd on both; if they are right, creel info on that machine says why its certificate is not renewed",
   },
   certificate_expired: {
     ...UNAUTHENTICATED,
     status: 503,
     text: "this node's certificate expired at {at}, and is not renewed automatically because {reason}",
-    hint: "run on this node the docker swarm join command that docker swarm join-token worker|manager prints on a manager; the node keeps its id and labels",
+    hint: "run on this node the creel swarm join command that creel swarm join-token worker|manager prints on a manager; the node keeps its id and labels",
   },
   membership_failed: { ...UNAVAILABLE, text: "this node's cluster membership could not start: {message}" },
   clock_skew: {
@@ -271,7 +271,7 @@ export const ERRORS = {
   node_removed: {
     ...DENIED,
     text: "node {id} was removed from the cluster",
-    hint: "to add it again, run docker swarm leave --force on it, then docker swarm join with a token",
+    hint: "to add it again, run creel swarm leave --force on it, then creel swarm join with a token",
   },
   demote_last_manager: {
     ...PRECONDITION,
@@ -288,7 +288,7 @@ export const ERRORS = {
   node_copied: {
     ...ABORTED,
     text: "node {id} is already connected from {addr}",
-    hint: "if this machine's data directory is a copy, run docker swarm leave --force here, then docker swarm join",
+    hint: "if this machine's data directory is a copy, run creel swarm leave --force here, then creel swarm join",
   },
   mount_in_the_way: {
     ...PRECONDITION,
@@ -305,7 +305,7 @@ export const ERRORS = {
     ...PRECONDITION,
     status: 500,
     text: "this manager's address {addr} does not belong to this machine",
-    hint: "give the machine this address again, or the node another: creel node set-address; if its data directory is a copy of another manager's, run docker swarm leave --force, then docker swarm join",
+    hint: "give the machine this address again, or the node another: creel node set-address; if its data directory is a copy of another manager's, run creel swarm leave --force, then creel swarm join",
   },
   session_replaced: {
     ...ABORTED,
@@ -454,12 +454,12 @@ export const ERRORS = {
     ...PRECONDITION,
     status: 403,
     text: "network {id} is in use by container {container} on node {node}",
-    hint: "remove the container, or disconnect it with docker network disconnect",
+    hint: "remove the container, or disconnect it with creel network disconnect",
   },
   network_not_attachable: {
     ...DENIED,
     text: "Could not attach to network {name}: network {name} not manually attachable",
-    hint: "only services can use this network; to connect single containers, create one with docker network create --driver overlay --attachable",
+    hint: "only services can use this network; to connect single containers, create one with creel network create --driver overlay --attachable",
   },
   network_failed: {
     ...PRECONDITION,
