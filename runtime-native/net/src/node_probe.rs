@@ -15,12 +15,12 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// Between two requests to a node.
+/// Between two rounds of requests.
 const INTERVAL: Duration = Duration::from_millis(400);
 /// So many requests in a row without an answer mean that a node does not answer.
 const MISSED: u32 = 3;
-/// In clusters of more than 200 nodes, the interval grows with the nodes, so that the load stays the same.
-const INTERVAL_PER_NODE: Duration = Duration::from_millis(2);
+/// So many nodes have their turn in a round, so that a node's load does not grow with the cluster.
+const TURNS: usize = 8;
 
 /// The sizes of IP packets that [`try_paths`] sends, beside the MTU.
 const SIZES: [u32; 10] = [SMALLEST, 576, 1000, 1200, 1250, 1300, 1350, 1400, 1450, 4000];
@@ -62,6 +62,19 @@ struct Node {
     has_answered: bool,
     /// Requests since the last answer.
     missed: u32,
+    /// The round of its last turn.
+    turn: u64,
+}
+
+/// The nodes to ask in a round: those whose last turn is longest ago, and those that have stopped answering.
+fn nodes_to_ask(probed: &mut BTreeMap<Ipv4Addr, Node>, round: u64) -> Vec<Ipv4Addr> {
+    let mut nodes: Vec<_> = probed.iter_mut().collect();
+    nodes.sort_by_key(|(_, node)| node.turn);
+    for (_, node) in nodes.iter_mut().take(TURNS) {
+        node.turn = round;
+    }
+    nodes.retain(|(_, node)| node.turn == round || node.has_answered && node.missed > 0);
+    nodes.into_iter().map(|(address, _)| *address).collect()
 }
 
 fn run(
@@ -73,9 +86,8 @@ fn run(
     let mut id = new_id();
     let mut probed: BTreeMap<Ipv4Addr, Node> = BTreeMap::new();
     let mut silent = BTreeSet::new();
-    loop {
-        let interval = INTERVAL.max(INTERVAL_PER_NODE * probed.len() as u32);
-        if stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout) {
+    for round in 1.. {
+        if stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
             return;
         }
         // All answers are read first: this thread may have waited long for the processor.
@@ -103,6 +115,9 @@ fn run(
             bind(socket);
         }
         for address in wanted {
+            probed.entry(address).or_default();
+        }
+        for address in nodes_to_ask(&mut probed, round) {
             let node = probed.entry(address).or_default();
             node.missed = node.missed.saturating_add(1);
             // A request that cannot be sent is not answered either.
@@ -266,6 +281,37 @@ fn next_answer(socket: &UdpSocket, id: u16) -> Option<(Ipv4Addr, u16)> {
             && answered[..2] == id.to_be_bytes()
         {
             return Some((address, u16::from_be_bytes([answered[2], answered[3]])));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cluster(count: u8) -> BTreeMap<Ipv4Addr, Node> {
+        let node = |i| (Ipv4Addr::new(10, 0, 0, i), Node::default());
+        (1..=count).map(node).collect()
+    }
+
+    #[test]
+    fn a_round_asks_all_nodes_of_a_small_cluster() {
+        let mut probed = cluster(TURNS as u8);
+        assert!((1..5).all(|round| nodes_to_ask(&mut probed, round).len() == TURNS));
+    }
+
+    #[test]
+    fn fifty_nodes_take_turns_and_one_that_has_stopped_answering_is_always_asked() {
+        let mut probed = cluster(49);
+        let silent = Ipv4Addr::new(10, 0, 0, 30);
+        let node = probed.entry(silent).or_default();
+        (node.has_answered, node.missed) = (true, 1);
+        let rounds: Vec<_> = (1..=30).map(|round| nodes_to_ask(&mut probed, round)).collect();
+        for asked in &rounds {
+            assert!(asked.len() <= TURNS + 1 && asked.contains(&silent), "{asked:?}");
+        }
+        for seven in rounds.windows(7) {
+            assert_eq!(seven.iter().flatten().collect::<BTreeSet<_>>().len(), 49);
         }
     }
 }
