@@ -37,6 +37,9 @@ const ALL_FAMILIES: [u8; 4] = [0; 4];
 const QUEUE: usize = 256;
 /// Changes come in bursts, and each flush reads the kernel's whole table, which all namespaces share.
 const BATCH_DELAY: Duration = Duration::from_millis(300);
+/// After a flush, the thread rests so many times as long, since a rolling update would keep it busy all the time.
+const REST_FACTOR: u32 = 20;
+const MAX_REST: Duration = Duration::from_secs(5);
 
 enum Command {
     Flush(Vec<Netns>, Vec<IpAddr>),
@@ -135,6 +138,7 @@ struct Obsolete {
 }
 
 fn run(commands: &Receiver<Command>) {
+    let mut rest_until = Instant::now();
     while let Ok(first) = commands.recv() {
         let (mut namespaces, mut obsolete) = (Vec::new(), Obsolete::default());
         let mut take = |command| match command {
@@ -154,7 +158,7 @@ fn run(commands: &Receiver<Command>) {
             Command::Keep(used) => obsolete.removed.retain(|a| !used.contains(a)),
         };
         take(first);
-        let until = Instant::now() + BATCH_DELAY;
+        let until = rest_until.max(Instant::now() + BATCH_DELAY);
         loop {
             match commands.recv_timeout(until.saturating_duration_since(Instant::now())) {
                 Ok(command) => take(command),
@@ -165,26 +169,31 @@ fn run(commands: &Receiver<Command>) {
         if obsolete.is_empty() {
             continue;
         }
-        let mut seen = BTreeSet::new();
-        namespaces.retain(|netns| seen.insert(netns.identity()));
-        let log = |error| tracing::debug!(%error, "cannot flush obsolete connections; they end by timeout");
-        // An overlay's namespace translates the connections whose sockets are in sandboxes.
-        let mut translated = HashSet::new();
-        namespaces.retain(|netns| {
-            flush(netns, &obsolete, &mut translated)
-                .map_err(log)
-                .unwrap_or(true)
-        });
-        if obsolete.removed.is_empty() {
-            continue;
-        }
-        // Connections that the other side has closed go on: there may be data to read.
-        let is_dead = |own, peer: SocketAddr| {
-            obsolete.removed.contains(&peer.ip()) || translated.contains(&(own, peer))
-        };
-        for netns in &namespaces {
-            abort_connections(netns, is_dead).unwrap_or_else(log);
-        }
+        let started = Instant::now();
+        flush_all(namespaces, &obsolete);
+        rest_until = Instant::now() + MAX_REST.min(started.elapsed() * REST_FACTOR);
+    }
+}
+
+fn flush_all(mut namespaces: Vec<Netns>, obsolete: &Obsolete) {
+    let mut seen = BTreeSet::new();
+    namespaces.retain(|netns| seen.insert(netns.identity()));
+    let log = |error| tracing::debug!(%error, "cannot flush obsolete connections; they end by timeout");
+    // An overlay's namespace translates the connections whose sockets are in sandboxes.
+    let mut translated = HashSet::new();
+    namespaces.retain(|netns| {
+        flush(netns, obsolete, &mut translated)
+            .map_err(log)
+            .unwrap_or(true)
+    });
+    if obsolete.removed.is_empty() {
+        return;
+    }
+    // Connections that the other side has closed go on: there may be data to read.
+    let is_dead =
+        |own, peer: SocketAddr| obsolete.removed.contains(&peer.ip()) || translated.contains(&(own, peer));
+    for netns in &namespaces {
+        abort_connections(netns, is_dead).unwrap_or_else(log);
     }
 }
 
