@@ -3,14 +3,14 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Read;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use creel_storage::Hasher;
-use creel_storage::files::xattrs;
+use creel_storage::files::file_xattrs;
 use rustix::fs::{FileType, Mode, OFlags};
 
 use crate::content_cache::{ContentCache, FileVersion};
@@ -92,8 +92,7 @@ fn read(job: &Job, cache: &ContentCache, buffer: &mut Vec<u8>) -> Result<[u8; 32
         size += n as u64;
     }
     hasher.update(&size.to_le_bytes());
-    let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
-    for (name, value) in xattrs(&path, true).map_err(|e| failed(e.into()))? {
+    for (name, value) in file_xattrs(&file).map_err(|e| failed(e.into()))? {
         if is_portable(&name) {
             for text in [name, value] {
                 hasher.update(&(text.len() as u64).to_le_bytes());

@@ -149,23 +149,28 @@ impl<'a> ArchiveWriter<'a> {
             }
             self.links.insert((stat.st_dev, stat.st_ino), path.to_owned());
         }
-        let attributes: Vec<_> = copy::xattrs(&entry_path(dir, name), false)?
+        let file = (kind == FileType::RegularFile).then(|| open_regular(dir, name));
+        let file = file.transpose()?;
+        let attributes = match &file {
+            Some(file) => copy::file_xattrs(file)?,
+            None => copy::xattrs(&entry_path(dir, name), false)?,
+        };
+        let attributes: Vec<_> = attributes
             .into_iter()
             .filter(|(key, _)| !key.starts_with(b"trusted.overlay.") && !key.starts_with(b"security.selinux"))
             .collect();
-        match kind {
-            FileType::RegularFile => {
-                let file = open_regular(dir, name)?;
-                let size = file.metadata()?.len();
-                let mut header = self.header(EntryType::Regular, stat);
-                if let Some(map) = sparse::map(&file, size)? {
-                    return self.finish_sparse(header, path, &map, &attributes, &file);
-                }
-                // A file that shrinks meanwhile is padded with zeros, because its size is already in the header.
-                let mut data = io::Read::take(io::Read::chain(file, io::repeat(0)), size);
-                header.set_size(size);
-                self.finish_header(header, path, None, &attributes, &mut data)
+        if let Some(file) = file {
+            let size = file.metadata()?.len();
+            let mut header = self.header(EntryType::Regular, stat);
+            if let Some(map) = sparse::map(&file, size)? {
+                return self.finish_sparse(header, path, &map, &attributes, &file);
             }
+            // A file that shrinks meanwhile is padded with zeros, because its size is already in the header.
+            let mut data = io::Read::take(io::Read::chain(file, io::repeat(0)), size);
+            header.set_size(size);
+            return self.finish_header(header, path, None, &attributes, &mut data);
+        }
+        match kind {
             FileType::Directory => self.append_header(path, EntryType::Directory, stat, &attributes),
             FileType::Symlink => {
                 let target = rustix::fs::readlinkat(dir, name, Vec::new())?;

@@ -56,6 +56,14 @@ pub fn xattrs(path: &Path, follow: bool) -> rustix::io::Result<Vec<(Vec<u8>, Vec
     Ok(found)
 }
 
+/// [`xattrs`] of an open file. Most have none, which the descriptor tells without the lookup of a path in /proc.
+pub fn file_xattrs(file: impl AsFd) -> rustix::io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    match rustix::fs::flistxattr(&file, &mut [0u8; 0]) {
+        Ok(0) => Ok(Vec::new()),
+        _ => xattrs(&magic_path(file.as_fd()), true),
+    }
+}
+
 fn magic_path(fd: BorrowedFd<'_>) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", fd.as_raw_fd()))
 }

@@ -32,7 +32,7 @@ mod whiteout;
 
 /// Copies files between open directories, for crates that copy parts of a tree.
 pub mod files {
-    pub use crate::copy::{copy_content, set_metadata, xattrs};
+    pub use crate::copy::{copy_content, file_xattrs, set_metadata, xattrs};
     pub use crate::tree::{READ_DIR, entries, entry_path, open_child_dir};
     pub use crate::walk::check_depth;
 }

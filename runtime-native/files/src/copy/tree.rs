@@ -1,11 +1,11 @@
 use std::collections::HashMap;
 use std::ffi::OsStr;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use creel_storage::DiskReserve;
-use creel_storage::files::{READ_DIR, copy_content, entry_path, set_metadata, xattrs};
+use creel_storage::files::{READ_DIR, copy_content, entry_path, file_xattrs, set_metadata, xattrs};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Timespec, Timestamps, Uid, XattrFlags};
 use rustix::io::Errno;
 
@@ -132,8 +132,7 @@ impl<'a> Copier<'a> {
         let owner = (Uid::from_raw(changed.st_uid), Gid::from_raw(changed.st_gid));
         rustix::fs::fchown(&file, Some(owner.0), Some(owner.1))?;
         rustix::fs::fchmod(&file, Mode::from_raw_mode(changed.st_mode & 0o7777))?;
-        let path = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
-        for (key, value) in xattrs(&path, true)?.iter().filter(|(key, _)| is_portable(key)) {
+        for (key, value) in file_xattrs(&source)?.iter().filter(|(key, _)| is_portable(key)) {
             match rustix::fs::fsetxattr(&file, OsStr::from_bytes(key), value, XattrFlags::empty()) {
                 Ok(()) | Err(Errno::NOTSUP) => {}
                 Err(error) => return Err(error.into()),
