@@ -36,6 +36,7 @@ import { DrainingTasks, isDrained } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
 import { withHiddenValues } from "./hidden-values.ts";
 import { changesNeeds, Needs } from "./needs.ts";
+import { MAX_PAUSE_MS, pauseAfter } from "./pause.ts";
 import { Presence } from "./presence.ts";
 import type { Routing } from "./routing.ts";
 import { type AgentStream, Session, type SessionHandler } from "./session.ts";
@@ -43,9 +44,6 @@ import { type AgentStream, Session, type SessionHandler } from "./session.ts";
 const DEFAULT_HEARTBEAT_MS = 5_000;
 /** Changes within this time are sent in one message. */
 const FLUSH_DELAY_MS = 5;
-/** Pause after a flush, for each session served: with many sessions, nodes get fewer and larger messages. */
-const PAUSE_PER_SESSION_MS = 0.3;
-const MAX_PAUSE_MS = 100;
 /** Sessions served before other work gets its turn on the thread. */
 const MAX_SESSIONS_PER_TURN = 64;
 
@@ -80,6 +78,8 @@ export class Dispatcher implements SessionHandler {
   #serving = false;
   #flushTimer: Timer | undefined;
   #pauseUntil = 0;
+  /** Since the last flush. */
+  #tableChanges = 0;
 
   constructor(options: DispatcherOptions) {
     this.#replica = options.replica;
@@ -141,6 +141,7 @@ export class Dispatcher implements SessionHandler {
   changed(changes: ChangeSet, view: StoreView): void {
     if (!this.#serving) return;
     const tables = this.#endpoints.apply(changes, view);
+    if (tables.size > 0) this.#tableChanges++;
     if (changes.full) {
       this.#draining.clear();
       for (const { tracker } of this.#sessions.values()) {
@@ -174,7 +175,7 @@ export class Dispatcher implements SessionHandler {
     for (const { before, after } of tasks.values())
       if (before && after && isDrained(before, after)) drained.add(after);
     if (drained.size > 0) {
-      this.#draining.add([...drained], this.#endpoints);
+      this.#draining.add([...drained], this.#endpoints, this.#sessions.size);
       this.#schedule();
     }
     for (const [id, { before, after }] of tasks) {
@@ -290,7 +291,8 @@ export class Dispatcher implements SessionHandler {
       for (const { nodeId, id } of drained) this.#markChanged(nodeId, id);
       const due = [...this.#pending];
       this.#pending.clear();
-      this.#pauseUntil = this.#clock.now() + Math.round(due.length * PAUSE_PER_SESSION_MS);
+      this.#pauseUntil = this.#clock.now() + pauseAfter(due.length, this.#tableChanges);
+      this.#tableChanges = 0;
       this.#flush(due);
     });
   }

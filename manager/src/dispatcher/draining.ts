@@ -5,8 +5,8 @@ import type { TaskRecord } from "../store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 
-/** A node that has not removed the endpoints by then is not waited for: it may be lost. */
-const MAX_DELAY_MS = 2_000;
+/** A node that has not removed the endpoints by then is not waited for: it may be lost. The slowest of many nodes takes longer. */
+const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nodes), 10_000);
 
 interface Group {
   tasks: TaskRecord[];
@@ -48,15 +48,15 @@ export class DrainingTasks {
     this.#onTimeout = onTimeout;
   }
 
-  /** Adds tasks that are missing from the current endpoint tables. */
-  add(tasks: TaskRecord[], endpoints: Pick<Endpoints, "table">): void {
+  /** Adds tasks that are missing from the current endpoint tables. `nodes`: how many are connected. */
+  add(tasks: TaskRecord[], endpoints: Pick<Endpoints, "table">, nodes: number): void {
     const versions = new Map<string, number>();
     for (const { taskNetworks } of tasks) {
       for (const { networkId } of taskNetworks)
         versions.set(networkId, endpoints.table(networkId)?.version ?? 0);
     }
-    this.#groups.push({ tasks, versions, until: this.#clock.now() + MAX_DELAY_MS });
-    const timer = this.#clock.after(MAX_DELAY_MS, () => {
+    this.#groups.push({ tasks, versions, until: this.#clock.now() + maxDelayMs(nodes) });
+    const timer = this.#clock.after(maxDelayMs(nodes), () => {
       this.#timers.delete(timer);
       this.#onTimeout();
     });

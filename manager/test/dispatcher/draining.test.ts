@@ -14,7 +14,7 @@ describe("dispatcher/draining", () => {
 
   it("a task waits until all connected nodes have removed its endpoint", () => {
     const draining = new DrainingTasks(new HandClock(), () => {});
-    draining.add([task], endpoints);
+    draining.add([task], endpoints, 2);
     assert.deepEqual(draining.release([node(7), node(6)]), []);
     assert.deepEqual(draining.release([node(8), node(7), node(0, false)]), [task]);
     assert.deepEqual(draining.release([node(8)]), []);
@@ -26,7 +26,7 @@ describe("dispatcher/draining", () => {
       ({ ...task, id, nodeId, spec: { container: { mounts: [{ type: "volume", source }] } } }) as TaskRecord;
     const [old, next] = [using("old", "data"), using("next", "data")];
     const draining = new DrainingTasks(new HandClock(), () => {});
-    draining.add([old], endpoints);
+    draining.add([old], endpoints, 1);
     const held = [next, using("a", "other"), using("b", "data", "m")].map((each) =>
       draining.holdSuccessor(each),
     );
@@ -36,16 +36,21 @@ describe("dispatcher/draining", () => {
     draining.clear();
   });
 
-  it("it does not wait for long", () => {
-    const clock = new HandClock();
-    let released: TaskRecord[] = [];
-    const draining = new DrainingTasks(clock, () => {
-      released = draining.release([node(6)]);
+  for (const [nodes, ms] of [
+    [3, 2_000],
+    [50, 10_000],
+    [500, 10_000],
+  ] as const)
+    it(`it waits for at most ${ms} ms for ${nodes} nodes`, () => {
+      const clock = new HandClock();
+      let released: TaskRecord[] = [];
+      const draining = new DrainingTasks(clock, () => {
+        released = draining.release([node(6)]);
+      });
+      draining.add([task], endpoints, nodes);
+      clock.advance(ms - 100);
+      assert.deepEqual(released, []);
+      clock.advance(200);
+      assert.deepEqual(released, [task]);
     });
-    draining.add([task], endpoints);
-    clock.advance(1_900);
-    assert.deepEqual(released, []);
-    clock.advance(200);
-    assert.deepEqual(released, [task]);
-  });
 });
