@@ -19,17 +19,17 @@ export interface Fixture {
  */
 export function useLab(options: Partial<Omit<LabOptions, "dir">> & { disk?: Disk } = {}): Fixture {
   const fixture = {} as Fixture;
+  const nodes = options.nodes ?? 3;
   let dir = "";
   let unmount = () => {};
   globalThis.before(async function () {
-    this.timeout(120_000);
+    this.timeout(Math.max(120_000, nodes * 10_000));
     dir = mkdtempSync(join(tmpdir(), "ce-"));
     if (options.disk) unmount = mountDisk(dir, options.disk);
-    const nodes = options.nodes ?? 3;
     fixture.lab = await Lab.up({ dir, managers: Math.min(3, nodes), join: true, ...options, nodes });
   });
   globalThis.after(async function () {
-    this.timeout(60_000);
+    this.timeout(Math.max(60_000, nodes * 5_000));
     const kept = process.env.CREEL_KEEP !== undefined;
     if (kept) return console.log(`lab kept in ${dir}`);
     const traces = fixture.lab && tracesOf(fixture.lab);

@@ -5,6 +5,7 @@ import { takeOffline } from "../../../e2e/src/offline.ts";
 import { until } from "../../../e2e/src/wait.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
+import { shareProcessors } from "../../../tools/src/lab/shares.ts";
 import type { Rest } from "../../../tools/src/rest.ts";
 import { type Task, tasksOf } from "../cluster.ts";
 import { median } from "../measure.ts";
@@ -53,6 +54,7 @@ interface Service {
 /** Runs all events on a new cluster, of which the last node is lost. */
 export async function costsOf(lab: Lab, log: (line: string) => void): Promise<Costs> {
   takeOffline(lab);
+  shareProcessors(lab, MANAGERS);
   const names = lab.nodes.map(({ name }) => name);
   const leaderName = (await leader(lab, "node1")) ?? "node1";
   // Asking costs processor time, so a manager is asked that is not measured.

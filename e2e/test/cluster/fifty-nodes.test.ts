@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
+import { shareProcessors } from "../../../tools/src/lab/shares.ts";
 import { creel } from "../../src/cli.ts";
 import { ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -42,6 +43,7 @@ if (process.env.CREEL_TEST_LONG !== undefined)
 
     before(async () => {
       takeOffline(fixture.lab);
+      shareProcessors(fixture.lab, 3);
       await fixture.lab.rest("node1").post("/images/load", await whoamiImage());
       await run("network create -d overlay app");
       await run("service create -q --name agent --mode global --network app whoami");
