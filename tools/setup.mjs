@@ -231,7 +231,8 @@ async function buildPrograms() {
 /** While the compilers run, since it mostly waits for the network. */
 async function installTestPackages() {
   const program = join(root, "tools/test-packages.ts");
-  const output = await step("installing the Debian packages that tests use", node, [program]);
+  const options = args.filter((arg) => arg === "--long");
+  const output = await step("installing the Debian packages that tests use", node, [program, ...options]);
   if (/^Warning: cannot /m.test(output)) console.error(output);
 }
 

@@ -1,9 +1,11 @@
 // Gets the Debian packages that tests use beside the product. `npm test` runs this during the build. It starts and enables no service.
+// With `--long`, also the tools of `npm run test:long`. A server that one long test needs is unpacked by that test.
+import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { removeTreeSync } from "../shared/src/remove-tree.ts";
 import { currentPostgres, installQuietly, unpackWithLibraries, updateLists } from "./src/debian-packages.ts";
-import { DOCKER_CLIENT, UNPACKED } from "./src/servers.ts";
+import { DOCKER_CLIENT, LINTERS, UNPACKED } from "./src/servers.ts";
 
 /** Only unpacked, with PostgreSQL. Tests find them on the PATH, or by `unpacked` of src/servers.ts. */
 const SERVERS = [
@@ -33,6 +35,7 @@ const TOOLS = [
   { program: "curl", packages: ["curl"] },
   { program: "dnsmasq", packages: ["dnsmasq-base"] },
   { program: "podman", packages: ["podman"] },
+  { program: "pip3", packages: ["python3-pip"] },
   { program: "go", packages: ["golang-go"] },
   { program: "rclone", packages: ["rclone"] },
   { program: "fusermount3", packages: ["fuse3"] },
@@ -60,6 +63,13 @@ const TOOLS = [
   { program: "qemu-system-x86_64", packages: ["qemu-system-x86"] },
 ];
 
+/** For the tests of other clients. */
+const LONG_TOOLS = [
+  { program: "mvn", packages: ["maven"] },
+  { program: "javac", packages: ["default-jdk-headless"] },
+];
+
+const isLong = process.argv.includes("--long");
 const stamp = join(UNPACKED, "packages");
 
 function unpackServers(): void {
@@ -73,6 +83,13 @@ function unpackServers(): void {
   writeFileSync(stamp, SERVERS.join());
 }
 
+/** Debian has neither actionlint nor micromamba, with which some long tests get further programs. */
+function fetchLinters(): void {
+  if (!has("micromamba")) throw new Error("micromamba is missing: install it, as CONTRIBUTING.md says");
+  if (!has("actionlint"))
+    execFileSync("micromamba", ["create", "-qy", "-p", LINTERS, "-c", "conda-forge", "actionlint", "shellcheck"]);
+}
+
 /** On another system than Debian, the machine's own programs may do. tools/setup.mjs shows the warning. */
 function attempt(what: string, work: () => void): void {
   try {
@@ -83,10 +100,10 @@ function attempt(what: string, work: () => void): void {
 }
 
 const path = (process.env.PATH ?? "").split(":");
-const missing = TOOLS.filter(({ program }) => !path.some((dir) => existsSync(resolve(dir, program)))).flatMap(
-  ({ packages }) => packages,
-);
+const has = (program: string): boolean => path.some((dir) => existsSync(resolve(dir, program)));
+const missing = [...TOOLS, ...(isLong ? LONG_TOOLS : [])].flatMap(({ program, packages }) => (has(program) ? [] : packages));
 const isUnpacked = existsSync(stamp) && readFileSync(stamp, "utf8") === SERVERS.join();
 if (missing.length > 0 || !isUnpacked) updateLists();
 if (missing.length > 0) attempt("install the tools", () => installQuietly("install", missing));
 if (!isUnpacked) attempt("unpack the servers", unpackServers);
+if (isLong) attempt("get the programs from conda-forge", fetchLinters);

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { root } from "./root.ts";
 
 export const UNPACKED = join(root, "build/debian");
+/** actionlint and shellcheck, which `npm run test:long` fetches. */
+export const LINTERS = join(root, "build/linters");
 /** Last on the PATH: tests prefer the machine's own, newer client. */
 export const DOCKER_CLIENT = "client/docker";
 
@@ -20,5 +22,6 @@ if (existsSync(UNPACKED) && !path.includes(UNPACKED))
     join(root, "tools/servers"),
     ...["usr/sbin", "usr/bin"].map(unpacked),
     path,
+    join(LINTERS, "bin"),
     unpacked(join(DOCKER_CLIENT, "..")),
   ].join(":");

@@ -204,7 +204,7 @@ secrets: {api-key: {file: key.txt}}`,
     async () => {
       assert.ok(
         hasActionlint,
-        "actionlint is missing: micromamba install -c conda-forge actionlint shellcheck",
+        "actionlint is missing: npm run test:long fetches it with micromamba",
       );
       execFileSync("git", ["init", "-q"], { cwd: root });
       const variants = {

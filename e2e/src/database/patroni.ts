@@ -1,18 +1,26 @@
 // The example of deploy/examples/patroni, and clients that record what its address leads to.
-import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { unpackPackages } from "../../../tools/src/debian-packages.ts";
 import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
 import { root } from "../../../tools/src/root.ts";
+import { CACHE } from "../go.ts";
 import { busyboxFiles, withLibraries } from "../images.ts";
 import { distinct, postgresFiles } from "./programs.ts";
 
 const EXAMPLE = join(root, "deploy/examples/patroni");
-const PACKAGES = "/usr/lib/python3/dist-packages";
+const UNPACKED = join(CACHE, "debian-bookworm-patroni");
 const MODULES =
-  /^(patroni|etcd|dns|yaml|psutil|psycopg2|urllib3|dateutil|six|click|prettytable|wcwidth|cdiff|colorama)(\.py|-.*)?$/;
+  "etcd dnspython yaml psutil psycopg2 urllib3 dateutil six click prettytable wcwidth cdiff colorama";
+const PACKAGES = [
+  ...["patroni", "etcd-server", "etcd-client"],
+  ...MODULES.split(" ").map((name) => `python3-${name}`),
+];
+/** `_yaml` needs a library that the machine may lack, and PyYAML works without it. */
+const LEFT_OUT = /\/(test|config-[^/]+|lib2to3|ensurepip|idlelib)\/|\/_yaml\./;
 const APPLETS = ["sh", "cat", "cut", "grep", "hostname", "sleep"];
 
-/** The example's files. Its Dockerfile would need the internet, so the same packages come from this machine. */
+/** The example's files. Its Dockerfile would need the internet, so `patroniImage` has the same packages. */
 export function exampleFiles(): Record<string, string> {
   const files = readdirSync(EXAMPLE).map((name) => [name, readFileSync(join(EXAMPLE, name), "utf8")]);
   const Dockerfile =
@@ -20,15 +28,13 @@ export function exampleFiles(): Record<string, string> {
   return { ...Object.fromEntries(files), Dockerfile };
 }
 
-/** `patroni:1`: this machine's PostgreSQL, Patroni, etcd and curl, from Debian's packages. */
+/** `patroni:1`: Debian's PostgreSQL, Patroni, etcd and curl. The servers are only unpacked: installing them would start them. */
 export function patroniImage(): Promise<Buffer> {
-  if (!["patroni", "etcd", "etcdctl"].every((name) => existsSync(`/usr/bin/${name}`)))
-    throw new Error("Patroni is missing: apt-get install patroni python3-etcd etcd-server etcd-client");
+  unpackPackages(UNPACKED, "bookworm", PACKAGES);
   const python = readdirSync("/usr/lib").find((name) => /^python3\.\d+$/.test(name));
-  const modules = readdirSync(PACKAGES).filter((name) => MODULES.test(name));
-  const paths = [`/usr/lib/${python}`, ...modules.map((name) => join(PACKAGES, name))]
+  const paths = [`/usr/lib/${python}`, join(UNPACKED, "usr/lib/python3"), join(UNPACKED, "usr/bin")]
     .flatMap(filesBelow)
-    .filter((path) => !/\/(test|config-[^/]+|lib2to3|ensurepip|idlelib)\//.test(path));
+    .filter((path) => !LEFT_OUT.test(path));
   const postgres = postgresFiles(["pg_rewind", "pg_controldata", "pg_waldump"], ["libpqwalreceiver"]);
   const plain = (path: string): ImageFile => ({
     path: path.slice(1),
@@ -39,10 +45,10 @@ export function patroniImage(): Promise<Buffer> {
     ...busyboxFiles(APPLETS),
     ...postgres.files,
     ...withLibraries(
-      ...["python3", "etcd", "etcdctl", "curl"].map((name) => `/usr/bin/${name}`),
+      ...["/usr/bin/python3", "/usr/bin/curl", join(UNPACKED, "usr/bin/etcd")],
       ...paths.filter((path) => path.endsWith(".so")),
     ),
-    ...[...paths, "/usr/bin/patroni", "/usr/bin/patronictl"].map(plain),
+    ...paths.map(plain),
     {
       path: "etc/passwd",
       content: Buffer.from("root:x:0:0::/root:/bin/sh\npostgres:x:100:100::/tmp:/bin/sh\n"),
@@ -50,7 +56,7 @@ export function patroniImage(): Promise<Buffer> {
     { path: "etc/group", content: Buffer.from("root:x:0:\npostgres:x:100:\n") },
     { path: "writer.py", content: Buffer.from(WRITER) },
   ];
-  const files = distinct(all);
+  const files = distinct(all.map((file) => ({ ...file, path: file.path.replace(`${UNPACKED.slice(1)}/`, "") })));
   return buildImage({ tag: "patroni:1", files, env: [`PATH=${postgres.bin}:/usr/bin:/bin`] });
 }
 
