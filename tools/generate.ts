@@ -11,6 +11,9 @@ import { composePage } from "./src/generate/reference/compose.ts";
 import { errorsPage } from "./src/generate/reference/errors.ts";
 import { labelsPage } from "./src/generate/reference/labels.ts";
 import { limitsPage } from "./src/generate/reference/limits.ts";
+import { logOptionsPage } from "./src/generate/reference/log-options.ts";
+import { problemsPage } from "./src/generate/reference/problems.ts";
+import { projectFilePage } from "./src/generate/reference/project-file.ts";
 import { settingsPage } from "./src/generate/reference/settings.ts";
 import { requireFields } from "./src/generate/required.ts";
 import { addServiceFacts } from "./src/generate/service-facts.ts";
@@ -34,6 +37,9 @@ const GENERATORS: Record<string, (path: string) => Promise<void> | void> = {
   "docs/reference/commands.md": async (path) => writeFileSync(path, await commandsPage()),
   "docs/reference/compose.md": (path) => writeFileSync(path, composePage()),
   "docs/reference/labels.md": (path) => writeFileSync(path, labelsPage()),
+  "docs/reference/creel-yaml.md": (path) => writeFileSync(path, projectFilePage()),
+  "docs/reference/log-options.md": (path) => writeFileSync(path, logOptionsPage()),
+  "docs/reference/problems.md": (path) => writeFileSync(path, problemsPage()),
   "docs/reference/settings.md": (path) => writeFileSync(path, settingsPage(fresh)),
   "docs/openapi.json": (path) => writeFileSync(path, openApiDocument(version)),
 };

@@ -87,7 +87,16 @@ function unpackServers(): void {
 function fetchLinters(): void {
   if (!has("micromamba")) throw new Error("micromamba is missing: install it, as CONTRIBUTING.md says");
   if (!has("actionlint"))
-    execFileSync("micromamba", ["create", "-qy", "-p", LINTERS, "-c", "conda-forge", "actionlint", "shellcheck"]);
+    execFileSync("micromamba", [
+      "create",
+      "-qy",
+      "-p",
+      LINTERS,
+      "-c",
+      "conda-forge",
+      "actionlint",
+      "shellcheck",
+    ]);
 }
 
 /** On another system than Debian, the machine's own programs may do. tools/setup.mjs shows the warning. */
@@ -101,7 +110,9 @@ function attempt(what: string, work: () => void): void {
 
 const path = (process.env.PATH ?? "").split(":");
 const has = (program: string): boolean => path.some((dir) => existsSync(resolve(dir, program)));
-const missing = [...TOOLS, ...(isLong ? LONG_TOOLS : [])].flatMap(({ program, packages }) => (has(program) ? [] : packages));
+const missing = [...TOOLS, ...(isLong ? LONG_TOOLS : [])].flatMap(({ program, packages }) =>
+  has(program) ? [] : packages,
+);
 const isUnpacked = existsSync(stamp) && readFileSync(stamp, "utf8") === SERVERS.join();
 if (missing.length > 0 || !isUnpacked) updateLists();
 if (missing.length > 0) attempt("install the tools", () => installQuietly("install", missing));

@@ -32,7 +32,20 @@ export interface BusOptions {
 }
 
 const FILES = ["creds", "nkey", "tlscacert", "tlscert", "tlskey"] as const;
-const NAMES = [...FILES, "cluster", "publish", "stats-interval", "max-age", "max-size"];
+/** What `bus-opts` can have. */
+export const BUS_OPTIONS: Record<string, string> = {
+  creds: "The file with a user's credentials.",
+  nkey: "The file with the seed of an nkey.",
+  tlscacert: "The file with the authorities that sign the servers' certificates, in place of the system's.",
+  tlscert: "The file with the client's certificate.",
+  tlskey: "The file with its key.",
+  cluster: "The name for subjects, the same on all nodes. By default the cluster's id.",
+  publish: "`events`, `logs`, `stats`, separated by commas. By default all.",
+  "stats-interval": "The time between two messages with stats, by default `10s`.",
+  "max-age": "How long the stream keeps messages, by default `24h`. With `0`, creeld creates no stream.",
+  "max-size": "The size of the stream, by default `1g`.",
+};
+const NAMES = Object.keys(BUS_OPTIONS);
 
 /** Parses the settings `bus` (URLs of the servers, separated by commas) and `bus-opts` (each NAME=VALUE). */
 export function busOptions(urls: string, entries: string[]): BusOptions {

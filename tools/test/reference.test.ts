@@ -3,6 +3,7 @@ import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
 import { labelGroups } from "@creel/shared/labels";
 import { treatmentOf } from "../src/generate/reference/compose.ts";
 import { composeKeys, withChildren } from "../src/generate/reference/compose-keys.ts";
+import { LOG_OPTIONS } from "../src/generate/reference/log-options.ts";
 import { CLIENT_VARIABLES, DAEMON_VARIABLES } from "../src/generate/reference/variables.ts";
 import { sources } from "../src/tidy/files.ts";
 
@@ -22,6 +23,14 @@ describe("the reference", () => {
       // the reader turns it into the short form
       ["services.NAME.devices.permissions"],
     );
+  });
+
+  it("has the options of the log drivers that the engine has", () => {
+    const option = /(?<=["`])(cache|syslog|fluentd|gelf)-[a-z-]+(?=["`])/g;
+    const described = Object.values(LOG_OPTIONS).flatMap((rows) =>
+      rows.flatMap(([names]) => names.match(option) ?? []),
+    );
+    assert.deepEqual(new Set(described), wordsIn(/^runtime-native\/engine\/src\/logs\//, option));
   });
 
   it("has no label or variable that the code has dropped", () => {

@@ -38,7 +38,8 @@ export class Environments extends Map<string, StackEnvironment> {
   previews: Required<StackEnvironment> | undefined;
 }
 
-interface Entry {
+/** The keys of an environment. */
+export interface Entry {
   context?: string;
   stack: string;
   files: string[];
@@ -48,7 +49,8 @@ interface Entry {
   shared?: string[];
 }
 
-interface PreviewsEntry extends Entry {
+/** The keys of `previews`. */
+export interface PreviewsEntry extends Entry {
   host: string;
   expires?: string;
   idle?: string;

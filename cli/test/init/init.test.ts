@@ -202,10 +202,7 @@ secrets: {api-key: {file: key.txt}}`,
   (hasActionlint || process.env.CREEL_TEST_LONG ? it : it.skip)(
     "writes workflows that actionlint accepts",
     async () => {
-      assert.ok(
-        hasActionlint,
-        "actionlint is missing: npm run test:long fetches it with micromamba",
-      );
+      assert.ok(hasActionlint, "actionlint is missing: npm run test:long fetches it with micromamba");
       execFileSync("git", ["init", "-q"], { cwd: root });
       const variants = {
         plain: {},

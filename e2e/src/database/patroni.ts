@@ -56,7 +56,9 @@ export function patroniImage(): Promise<Buffer> {
     { path: "etc/group", content: Buffer.from("root:x:0:\npostgres:x:100:\n") },
     { path: "writer.py", content: Buffer.from(WRITER) },
   ];
-  const files = distinct(all.map((file) => ({ ...file, path: file.path.replace(`${UNPACKED.slice(1)}/`, "") })));
+  const files = distinct(
+    all.map((file) => ({ ...file, path: file.path.replace(`${UNPACKED.slice(1)}/`, "") })),
+  );
   return buildImage({ tag: "patroni:1", files, env: [`PATH=${postgres.bin}:/usr/bin:/bin`] });
 }
 

@@ -7,7 +7,7 @@ import { ociRuntime } from "../../src/bundle.ts";
 import { validationSuite } from "../../src/validation.ts";
 import { reserved } from "../../vm/guest/cgroup.ts";
 
-/** Their tests, as docs/oci-runtime.md explains them; the count of assertions that do not hold. */
+/** Their tests, as README.md explains them; the count of assertions that do not hold. */
 const KNOWN: Record<string, number> = {
   hooks_stdin: 2,
   killsig: 3,

@@ -14,6 +14,13 @@ export function table(head: string[], rows: string[][]): string {
   return [text(first), `|${"---|".repeat(first.length)}`, ...others.map(text)].join("\n");
 }
 
+/** A table of names and what they mean. */
+export const meanings = (head: string[], rows: Record<string, string>): string =>
+  table(
+    head,
+    Object.entries(rows).map(([name, text]) => [code(name), text]),
+  );
+
 /** A generated page. `source`: what to change instead of it. */
 export function page(title: string, source: string, blocks: string[]): string {
   const note = `<!-- Generated from ${source} by \`npm run generate\`. -->`;

@@ -1,11 +1,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import { BUS_OPTIONS } from "../../../../bus/src/options.ts";
 import { command, type DaemonConfig, RELOADABLE, readConfig } from "../../../../daemon/src/config.ts";
 import { KEYS } from "../../../../daemon/src/config-file.ts";
 import { REFUSED, WITHOUT_EFFECT } from "../../../../daemon/src/dockerd-keys.ts";
 import type { EngineOptions } from "../../../../daemon/src/engine-supervisor.ts";
-import { code, page, plain, table } from "./markdown.ts";
+import { code, meanings, page, plain, table } from "./markdown.ts";
 import { CLIENT_VARIABLES, DAEMON_VARIABLES } from "./variables.ts";
 
 /** What creel-engine gets when it starts. The type keeps the list complete. */
@@ -49,12 +50,6 @@ function appliedBy(key: string, scratch: string): string {
   return changed.some((field) => field in OF_THE_ENGINE) ? "engine" : "restart";
 }
 
-const meanings = (head: string[], rows: Record<string, string>): string =>
-  table(
-    head,
-    Object.entries(rows).map(([name, text]) => [code(name), text]),
-  );
-
 /** The page of creeld's settings, and of environment variables. `scratch`: a folder for temporary files. */
 export function settingsPage(scratch: string): string {
   const parser = command("");
@@ -84,7 +79,7 @@ export function settingsPage(scratch: string): string {
     });
   return page(
     "Settings",
-    "daemon/src/config-file.ts, config.ts and tools/src/generate/reference/variables.ts",
+    "daemon/src/config-file.ts, config.ts, bus/src/options.ts and tools/src/generate/reference/variables.ts",
     [
       "## Settings of a node",
       `Write them into \`/etc/creel/daemon.json\`, or give them to \`creeld\` as flags. A key with a dot is inside an object:
@@ -98,6 +93,9 @@ the *engine*. Containers keep running in all three cases. The settings of the wh
         ["flag", "meaning"],
         [...flags.values()].map(({ flag, text }) => [flag, text]),
       ),
+      "## Options of the bus",
+      "`bus-opts` has these for [NATS](../bus.md):",
+      meanings(["option", "meaning"], BUS_OPTIONS),
       "## Environment variables of the client",
       meanings(["variable", "meaning"], CLIENT_VARIABLES),
       "## Environment variables of creeld",

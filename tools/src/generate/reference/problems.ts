@@ -1,0 +1,104 @@
+import type { ProblemKind, RiskKind } from "../../../../shared/src/api/status.ts";
+import { code, meanings, page, table } from "./markdown.ts";
+
+const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
+  "replicas-missing": ["a replica does not run or is unhealthy; a new one has two minutes to start", "30 s"],
+  "member-address": [
+    "the address of a service with [members](../members.md) leads to none, or several say that they are the primary",
+    "1 min",
+  ],
+  "member-waits": [
+    "a change waits for a missing [member](../members.md#one-member-at-a-time); that is work in progress",
+    "never",
+  ],
+  "crash-loop": [
+    "a replica has failed three times in ten minutes, and has not run for a minute since",
+    "at once",
+  ],
+  "at-maximum": [
+    "the load has kept a service at the maximum of its [scaling rule](../scaling.md) for a minute, or for `--down-after` if that is shorter",
+    "at once",
+  ],
+  "load-unknown": ["a number that a scaling rule goes by has been missing for as long", "at once"],
+  "update-failed": [
+    "an update is paused or was rolled back by itself; until the service's next update",
+    "at once",
+  ],
+  "deployment-failed": [
+    "the last deployment of a stack has failed; until one succeeds, or `creel down`",
+    "at once",
+  ],
+  "job-failed": [
+    "a job's task has failed for good or has not started in two minutes, or a [scheduled](../jobs.md) run has not succeeded; until one does",
+    "at once",
+  ],
+  "backup-missing": [
+    "a [gap in the backups](../backup.md#what-is-backed-up) that nobody has chosen, an overdue backup, or a volume that is suddenly nearly empty; all are one problem",
+    "10 s",
+  ],
+  "backup-stream": [
+    "a [continuous backup](../continuous-backup.md#when-something-goes-wrong) has lagged for 20 s, or has a gap; all are one problem",
+    "10 s",
+  ],
+  "cluster-twin": ["another cluster with this id [writes backups](../recovery.md#rehearse)", "10 s"],
+  "backup-failed": [
+    "the last backup of a volume or of the cluster, its trial, or the removal of old ones has failed; all are one problem",
+    "10 s",
+  ],
+  "certificate-failed": [
+    "the authority gives no certificate for a [host](../routes.md), or one expires within 14 days (a sixth of its lifetime, if that is less)",
+    "15 min; at once if it expires so soon",
+  ],
+  "site-failing": [
+    "no task of a route is ready or can be reached, or most of its requests have got a 5xx for a minute ([routes](../routes.md#when-a-site-fails))",
+    "at once; 30 s if no task is ready",
+  ],
+  "route-failed": ["a route cannot be served as its labels say", "30 s"],
+  "node-down": ["a node is down that was not drained and has not left", "5 s"],
+  "node-unreachable": [
+    "a node or manager is [only half there](../outages.md#a-node-is-only-half-there)",
+    "at once, which is about 30 s after it began",
+  ],
+  "leader-cut-off": [
+    "the leader has [lost most nodes at once](../outages.md#the-leader-loses-most-nodes)",
+    "3 s",
+  ],
+  "disk-full": [
+    "90 % of the bytes or inodes of a node's data root are used; until it is below 85 %",
+    "at once",
+  ],
+  "address-lost": [
+    "a machine no longer has its node's [address](../cluster.md#when-a-machine-gets-another-address)",
+    "15 s",
+  ],
+  "quorum-at-risk": [
+    "a manager is missing, and one more would stop the cluster",
+    "as part of that node's alert; otherwise 5 s, or 60 s if the node is not down",
+  ],
+  "no-leader": ["a manager knows no leader", "20 s"],
+  "loop-failed": ["a part of the leader fails by a bug in Creel", "at once"],
+};
+
+const RISKS: Record<RiskKind, string> = {
+  "two-managers": "the cluster needs both of its managers",
+  "shared-hostname": "several nodes have one host name",
+  "full-network":
+    "a network has given out four fifths of its addresses, and [cannot grow](../networks.md#addresses)",
+  "alerts-refused": "a receiver has refused the last [alert](../alerts.md#delivery)",
+  "no-backups": "services keep data in volumes, and [backups](../backup.md) are not set up",
+};
+
+/** The kinds of problems and risks. The types keep the tables complete. */
+export function problemsPage(): string {
+  return page("Problems and risks", "tools/src/generate/reference/problems.ts", [
+    "## Problems",
+    "[`creel status`](../monitoring.md) lists these, and each begins an [alert](../alerts.md).",
+    table(
+      ["kind", "when", "alert after"],
+      Object.entries(PROBLEMS).map(([kind, cells]) => [code(kind), ...cells]),
+    ),
+    "## Risks",
+    "Nothing is wrong yet, but one ordinary event would stop something or lose data. Risks change no exit status, and begin no alert.",
+    meanings(["kind", "when"], RISKS),
+  ]);
+}
