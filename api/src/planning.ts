@@ -41,13 +41,16 @@ export class PlanningApi {
   /** Rejects with the route's error. */
   async send({ Method, Path, Query, Body }: PlannedRequest): Promise<void> {
     if (!Path.startsWith("/")) throw invalid("the Path of a request must begin with a slash");
-    const { statusCode } = await this.#app.inject({
-      method: Method.toUpperCase() as "POST",
+    const request = {
+      method: Method,
       url: Path,
       ...(Query && { query: Query }),
       ...(Body !== undefined && Body !== null && { payload: Body as object }),
-    });
-    if (statusCode >= 400) throw this.#error;
+    };
+    const malformed = () => invalid(`the request ${Method} ${Path} is malformed`);
+    // these failures come before any route is found
+    const { statusCode } = await this.#app.inject(request).catch(() => Promise.reject(malformed()));
+    if (statusCode >= 400) throw this.#error ?? malformed();
   }
 
   async close(): Promise<void> {

@@ -8,6 +8,7 @@ import { activateNodes, removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { raw } from "../../src/raw.ts";
 import { until } from "../../src/wait.ts";
 
 interface Plan {
@@ -206,7 +207,17 @@ ${more}networks: { inner: { driver: overlay } }
     const rest = fixture.lab.rest("node1");
     const body = { Requests: [{ Method: "POST", Path: "/containers/create" }] };
     await assert.rejects(rest.post("/creel/plan", body), /POST \/containers\/create cannot be planned/);
-    const empty = { Requests: [{ Method: "POST", Path: "" }] };
-    await assert.rejects(rest.post("/creel/plan", empty), /must begin with a slash/);
+    for (const [odd, message] of [
+      [{ Path: "" }, /must begin with a slash/],
+      [{ Path: "/services/%zz/update" }, /%zz/],
+      [{ Path: "/services/%c3/update" }, /%c3/],
+      [{ Path: "//[" }, /\/\/\[/],
+      [{ Body: 5 }, /./],
+    ] as const) {
+      const text = JSON.stringify({ Requests: [{ Method: "POST", Path: "/services/create", ...odd }] });
+      const answer = await raw(fixture.lab.socket("node1"), "POST", "/creel/plan", text);
+      assert.equal(answer.status, 400, `${text}: ${answer.message}`);
+      assert.match(answer.message, message);
+    }
   });
 });
