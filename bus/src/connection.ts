@@ -83,10 +83,16 @@ const TEXTS: Record<string, string> = {
   CONNECTION_TIMEOUT: "no answer in time",
 };
 
+/** OpenSSL's codes for a certificate from an unknown authority. Node's texts for them advise a flag of its own. */
+const UNTRUSTED =
+  /^(UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT(_LOCALLY)?)|DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN)$/;
+
 /** An error of the NATS client in words. */
 export function describeError(error: unknown): string {
-  const { code = "", chainedError } = error as { code?: string; chainedError?: Error };
+  const { code = "", chainedError } = error as { code?: string; chainedError?: NodeJS.ErrnoException };
   const text = TEXTS[code];
   if (text !== undefined) return text;
+  if (UNTRUSTED.test(chainedError?.code ?? code))
+    return "no trusted authority has signed the server's certificate: name the one that has with --bus-opt tlscacert=FILE";
   return messageOf(chainedError ?? error) || code;
 }

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import querystring from "node:querystring";
 
 /** The first token of all subjects. */
 export const PREFIX = "creel";
@@ -25,10 +26,10 @@ export function token(name: string): string {
   return `${encoded.slice(0, MAX_TOKEN - HASH_LENGTH - 2)}%%${hash}`;
 }
 
-/** The name that {@link token} encoded; a token that was cut stays as it is. */
+/** The name that {@link token} encoded; a token that was cut, or that another program has made, stays as it is. */
 export function tokenName(encoded: string): string {
   if (encoded === "%") return "";
-  return encoded.includes("%%") ? encoded : decodeURIComponent(encoded);
+  return encoded.includes("%%") ? encoded : querystring.unescape(encoded);
 }
 
 const join = (...tokens: string[]) => [PREFIX, ...tokens].join(".");

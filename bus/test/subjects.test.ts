@@ -30,5 +30,6 @@ describe("subjects", () => {
       names.set(encoded, name);
       if (!encoded.includes("%%")) assert.equal(tokenName(encoded), name, `seed ${seed}`);
     }
+    assert.equal(tokenName("of%zzanother"), "of%zzanother");
   });
 });

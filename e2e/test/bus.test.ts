@@ -132,7 +132,12 @@ describe("events, logs and stats on NATS", function () {
     await (await TestAuthority.create()).issue(server.dir, "bus", { addresses: [lab.node("node2").address] });
     await server.start(`tls { cert_file: "${server.dir}/cert.pem", key_file: "${server.dir}/key.pem" }`);
     const read = ["events", "--bus", `tls://${server.address}`, "--until", "0s"];
-    assert.match((await creel(lab).fails(...read)).stderr, /cannot connect to .*certificate/);
+    assert.match(
+      (await creel(lab).fails(...read)).stderr,
+      /cannot connect to .*no trusted authority.*--bus-opt tlscacert=FILE$/m,
+    );
+    const named = await creel(lab).fails(...read, "--bus-opt", `tlscacert=${join(server.dir, "ca.pem")}`);
+    assert.match(named.stderr, /has no JetStream stream/);
     const trusting = cliFor("creel", lab.socket("node1"), { SSL_CERT_FILE: join(server.dir, "ca.pem") });
     // it has connected, and asked for the past
     assert.match((await trusting.fails(...read)).stderr, /has no JetStream stream with earlier messages/);

@@ -232,7 +232,7 @@ describe("the publisher", function () {
     const client = [`tlscert=${dir}/node.pem`, `tlskey=${dir}/node.key`];
     await connected(publisher(`tls://${server.address}`, `tlscacert=${dir}/ca.pem`, ...client));
     const foreign = publisher(`tls://${server.address}`, `tlscacert=${dir}/other.pem`, ...client);
-    await reports(foreign, /certificate/);
+    await reports(foreign, /no trusted authority has signed/);
     await server.kill();
     await server.start();
     const plain = publisher(`tls://${server.address}`);
