@@ -132,6 +132,12 @@ describe("what runs is what the user has named", function () {
     await create("foreign", "-d", "foreign:1");
     const state = () => cli().ok("service", "ps", "--no-trunc", "foreign");
     await until("no node suits", async () => /unsupported platform on 3 nodes/.test(await state()));
+    const global = ["service", "create", "--name", "everywhere", "--mode", "global", "foreign:1"];
+    const unfit = new RegExp(`no node fits: it needs linux/${other}`);
+    assert.match((await cli().fails(...global)).stderr, unfit);
+    assert.match((await cli().fails("status")).stdout, unfit);
+    const later = await create("later", "--mode", "global", "--constraint", "node.labels.a==b", "foreign:1");
+    assert.match(later, /service later has no task yet: no node meets node.labels.a==b/);
     const pushed = await succeeds("image", "push", "--cluster", "foreign:1");
     assert.match(pushed, new RegExp(`node3: foreign:1 is for ${other}, and this node is`));
   });

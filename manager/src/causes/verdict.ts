@@ -4,6 +4,7 @@ import { hasChangedIn, SLEEPS } from "@creel/shared/kinds/sleep";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
 import { endedByItself, mayRestart } from "../loops/restart-policy.ts";
+import { unfitOf } from "../scheduler/mod.ts";
 import {
   failedTaskIdOf,
   hasFailed,
@@ -105,6 +106,9 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
 
   const update = expected?.only ? undefined : failedUpdateState(service, expected);
   if (update) return verdict(update, updateCause(view, service));
+
+  const unfit = progress.wanted === 0 && !expected?.only ? unfitOf(view, service) : undefined;
+  if (unfit?.isFault) return verdict("stuck", { code: "no-place", text: unfit.text });
 
   const isDone =
     hasConverged(service, progress, isReplaced, now, expected) &&

@@ -11,6 +11,7 @@ import { hostAccessOf } from "@creel/shared/host-access";
 import { restoredSpec } from "../loops/actions.ts";
 import { withPortTrial } from "../loops/updater/port-trial.ts";
 import { scalingAfter, withRuledReplicas } from "../scaling-rule.ts";
+import { unfitOf } from "../scheduler/mod.ts";
 import {
   findPortClash,
   isIngress,
@@ -54,7 +55,13 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [...ruled.warnings, ...warnings, ...more, ...labelWarnings(resolved)],
+    warnings: [
+      ...ruled.warnings,
+      ...warnings,
+      ...more,
+      ...labelWarnings(resolved),
+      ...unfitWarnings(view, service),
+    ],
   };
 }
 
@@ -101,7 +108,14 @@ export function updateService(request: UpdateService, context: RequestContext): 
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [...ruled.warnings, ...oneMode.warnings, ...warnings, ...more, ...labelWarnings(resolved)],
+    warnings: [
+      ...ruled.warnings,
+      ...oneMode.warnings,
+      ...warnings,
+      ...more,
+      ...labelWarnings(resolved),
+      ...unfitWarnings(view, service),
+    ],
   };
 }
 
@@ -109,6 +123,11 @@ export function updateService(request: UpdateService, context: RequestContext): 
 export function removeService(id: string, { view }: RequestContext): Proposal {
   if (!view.service(id)) throw new CreelError("no_such_service", { id });
   return { actions: [{ kind: { $case: "removeService", value: id } }], id, warnings: [] };
+}
+
+function unfitWarnings(view: StoreView, service: Service): string[] {
+  const unfit = unfitOf(view, service);
+  return unfit ? [`service ${service.spec.name} has no task yet: ${unfit.text}`] : [];
 }
 
 /** The spec as the features want it, with their warnings after the given ones. */

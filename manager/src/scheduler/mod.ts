@@ -12,3 +12,4 @@ export { FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "./node-info.ts";
 export { explainTask, suitsData } from "./placement.ts";
 export { scheduler } from "./scheduler.ts";
 export { strandedSleepers } from "./stranded.ts";
+export { unfitOf } from "./unfit.ts";

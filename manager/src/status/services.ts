@@ -6,9 +6,20 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { type CauseSource, causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
+import { lackingImage } from "../causes/lacking-image.ts";
 import type { Replicas } from "../causes/replicas.ts";
 import { type Verdict, verdictOf } from "../causes/verdict.ts";
-import { isUpdating, type StoreView, stackOf } from "../store/mod.ts";
+import { unfitOf } from "../scheduler/mod.ts";
+import {
+  errorCodeOf,
+  hasFailed,
+  isUpdating,
+  lacksImage,
+  probationOf,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { whyService } from "../why/service.ts";
 import { nodeDownId } from "./nodes.ts";
 
@@ -51,9 +62,11 @@ export function serviceHealth(facts: StatusFacts, service: Service, isOnHold: bo
   const verdict = verdictOf(facts.view, service, facts.now);
   const { replicas } = verdict;
   const [judged] = facts.sources.flatMap((source) => source.judge?.(facts, service, verdict) ?? []);
-  const own = judged ? judged.finding : replicaFinding(facts, service, verdict);
+  const own = judged
+    ? judged.finding
+    : (unfitFinding(facts, service) ?? replicaFinding(facts, service, verdict));
   if (isOnHold && own?.Kind === "replicas-missing") own.Severity = "pending";
-  const findings = [own, updateFinding(facts, service, verdict)].filter((each) => each !== undefined);
+  const findings = [own, updateFinding(facts, service, verdict, own)].filter((each) => each !== undefined);
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
   const state =
@@ -72,11 +85,35 @@ function stateOf(service: Service, { running }: Replicas, own?: Finding): Servic
 
 const isUpdateCause = ({ code }: WhyCause) => code === "update" || code === "update-paused";
 
+/** A global service that no node can run. */
+function unfitFinding({ view, now }: Facts, service: Service): Finding | undefined {
+  const unfit = unfitOf(view, service);
+  if (!unfit?.isFault) return undefined;
+  const Subject = serviceSubject(service);
+  return {
+    ID: `service/${service.id}`,
+    Kind: "replicas-missing",
+    Severity: "critical",
+    Subject,
+    Summary: `${Subject.Name} has no node to run on`,
+    since: service.meta?.updatedAt ?? now,
+    alertDelay: ALERT_DELAY_MS,
+    causes: () => [unfit.text],
+  };
+}
+
+/** Whether the service's last failure was of a task that its node could not set up. `known`: for want of a history. */
+function isRejected(view: StoreView, { id }: Service, known: TaskRecord): boolean {
+  const failed = view.recordsOfService(id).filter(hasFailed);
+  const last = failed.reduce((a, b) => (b.updatedAt >= a.updatedAt ? b : a), known);
+  return errorCodeOf(last) === "rejected" || (!hasFailed(last) && lacksImage(last));
+}
+
 /** Missing replicas and a crash loop are one problem, so that one turning into the other is no new alert. */
 function replicaFinding(
   facts: Facts,
   service: Service,
-  { replicas: { desired, running }, shortfall }: Verdict,
+  { replicas: { desired, running, missing }, shortfall }: Verdict,
 ): Finding | undefined {
   if (!shortfall) return undefined;
   const Subject = serviceSubject(service);
@@ -89,14 +126,23 @@ function replicaFinding(
   };
   const Severity = running === 0 ? "critical" : "warning";
   if (shortfall.code === "failing") {
-    const Summary = `${Subject.Name} is in a crash loop: ${count}`;
     // between the end of a task and its replacement, `why` has nothing to say
     const failure = shortfall.task;
     const causes = () => {
       const lines = common.causes();
       return lines.length > 0 ? lines : [`${taskName(facts.view, failure)}: ${endText(facts.view, failure)}`];
     };
-    return { ...common, causes, Kind: "crash-loop", Severity, Summary, alertDelay: 0 };
+    const failing = { ...common, causes, Severity, alertDelay: 0 } as const;
+    if (!isRejected(facts.view, service, failure))
+      return { ...failing, Kind: "crash-loop", Summary: `${Subject.Name} is in a crash loop: ${count}` };
+    if (missing.length === 0) return undefined;
+    const image = lackingImage(facts.view, service);
+    return {
+      ...failing,
+      Kind: "replicas-missing",
+      Summary: `${Subject.Name} cannot ${image ? `get its image ${image.name}` : "be set up"}: ${count}`,
+      ...(image?.lostNodeId && { CausedBy: nodeDownId(image.lostNodeId) }),
+    };
   }
   const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
   return {
@@ -109,24 +155,36 @@ function replicaFinding(
   };
 }
 
-/** A failed update is a problem until the service is updated again. */
-function updateFinding(facts: Facts, service: Service, { state }: Verdict): Finding | undefined {
+/** A failed update is a problem until the service is updated again, and a stuck one until it goes on. `own`: that of its replicas. */
+function updateFinding(
+  facts: Facts,
+  service: Service,
+  { state }: Verdict,
+  own: Finding | undefined,
+): Finding | undefined {
   const status = service.updateStatus;
   if (!status) return undefined;
   const isPaused = state === "paused";
   if (!isPaused && !status.failure && !isUpdating(service)) return undefined;
   const Subject = serviceSubject(service);
-  const hasFailed = isPaused || Boolean(status.failure);
-  const what = status.state.startsWith("rollback") && (isPaused || !hasFailed) ? "rollback" : "update";
+  const isFailed = isPaused || Boolean(status.failure);
+  // a deployment makes room for tasks on probation, or fails by itself
+  const isStuck =
+    state === "stuck" && (own?.Severity ?? "pending") === "pending" && !probationOf(facts.view, service);
+  const what = status.state.startsWith("rollback") && (isPaused || !isFailed) ? "rollback" : "update";
   const failure = isPaused ? "has failed and is paused" : "has failed and was rolled back";
+  const progress = isStuck ? "is stuck" : "is in progress";
   return {
     ID: `update/${service.id}`,
     Kind: "update-failed",
-    Severity: hasFailed ? "warning" : "pending",
+    Severity: isFailed || isStuck ? "warning" : "pending",
     Subject,
-    Summary: `the ${what} of ${Subject.Name} ${hasFailed ? failure : "is in progress"}`,
+    Summary: `the ${what} of ${Subject.Name} ${isFailed ? failure : progress}`,
     since: status.startedAt,
-    alertDelay: 0,
-    causes: () => (hasFailed ? causeLines(whyService(facts, service), isUpdateCause) : []),
+    alertDelay: isFailed ? 0 : ALERT_DELAY_MS,
+    causes: () =>
+      isFailed || isStuck
+        ? causeLines(whyService(facts, service), (cause) => isUpdateCause(cause) === isFailed)
+        : [],
   };
 }

@@ -58,6 +58,11 @@ export function couldNotStart(task: TaskRecord): boolean {
   return code === "rejected" || code === "not-started";
 }
 
+/** Whether the task has failed as its image was not found, or replaces one that has. All releases use Docker's words for that. */
+export function lacksImage({ err, madeBy }: TaskRecord): boolean {
+  return (err || madeBy?.detail || "").startsWith("No such image: ");
+}
+
 /** The id of the task for which an update was paused or rolled back; empty if there is none. */
 export function failedTaskIdOf({ taskId, message }: UpdateStatus): string {
   return taskId ?? /termination of task (\S+)$/.exec(message)?.[1] ?? "";

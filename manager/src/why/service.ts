@@ -7,9 +7,11 @@ import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import type { Facts } from "../causes/finding.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
+import { lackingImage } from "../causes/lacking-image.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
+import { unfitOf } from "../scheduler/mod.ts";
 import {
   failedTaskIdOf,
   hasFailed,
@@ -46,6 +48,10 @@ export function whyService({ view, now, sources }: Facts, service: Service): Why
     ...takenPorts(view, service),
     ...networksInClear(view, service),
   );
+  const unfit = unfitOf(view, service);
+  if (unfit) causes.push(newCause("no-place", service.meta?.updatedAt ?? 0, unfit.text));
+  const lostImage = lackingImage(view, service)?.cause;
+  if (lostImage) causes.unshift(lostImage);
   causes.sort((a, b) => b.at - a.at);
   return {
     kind: "service",

@@ -47,6 +47,20 @@ describe("deployments", () => {
     }
   });
 
+  it("go back if no node can run a global service's image, and warn if none meets its constraints", () => {
+    const sim = new Cluster();
+    const agent = (image: string, placement: object) => [
+      service("agent", image, { mode: { $case: "global", value: {} }, task: { placement } }),
+    ];
+    sim.up(agent("agent:1", {}));
+    const failed = sim.up(agent("agent:2", { imagePlatforms: [{ os: "linux", architecture: "arm64" }] }));
+    assert.match(failed.error, /no node fits: it needs linux\/arm64/);
+    assert.equal(sim.images("agent"), "agent:1 agent:1 agent:1");
+    const waiting = sim.up(agent("agent:3", { constraints: ["node.labels.gpu==yes"] }));
+    assert.equal(waiting.state, "completed");
+    assert.match(waiting.warnings.join(), /s_agent has no task yet: .*node.labels.gpu==yes/);
+  });
+
   it("record nothing if nothing changes, or only lines of the file have moved", () => {
     const sim = new Cluster();
     sim.up(shop(1));

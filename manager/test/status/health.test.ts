@@ -4,7 +4,7 @@ import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/rout
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
 import { summariesOf } from "../../src/status/summaries.ts";
-import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
 
 describe("the cluster's health", () => {
@@ -112,6 +112,65 @@ describe("the cluster's health", () => {
       );
       cluster.run(60_000);
       assert.deepEqual(cluster.problems(), []);
+    });
+  }
+
+  for (const [lack, needs, cause] of [
+    ["an address", { networks: [{ target: "n" }] }, /no address is left on network small/],
+    ["memory", { reservations: { memoryBytes: 6 * 2 ** 30 } }, /not enough memory/],
+  ] as const) {
+    it(`finds an update whose new tasks wait for ${lack} while the old ones run`, () => {
+      const network = aNetwork("n", "small");
+      cluster.apply(putNetwork({ ...network, spec: { ...network.spec!, subnet: "10.5.0.0/29" } }));
+      const update = UpdateConfig.fromPartial({ parallelism: 1, order: "start-first" });
+      const deploy = (image: string, replicas: number) => {
+        const task = aTaskSpec({ container: { image }, ...(needs as object) });
+        cluster.service("web", aServiceSpec("web", replicas, { update, task }));
+        cluster.run(60_000);
+      };
+      deploy("web:1", 4);
+      deploy("web:2", 4);
+      assert.deepEqual(cluster.problems(), ["warning update-failed: the update of web is stuck"]);
+      assert.match(cluster.status().Problems[0]!.Causes.join(), cause);
+      deploy("web:2", 3);
+      assert.deepEqual(cluster.problems(), []);
+    });
+  }
+
+  it("finds a global service whose image no node can run, unless its constraints wait for a node", () => {
+    const deploy = (...constraints: string[]) => {
+      const placement = { constraints, imagePlatforms: [{ os: "linux", architecture: "arm64" }] };
+      const mode = { $case: "global", value: {} } as const;
+      cluster.service("agent", aServiceSpec("agent", 0, { mode, task: aTaskSpec({ placement }) }));
+      cluster.run(10_000);
+    };
+    deploy();
+    assert.deepEqual(cluster.problems(), ["critical replicas-missing: agent has no node to run on"]);
+    assert.match(cluster.status().Problems[0]!.Causes[0]!, /needs linux\/arm64.* linux\/amd64/);
+    deploy("node.platform.arch==aarch64");
+    assert.deepEqual(cluster.problems(), []);
+  });
+
+  for (const history of [5, 0]) {
+    it(`names an image that only a lost node has, with a history of ${history} tasks`, () => {
+      cluster.cluster(history);
+      cluster.service("web", aServiceSpec("web", 1));
+      cluster.run(10_000);
+      const { nodeId } = cluster.live("web")[0]!;
+      cluster.broken.set("whoami:1", TaskState.TASK_STATE_PREPARING);
+      cluster.kill(nodeId);
+      cluster.run(120_000);
+      const ofWeb = () => cluster.status().Problems.find(({ Subject }) => Subject.Name === "web");
+      const { Kind, Summary, Causes } = ofWeb()!;
+      assert.equal(
+        `${Kind}: ${Summary}`,
+        "replicas-missing: web cannot get its image whoami:1: 0 of 1 task runs",
+      );
+      assert.match(Causes[0]!, new RegExp(`^host-${nodeId} is down, and .* the image whoami:1`));
+      cluster.broken.clear();
+      cluster.revive(nodeId);
+      while (cluster.live("web").length === 0) cluster.run(1000);
+      assert.equal(ofWeb(), undefined);
     });
   }
 

@@ -250,7 +250,7 @@ export class Sim {
       return { ...status, state: next, containerId: `c-${task.id}` };
     }
     if (breaksAt < S.TASK_STATE_STARTING)
-      return { ...status, state: S.TASK_STATE_REJECTED, err: "no such image" };
+      return { ...status, state: S.TASK_STATE_REJECTED, err: `No such image: ${image}` };
     return this.brokenNodes.has(task.nodeId)
       ? { ...status, state: S.TASK_STATE_FAILED, message: "starting", err: "no such device" }
       : { ...status, state: S.TASK_STATE_FAILED, err: "task: non-zero exit (1)", exitCode: 1 };

@@ -80,7 +80,7 @@ describe("why", () => {
     assert.equal(answer.summary, "web: 0 of 1 task runs");
     assert.match(
       answer.causes[0]!.text,
-      /^failed on host-n\d: no such image; its restart policy \(none\) prevents a restart$/,
+      /^failed on host-n\d: No such image: \S+; its restart policy \(none\) prevents a restart$/,
     );
   });
 
@@ -167,7 +167,7 @@ describe("why", () => {
     assert.deepEqual([stuck("none"), stuck("bad")], ["", ""]);
     assert.equal(stuck("once"), "exit 1; its restart policy prevents a restart");
     sim.run(60_000);
-    assert.match(stuck("none"), /^no such image \([3-9] times in a row\)$/);
+    assert.match(stuck("none"), /^No such image: \S+ \([3-9] times in a row\)$/);
     assert.match(stuck("bad"), /^exit 1 \([5-9] times in a row\)$/);
   });
 

@@ -88,7 +88,9 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
     };
 
   if (planning) {
-    const isUnplaced = slots.tasks.some((task) => isLive(task) && task.nodeId === "" && task.err !== "");
+    const isUnplaced =
+      (slots.wanted === 0 && judged.state === "stuck") ||
+      slots.tasks.some((task) => isLive(task) && task.nodeId === "" && task.err !== "");
     if (now >= verdict.deadline || (isUnplaced && !room.isComing)) return DONE;
     round.wakeAt = Math.min(round.wakeAt, verdict.deadline, isUnplaced ? now + TICK_MS : Infinity);
     return progress;

@@ -33,7 +33,7 @@ export const CAUSES: Record<WhyCode | "endpoint" | "endpoint-closed", string> = 
   "backup-failed": "a [backup](backup.md) of the service's data has failed",
   "volume-operation": "a backup, restore or move is at work on its data",
   "volume-lost": "what you can do if its data is lost for good",
-  "node-state": "since when the node is down",
+  "node-state": "since when the node is down, and whether it has an image that tasks cannot get",
   availability: "the node is drained or paused",
   "half-there": "which of the node's paths to the others are [broken](outages.md)",
   "disk-full": "the node's disk is nearly full",

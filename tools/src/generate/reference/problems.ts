@@ -2,7 +2,10 @@ import type { ProblemKind, RiskKind } from "../../../../shared/src/api/status.ts
 import { code, meanings, page, table } from "./markdown.ts";
 
 const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
-  "replicas-missing": ["a replica does not run or is unhealthy; a new one has two minutes to start", "30 s"],
+  "replicas-missing": [
+    "a replica does not run or is unhealthy (a new one has two minutes to start), or no node can run a global service's image",
+    "30 s; at once if it could not be set up three times",
+  ],
   "member-address": [
     "the address of a service with [members](../members.md) leads to none, or several say that they are the primary",
     "1 min",
@@ -21,8 +24,8 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
   ],
   "load-unknown": ["a number that a scaling rule goes by has been missing for as long", "at once"],
   "update-failed": [
-    "an update is paused or was rolled back by itself; until the service's next update",
-    "at once",
+    "an update is paused or was rolled back by itself, until the service's next update; or it is stuck, as when its new tasks get no node or address",
+    "at once; 30 s if it is stuck",
   ],
   "deployment-failed": [
     "the last deployment of a stack has failed; until one succeeds, or `creel down`",
