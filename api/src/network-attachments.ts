@@ -1,6 +1,7 @@
 import { isCreelError, sleep } from "@creel/shared";
 import type { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import type { ApiContext } from "./context.ts";
+import { gatewayWarnings } from "./map/network-warnings.ts";
 
 const BUILTIN = ["bridge", "host", "none"];
 const RELEASE_TIMEOUT_MS = 3_000;
@@ -42,6 +43,20 @@ async function clusterNetworks(
     const found = local.find(({ id, name }) => id === network || name === network);
     if (!found) return !local.some(({ id }) => id.startsWith(network));
     return found.driver === "overlay";
+  });
+}
+
+/** What a container on these networks does not get. */
+export async function attachmentWarnings(
+  { engine }: ApiContext,
+  networks: NetworkAttachment[],
+): Promise<string[]> {
+  const wanted = networks.map(({ network }) => network).filter((network) => !BUILTIN.includes(network));
+  if (wanted.length === 0) return [];
+  const { networks: local } = await engine.networks.list({});
+  return wanted.flatMap((ref) => {
+    const found = local.find(({ name }) => name === ref) ?? local.find(({ id }) => id.startsWith(ref));
+    return found ? gatewayWarnings(found) : [];
   });
 }
 

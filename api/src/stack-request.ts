@@ -15,6 +15,7 @@ import type { ClusterView } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 import { readRegistryAuth } from "./http/registry-auth.ts";
 import { fromOverlayCreate } from "./map/network.ts";
+import { networkWarnings } from "./map/network-warnings.ts";
 import { fromBase64, fromSecretOrConfigBody } from "./map/secrets-and-configs.ts";
 import { fromServiceBody } from "./map/service-spec.ts";
 import type { RecentLookups } from "./recent-lookups.ts";
@@ -33,7 +34,9 @@ export async function readStack(
   const view = await context.cluster.view({ linearizable: true });
   env.fillStack(body);
   const values = (body.Values ?? []).map((text) => stackValue(stack, fromBase64(text)));
-  const warnings: string[] = [];
+  const warnings = (body.Networks ?? []).flatMap((network) =>
+    networkWarnings({ ...network, Driver: "overlay" }).map((text) => `network ${network.Name}: ${text}`),
+  );
   const fileOf = (file: NonNullable<DeployBody["Secrets"]>[number]): StackFile => {
     const { spec, data } = fromSecretOrConfigBody(file);
     if (!file.Value) values.push(stackValue(stack, data));

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { removeContainers } from "../src/cleanup.ts";
@@ -170,6 +172,30 @@ describe("subnets and addresses", function () {
       ])
         assert.match(await attach(`--ip 10.70.0.${host} `), new RegExp(`is in use: ${owner} has it`));
       assert.match(await attach(""), /no address is left on network small \(10\.70\.0\.0\/29\)/);
+      await run("service update -d --update-order start-first --env-add A=1 web");
+      await until("the stuck update in the status", async () => {
+        const { code, stdout } = await creel(fixture.lab).run(["status"]);
+        return code === 1 && /the update of web is stuck\n.*no address is left on network small/.test(stdout);
+      });
+    });
+
+    it("are not called default, unless a stack names one so, and warn of options without effect", async () => {
+      await createCluster(fixture.lab);
+      assert.match(await refusal("network create -d overlay default"), /means the default network/);
+      const file = join(fixture.lab.dir, "compose.yaml");
+      const option = "com.docker.network.bridge.gateway_mode_ipv4";
+      const networks = `{default: {}, plain: {name: default, driver_opts: {${option}: routed}}}`;
+      writeFileSync(
+        file,
+        `services: {web: {image: whoami, networks: [default, plain]}}\nnetworks: ${networks}`,
+      );
+      const { code, stdout, stderr } = await creel(fixture.lab).run(["up", "-p", "shop", "-f", file]);
+      assert.equal(code, 0, stderr);
+      assert.match(stdout + stderr, /network default: the option .*=routed has no effect/);
+      await run("service create -q --name other --network default whoami");
+      assert.equal(await run("network inspect -f {{.Scope}} default shop_default"), "swarm\nswarm");
+      await run("service rm other shop_web");
+      await until("its removal", () => run("network rm default"));
     });
 
     it("get a second subnet when they fill, while old and new tasks answer", async () => {

@@ -1,8 +1,10 @@
 import type { NetworkCreate } from "@creel/shared/api/networks";
+import type { Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { withoutHostBits } from "@creel/shared/overlay-addresses";
 
 const PREFIX = "com.docker.network.";
 const BOOLEAN = /^([01tTfF]|true|True|TRUE|false|False|FALSE)$/;
+const GATEWAY_MODE = /^com\.docker\.network\.bridge\.gateway_mode_ipv[46]$/;
 const ANY = /^/;
 /** Addresses are given in turn, so that a released one is not used again at once. */
 const SERIAL = "com.docker.network.ipam.serial";
@@ -27,11 +29,22 @@ export function networkWarnings({ Driver, Scope, Internal, IPAM, Options }: Netw
   const options = Object.entries(Options ?? {}).flatMap(([key, value]) => {
     if (!key.startsWith(PREFIX)) return [];
     const name = key.slice(PREFIX.length);
-    const isIsolation = Internal && /^bridge\.gateway_mode_ipv[46]$/.test(name) && value === "isolated";
+    const isKnownMode = GATEWAY_MODE.test(key) && hasGatewayMode(value, Internal === true);
     const hasEffect =
-      (isIsolation || OPTIONS.get(name)?.test(value)) && (isBridge || !name.startsWith("bridge."));
+      (isKnownMode || OPTIONS.get(name)?.test(value)) && (isBridge || !name.startsWith("bridge."));
     return hasEffect ? [] : `the option ${key}=${value} has no effect`;
   });
   const unknown = Object.keys(IPAM?.Options ?? {}).filter((name) => name !== SERIAL);
   return [...subnets, ...options, ...unknown.map((name) => `the IPAM option ${name} has no effect`)];
+}
+
+/** For a container on the network: these decide who reaches it, and Docker's client shows no warning of a new network. */
+export function gatewayWarnings({ name, internal, options }: Network): string[] {
+  return Object.entries(options)
+    .filter(([key, mode]) => GATEWAY_MODE.test(key) && !hasGatewayMode(mode, internal))
+    .map(([key, mode]) => `network ${name}: the option ${key}=${mode} has no effect: the mode is nat`);
+}
+
+function hasGatewayMode(mode: string, isInternal: boolean): boolean {
+  return mode === "nat" || (mode === "isolated" && isInternal);
 }
