@@ -64,10 +64,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     build_init(&PathBuf::from(env::var("OUT_DIR")?).join("creel-init"))
 }
 
-/// Builds the init program, which is embedded in the engine. It is always linked statically.
+/// Builds the init program, which is embedded in the engine. It is linked with no library.
 fn build_init(output: &Path) -> Result<(), Box<dyn std::error::Error>> {
     const SOURCE: &str = "init/main.rs";
-    println!("cargo:rerun-if-changed={SOURCE}");
+    println!("cargo:rerun-if-changed=init");
     let mut rustc = Command::new(env::var("RUSTC")?);
     rustc.args([
         "--edition",
@@ -86,25 +86,17 @@ fn build_init(output: &Path) -> Result<(), Box<dyn std::error::Error>> {
             "panic=abort",
             "opt-level=s",
             "strip=symbols",
+            "lto",
             "target-feature=+crt-static",
+            // Nothing would apply relocations.
+            "relocation-model=static",
+            "link-arg=-nostdlib",
         ]
         .map(|o| format!("-C{o}")),
     );
-    let libraries = [
-        "-Wl,-Bstatic",
-        "-Wl,--start-group",
-        "-lc",
-        "-lgcc",
-        "-lgcc_eh",
-        "-Wl,--end-group",
-    ];
-    rustc.args(libraries.map(|argument| format!("-Clink-arg={argument}")));
     let made = rustc.arg("-o").arg(output).arg(SOURCE).status()?;
     if made.success() {
         return Ok(());
     }
-    Err(
-        format!("{SOURCE} does not build: {made} (Debian: libc6-dev has the C library to link statically)")
-            .into(),
-    )
+    Err(format!("{SOURCE} does not build: {made}").into())
 }

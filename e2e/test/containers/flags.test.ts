@@ -181,6 +181,14 @@ describe("docker's flags for containers", function () {
         [none.code, none.stderr.trim()],
         [127, "creel-init: exec: nothing: executable file not found"],
       );
+      // commands are found as execvp finds them: a file that cannot be executed is passed over, and a script needs no first line
+      const files = "cd /tmp; mkdir a b; touch a/x a/y; echo 'echo $0 $1' >b/x; chmod +x b/x";
+      const searches = "export PATH=/none:a:b; /sbin/creel-init -- x word; /sbin/creel-init -- y";
+      const found = await cli.run(["run", "--rm", "--init", "busybox", "sh", "-c", `${files}; ${searches}`]);
+      assert.deepEqual(
+        [found.stdout, found.code, found.stderr],
+        ["b/x word\n", 126, "creel-init: exec: y: permission denied\n"],
+      );
       // no signal is lost, even if it arrives before the command has installed its handler
       const rest = fixture.lab.rest("node1");
       const body = { Image: "whoami", HostConfig: { Init: true } };

@@ -2,138 +2,207 @@
 //! signals to it, reaps orphaned processes, and exits with the command's exit code. It is started with all signals
 //! blocked, so that none is lost.
 //!
-//! Linked statically and without Rust's standard library: it runs in any image, even an empty one, and needs little memory.
+//! It has neither Rust's standard library nor a C library: it runs in any image, even an empty one, and needs little memory.
 #![no_std]
 #![no_main]
+// Loops must not become calls of memcpy or strlen, which nothing provides.
+#![no_builtins]
 
-use core::ffi::{c_char, c_int, c_void};
+mod kernel;
 
-#[repr(C, align(8))]
-struct SignalSet([u8; 128]);
+use core::mem::MaybeUninit;
 
-#[link(name = "c", kind = "static", modifiers = "-bundle")]
-unsafe extern "C" {
-    fn fork() -> c_int;
-    fn execvp(file: *const c_char, arguments: *const *const c_char) -> c_int;
-    fn waitpid(pid: c_int, status: *mut c_int, options: c_int) -> c_int;
-    fn kill(pid: c_int, signal: c_int) -> c_int;
-    fn sigfillset(set: *mut SignalSet) -> c_int;
-    fn sigdelset(set: *mut SignalSet, signal: c_int) -> c_int;
-    fn sigprocmask(how: c_int, set: *const SignalSet, old: *mut SignalSet) -> c_int;
-    fn sigwaitinfo(set: *const SignalSet, info: *mut c_void) -> c_int;
-    fn signal(signal: c_int, handler: usize) -> usize;
-    fn setpgid(pid: c_int, group: c_int) -> c_int;
-    fn tcsetpgrp(file: c_int, group: c_int) -> c_int;
-    fn getpid() -> c_int;
-    fn strlen(text: *const c_char) -> usize;
-    fn write(file: c_int, bytes: *const c_void, count: usize) -> isize;
-    fn _exit(status: c_int) -> !;
-    fn __errno_location() -> *mut c_int;
+use kernel::{
+    CLONE, EXECVE, EXIT_GROUP, GETPID, IOCTL, KILL, RT_SIGPROCMASK, RT_SIGTIMEDWAIT, SETPGID, WAIT4, WRITE,
+    call,
+};
+
+/// A text that ends with a zero byte.
+type Text = *const u8;
+
+const SIGCHLD: usize = 17;
+/// All signals but those that the kernel sends for faults of the process: ILL, TRAP, ABRT, BUS, FPE, SEGV, SYS.
+const AWAITED: u64 = !(bit(4) | bit(5) | bit(6) | bit(7) | bit(8) | bit(11) | bit(31));
+const SIG_SETMASK: usize = 2;
+const TIOCSPGRP: usize = 0x5410;
+const WNOHANG: usize = 1;
+const ANY_CHILD: usize = -1isize as usize;
+
+const ENOENT: isize = 2;
+const ENOEXEC: isize = 8;
+const EACCES: isize = 13;
+const ENODEV: isize = 19;
+const ENOTDIR: isize = 20;
+const ETIMEDOUT: isize = 110;
+const ESTALE: isize = 116;
+
+const PATH_MAX: usize = 4096;
+const DEFAULT_PATH: &[u8] = b"/bin:/usr/bin";
+
+const fn bit(signal: u32) -> u64 {
+    1 << (signal - 1)
 }
-
-const SIGCHLD: c_int = 17;
-const SIGTTIN: c_int = 21;
-const SIGTTOU: c_int = 22;
-/// Signals that the kernel sends for faults of the process: ILL, TRAP, ABRT, BUS, FPE, SEGV, SYS.
-const FAULTS: [c_int; 7] = [4, 5, 6, 7, 8, 11, 31];
-const SIG_SETMASK: c_int = 2;
-const SIG_IGN: usize = 1;
-const WNOHANG: c_int = 1;
-const EACCES: c_int = 13;
-const ENOENT: c_int = 2;
-const ENOEXEC: c_int = 8;
 
 #[panic_handler]
 fn panic(_: &core::panic::PanicInfo) -> ! {
-    // SAFETY: ends the process.
-    unsafe { _exit(125) }
+    exit(125)
 }
 
 /// # Safety
-/// Called by the C library with its arguments.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn main(count: c_int, arguments: *const *const c_char) -> c_int {
+/// `stack` is as the kernel leaves it: the number of arguments, the arguments, and the environment. Both lists end with null.
+unsafe extern "C" fn main(stack: *mut usize) -> ! {
     unsafe {
+        let count = *stack;
         if count < 3 {
-            say(c"creel-init: usage: creel-init -- COMMAND [ARGUMENT...]\n".as_ptr());
-            return 125;
+            say(b"creel-init: usage: creel-init -- COMMAND [ARGUMENT...]\n");
+            exit(125);
         }
-        let (mut all, none) = (SignalSet([0; 128]), SignalSet([0; 128]));
-        sigfillset(&mut all);
-        for fault in FAULTS {
-            sigdelset(&mut all, fault);
+        let arguments = stack.add(1).cast::<Text>();
+        block(&AWAITED);
+        let child = call(CLONE, SIGCHLD, 0, 0, 0);
+        if child < 0 {
+            say(b"creel-init: cannot create a process\n");
+            exit(125);
         }
-        sigprocmask(SIG_SETMASK, &all, core::ptr::null_mut());
-        let child = fork();
-        match child {
-            -1 => {
-                say(c"creel-init: cannot create a process\n".as_ptr());
-                return 125;
-            }
-            0 => become_command(arguments.add(2), &none),
-            _ => {}
+        if child == 0 {
+            become_command(arguments.add(2), arguments.add(count + 1));
         }
-        // The terminal is handed over by a background process.
-        signal(SIGTTOU, SIG_IGN);
-        signal(SIGTTIN, SIG_IGN);
+        let awaited = AWAITED;
         loop {
-            match sigwaitinfo(&all, core::ptr::null_mut()) {
-                SIGCHLD => {
-                    if let Some(status) = reap(child) {
-                        return status;
-                    }
-                }
-                number if number > 0 => {
-                    kill(child, number);
-                }
-                _ => {}
+            let set = &raw const awaited as usize;
+            match usize::try_from(call(RT_SIGTIMEDWAIT, set, 0, 0, size_of::<u64>())) {
+                Ok(SIGCHLD) => reap(child),
+                Ok(signal) => drop(call(KILL, child as usize, signal, 0, 0)),
+                Err(_) => {}
             }
         }
     }
 }
 
 /// The command gets its own process group in the foreground, so that signals from the terminal reach it once.
-unsafe fn become_command(arguments: *const *const c_char, mask: &SignalSet) -> ! {
+unsafe fn become_command(arguments: *mut Text, environment: *const Text) -> ! {
     unsafe {
-        setpgid(0, 0);
-        tcsetpgrp(0, getpid());
-        sigprocmask(SIG_SETMASK, mask, core::ptr::null_mut());
-        execvp(*arguments, arguments);
-        let error = *__errno_location();
-        let (reason, status) = match error {
-            ENOENT => (c"executable file not found\n", 127),
-            EACCES => (c"permission denied\n", 126),
-            ENOEXEC => (c"exec format error\n", 126),
-            _ => (c"it cannot be executed\n", 126),
+        call(SETPGID, 0, 0, 0, 0);
+        let group = call(GETPID, 0, 0, 0, 0) as i32;
+        call(IOCTL, 0, TIOCSPGRP, &raw const group as usize, 0);
+        block(&0);
+        let (reason, status): (&[u8], _) = match search(arguments, environment) {
+            ENOENT => (b"executable file not found\n", 127),
+            EACCES => (b"permission denied\n", 126),
+            ENOEXEC => (b"exec format error\n", 126),
+            _ => (b"it cannot be executed\n", 126),
         };
-        say(c"creel-init: exec: ".as_ptr());
-        say(*arguments);
-        say(c": ".as_ptr());
-        say(reason.as_ptr());
-        _exit(status)
+        say(b"creel-init: exec: ");
+        say(bytes(*arguments));
+        say(b": ");
+        say(reason);
+        exit(status)
     }
 }
 
-/// Reaps all processes that have exited. Returns the command's exit code, if it has exited.
-unsafe fn reap(command: c_int) -> Option<c_int> {
-    let mut ended = None;
+/// Executes the command as `execvp` does: a name without a slash is looked for in `PATH`. Returns the error.
+unsafe fn search(arguments: *mut Text, environment: *const Text) -> isize {
+    unsafe {
+        let name = bytes(*arguments);
+        if name.is_empty() || name.iter().any(|byte| *byte == b'/') {
+            return execute(*arguments, arguments, environment);
+        }
+        let mut file = [MaybeUninit::<u8>::uninit(); PATH_MAX];
+        let mut error = ENOENT;
+        for directory in path_of(environment).split(|byte| *byte == b':') {
+            if directory.len() + name.len() + 2 > PATH_MAX {
+                continue;
+            }
+            // An empty directory is the current one.
+            let slash = (!directory.is_empty()).then_some(&b'/');
+            let parts = directory.iter().chain(slash).chain(name).chain(&[0]);
+            for (place, byte) in file.iter_mut().zip(parts) {
+                place.write(*byte);
+            }
+            match execute(file.as_ptr().cast(), arguments, environment) {
+                EACCES => error = EACCES,
+                ENOENT | ENOTDIR | ENODEV | ETIMEDOUT | ESTALE => {}
+                other => return other,
+            }
+        }
+        error
+    }
+}
+
+/// Executes a file, and one that the kernel does not know as a script of the shell. Returns the error.
+unsafe fn execute(file: Text, arguments: *mut Text, environment: *const Text) -> isize {
+    unsafe {
+        let execve = |file: Text, list: *mut Text| {
+            -call(EXECVE, file as usize, list as usize, environment as usize, 0)
+        };
+        let error = execve(file, arguments);
+        if error != ENOEXEC {
+            return error;
+        }
+        // The shell's name takes the place of `--`.
+        let (name, with_shell) = (arguments.replace(file), arguments.sub(1));
+        *with_shell = c"/bin/sh".as_ptr().cast();
+        let error = execve(*with_shell, with_shell);
+        *arguments = name;
+        error
+    }
+}
+
+unsafe fn path_of(mut environment: *const Text) -> &'static [u8] {
+    unsafe {
+        while !(*environment).is_null() {
+            if let [b'P', b'A', b'T', b'H', b'=', path @ ..] = bytes(*environment) {
+                return path;
+            }
+            environment = environment.add(1);
+        }
+        DEFAULT_PATH
+    }
+}
+
+/// Reaps all processes that have exited. If the command is among them, exits with its exit code.
+fn reap(command: isize) {
     loop {
-        let mut status = 0;
-        let pid = unsafe { waitpid(-1, &mut status, WNOHANG) };
+        let mut status: i32 = 0;
+        // SAFETY: the kernel writes one number.
+        let pid = unsafe { call(WAIT4, ANY_CHILD, &raw mut status as usize, WNOHANG, 0) };
         if pid <= 0 {
-            return ended;
+            return;
         }
         if pid == command {
-            let killed_by = status & 0x7f;
-            ended = Some(if killed_by == 0 {
-                status >> 8 & 0xff
-            } else {
-                128 + killed_by
-            });
+            match status & 0x7f {
+                0 => exit(status >> 8 & 0xff),
+                signal => exit(128 + signal),
+            }
         }
     }
 }
 
-unsafe fn say(text: *const c_char) {
-    unsafe { write(2, text.cast(), strlen(text)) };
+/// Blocks exactly these signals.
+fn block(signals: &u64) {
+    let set = core::ptr::from_ref(signals) as usize;
+    // SAFETY: the kernel reads a set of this size.
+    unsafe { call(RT_SIGPROCMASK, SIG_SETMASK, set, 0, size_of::<u64>()) };
+}
+
+unsafe fn bytes(text: Text) -> &'static [u8] {
+    unsafe {
+        let mut length = 0;
+        while *text.add(length) != 0 {
+            length += 1;
+        }
+        core::slice::from_raw_parts(text, length)
+    }
+}
+
+fn say(text: &[u8]) {
+    // SAFETY: the buffer has the length given.
+    unsafe { call(WRITE, 2, text.as_ptr() as usize, text.len(), 0) };
+}
+
+fn exit(status: i32) -> ! {
+    loop {
+        // SAFETY: ends the process.
+        unsafe { call(EXIT_GROUP, status as usize, 0, 0, 0) };
+    }
 }

@@ -27,3 +27,12 @@ pub fn install(data_root: &Path) -> Result<()> {
     fs::set_permissions(&begun, fs::Permissions::from_mode(0o755)).map_err(failed)?;
     fs::rename(&begun, &path).map_err(failed)
 }
+
+#[cfg(test)]
+mod tests {
+    /// The parts of glibc that a static program needs have over 600 KB, and their licence is the LGPL.
+    #[test]
+    fn the_program_has_no_c_library() {
+        assert!(super::PROGRAM.len() < 100_000, "{} bytes", super::PROGRAM.len());
+    }
+}

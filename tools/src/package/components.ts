@@ -1,6 +1,6 @@
 // The software of others that is in Creel's packages.
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { root } from "../root.ts";
 import { type Architecture, targetOf } from "./native-build.ts";
@@ -127,9 +127,6 @@ function runtimes(architecture: Architecture): Component[] {
   });
   const secondWord = (program: string, argument: string): string =>
     output(root, program, argument).split(/\s/)[1] ?? "";
-  const glibcFiles = ["/usr/share/doc/libc6/copyright", "/usr/share/common-licenses/LGPL-2.1"].filter(
-    existsSync,
-  );
   return [
     runtime("node", NODE_VERSION, "MIT", "Node.js contributors", [
       join(nodePackage(architecture), "LICENSE"),
@@ -140,14 +137,6 @@ function runtimes(architecture: Architecture): Component[] {
       "MIT OR Apache-2.0",
       "The Rust Project Developers",
       [],
-    ),
-    // The program of `run --init` is linked statically, as it runs in any image.
-    runtime(
-      "glibc",
-      secondWord("getconf", "GNU_LIBC_VERSION"),
-      "LGPL-2.1-or-later",
-      "Free Software Foundation, Inc.",
-      glibcFiles,
     ),
   ];
 }
