@@ -56,6 +56,47 @@ describe("less usual requests of Docker's client", function () {
     assert.equal(await run("start -a new"), "hello");
   });
 
+  it("copy into a working directory that is in a volume, and out of a mounted file, before the start", async () => {
+    writeFileSync(file("input"), "hello");
+    await run(`create --name inner -v work:/v -w /v/a/b -v ${file("input")}:/new/in busybox cat input`);
+    await run(`cp ${file("input")} inner:/v/a/b`);
+    await run(`cp inner:/new/in ${file("output")}`);
+    assert.equal(readFileSync(file("output"), "utf8"), "hello");
+    assert.equal(await run("start -a inner"), "hello");
+  });
+
+  it("refuse to copy over a file that is mounted into a container, running or not", async () => {
+    writeFileSync(file("bound"), "bound");
+    writeFileSync(file("other"), "other");
+    await run(`create --name mounts --stop-signal KILL -v ${file("bound")}:/bound:ro busybox sleep 1000`);
+    const refused = async (...paths: string[]): Promise<void> => {
+      for (const path of paths) {
+        const { stderr } = await cli.fails("cp", file("other"), `mounts:${path}`);
+        assert.ok(stderr.includes(`cannot replace ${path}, which is mounted`), stderr);
+      }
+    };
+    await refused("/bound");
+    for (const change of ["start", "stop"]) {
+      await run(`${change} mounts`);
+      await refused("/bound", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf");
+      await run(`cp ${file("other")} mounts:/etc/${change}`);
+    }
+  });
+
+  it("report the tags that import and commit give, and the labels of a loaded image", async () => {
+    const since = now();
+    const change = ["-c", "LABEL made=here"];
+    await cli.run(["import", ...change, "-", "flat"], { input: await tar([]) });
+    await cli.ok("commit", ...change, "ended", "committed:1");
+    await run(`save -o ${file("flat.tar")} flat`);
+    await run(`load -i ${file("flat.tar")}`);
+    const format = "{{.Action}}:{{.Actor.Attributes.name}}";
+    const events = await run(
+      `events --since ${since} --until ${now()} -f label=made=here --format ${format}`,
+    );
+    assert.match(events, /^tag:flat:latest\nimport:sha256:\w+\ntag:committed:1\nsave:.*\nload:/);
+  });
+
   it("replay all events, and filter them by an image's name and labels", async () => {
     const created = `--until ${now()} -f event=create -f type=container --format {{.Actor.Attributes.name}}`;
     assert.deepEqual(await lines(`events ${created} -f image=app`), ["derived"]);
@@ -112,6 +153,9 @@ describe("less usual requests of Docker's client", function () {
       lines(`run --mount src=parts,dst=/etc,volume-subpath=${subpath} busybox ls /etc`);
     assert.ok((await listed("empty")).includes("passwd"));
     assert.ok(!(await listed("used")).includes("passwd"));
+    // as with dockerd: the client takes any missing file for a missing command
+    const missing = await cli.fails("run", "--mount", "src=parts,dst=/p,volume-subpath=missing", "busybox");
+    assert.equal(missing.code, 127);
   });
 
   it("publish a port only once the container has a network that is not internal", async () => {
@@ -129,6 +173,15 @@ describe("less usual requests of Docker's client", function () {
     );
     assert.match(await run("run --network island busybox ip -4 -o address"), /\slan0\s/);
     assert.deepEqual(fixture.lab.exec("node1", "ip -4 -o address show island".split(" ")).stdout, "");
+  });
+
+  it("warn each container of a gateway mode that its network does not have", async () => {
+    const warnings = async (mode: string): Promise<string> => {
+      await run(`network create -o com.docker.network.bridge.gateway_mode_ipv4=${mode} ${mode}`);
+      return (await cli.run(["create", "--network", mode, "busybox"])).stderr;
+    };
+    assert.match(await warnings("routed"), /network routed: the option .*_ipv4=routed has no effect/);
+    assert.equal(await warnings("nat"), "");
   });
 
   /** Commands, separated by semicolons, and what the last one prints, or a pattern of its error. */

@@ -113,7 +113,7 @@ impl Builds {
             .map_err(image_error)?
             .to_string();
         for name in &request.names {
-            self.images.emit("tag", &id, name);
+            self.images.emit_tag(&id, name)?;
         }
         Ok(id)
     }

@@ -34,7 +34,7 @@ impl Images {
                 }
                 lines.extend(image.references.iter().map(|name| format!("Loaded image: {name}\n")));
                 let name = image.references.first().cloned().unwrap_or_else(|| id.clone());
-                images.events.emit("image", "load", &id, [("name".to_owned(), name)]);
+                images.emit("load", &id, &name);
                 done.ids.push(id);
                 done.refs.extend(image.references);
             }
@@ -82,7 +82,10 @@ impl Images {
                 .import(stream, &options, |_| {})
                 .map_err(image_error)?
                 .to_string();
-            images.emit("import", &id, reference.as_deref().unwrap_or(&id));
+            if let Some(name) = &reference {
+                images.emit_tag(&id, name)?;
+            }
+            images.emit("import", &id, &id);
             let done = ProgressDone {
                 ids: vec![id.clone()],
                 refs: reference.into_iter().collect(),

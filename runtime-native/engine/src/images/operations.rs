@@ -64,9 +64,15 @@ impl Images {
     pub fn tag(&self, source: &str, target: &str) -> Result<String> {
         self.store.tag(source, target).map_err(image_error)?;
         let id = self.find(source)?.id.to_string();
-        let name = Reference::parse(target).map_err(image_error)?.with_default_tag();
-        self.emit("tag", &id, &name.familiar());
+        self.emit_tag(&id, target)?;
         Ok(id)
+    }
+
+    /// Reports that an image has got a name.
+    pub(crate) fn emit_tag(&self, id: &str, name: &str) -> Result<()> {
+        let name = Reference::parse(name).map_err(image_error)?.with_default_tag();
+        self.emit("tag", id, &name.familiar());
+        Ok(())
     }
 
     /// Removes a name of an image, and the image with its last name.

@@ -169,6 +169,9 @@ impl Unpacker {
         if self.placement.keep_kind {
             self.root.check_kind(&parent, &name, kind.is_dir())?;
         }
+        if !layer {
+            self.root.check_not_mounted(&parent, &path, kind.is_dir())?;
+        }
         self.root.take_room(&meta)?;
         if !layer && is_file(kind) {
             self.root.replace_file(&parent, &name, &mut meta, data)?;

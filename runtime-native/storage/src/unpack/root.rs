@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Gid, Mode, OFlags, ResolveFlags, Timespec, Timestamps, Uid, XattrFlags,
+    AtFlags, CWD, FileType, Gid, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags, Timespec,
+    Timestamps, Uid, XattrFlags,
 };
 use rustix::io::Errno;
 
@@ -196,6 +197,24 @@ impl Root {
         let name = name.to_string_lossy();
         let text = format!("cannot overwrite {old} \"{name}\" with {new} \"{name}\"");
         Err(StorageError::new(ErrorKind::InvalidArgument, text))
+    }
+
+    /// Returns an error if the entry at `path` would replace a mount. The kernel refuses that only for this thread's mounts,
+    /// and takes those of a running container away.
+    pub(super) fn check_not_mounted(&self, parent: &OwnedFd, path: &Path, is_directory: bool) -> Result<()> {
+        let name = path.file_name().unwrap_or_default();
+        let Ok(stat) = rustix::fs::statx(parent, name, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::TYPE) else {
+            return Ok(());
+        };
+        let stays = is_directory && FileType::from_raw_mode(stat.stx_mode.into()) == FileType::Directory;
+        if stays || !stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT) {
+            return Ok(());
+        }
+        let text = format!(
+            "cannot replace /{}, which is mounted into the container: device or resource busy",
+            path.display()
+        );
+        Err(StorageError::new(ErrorKind::InUse, text))
     }
 
     pub(super) fn make_directory(&self, parent: &OwnedFd, name: &OsStr, opaque: bool) -> Result<()> {

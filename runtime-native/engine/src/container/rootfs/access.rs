@@ -9,7 +9,7 @@ use creel_runtime::cgroup::Cgroup;
 use creel_runtime::rootfs::{create_dir_all, open_in_root};
 use creel_runtime::spec::MountInput;
 use creel_runtime::user_namespace::IdMap;
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{FileType, Mode, OFlags};
 use rustix::mount::{MountFlags, MountPropagationFlags};
 
 use crate::container::Container;
@@ -24,20 +24,12 @@ use crate::error::{EngineError, Result};
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 
-/// What is done with a container's files.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Read,
-    Write,
-}
-
 impl Containers {
     /// Runs `work` on a container's root as its processes see it. If none runs, the volumes are mounted for this, and the
     /// container cannot be started until `work` is done. Blocks.
     pub(crate) fn with_container_root<T: Send>(
         &self,
         container: &Container,
-        purpose: Purpose,
         work: impl FnOnce(&OwnedFd, Option<&IdMap>) -> Result<T> + Send,
     ) -> Result<T> {
         if let Some(root) = self.running_root(container)? {
@@ -54,20 +46,21 @@ impl Containers {
         let done = acquired.and_then(|()| {
             let subpaths = self.pin_sources(container)?;
             let mut mounts = mounts::mount_inputs(&definition, &self.volumes, &subpaths)?;
-            // As of the last run. An archive could not replace them while they are mounted.
-            if purpose == Purpose::Read {
-                let etc = etc_mounts(&definition, &container.dir, &container.dir);
-                mounts.extend(etc.into_iter().filter(|mount| mount.source.exists()));
-            }
+            // As of the last run. Before the first one, the image's files are seen, as with dockerd.
+            let etc = etc_mounts(&definition, &container.dir, &container.dir);
+            mounts.extend(etc.into_iter().filter(|mount| mount.source.exists()));
             self.with_rootfs_locked(container, |rootfs| {
-                let working_dir = Path::new(&definition.merged.working_dir);
-                if container.status() == Status::Created && working_dir.has_root() {
-                    // The start does the same, and reports a failure.
-                    let _ = create_dir_all(rootfs, working_dir, 0o755);
-                }
                 // The mounts belong to this thread and disappear with it.
                 std::thread::scope(|scope| {
-                    let thread = scope.spawn(|| work(&stopped_root(rootfs, &mounts)?, None));
+                    let thread = scope.spawn(|| {
+                        let root = stopped_root(rootfs, &mounts)?;
+                        let working_dir = Path::new(&definition.merged.working_dir);
+                        if container.status() == Status::Created && working_dir.has_root() {
+                            // It may be in a volume. The start does the same, and reports a failure.
+                            let _ = create_dir_all(rootfs, working_dir, 0o755);
+                        }
+                        work(&root, None)
+                    });
                     let ended = |_| {
                         Err(EngineError::internal(
                             "the thread that accesses the container's files failed",
@@ -174,8 +167,11 @@ fn stopped_root(rootfs: &Path, mounts: &[MountInput]) -> Result<OwnedFd> {
                 create_dir_all(rootfs, &mount.destination, 0o755).map_err(failed)?;
                 open_in_root(&root, &mount.destination, libc::O_PATH).map_err(failed)?
             }
-            // The first start creates the mount point of a file.
-            Err(_) => continue,
+            Err(_) => match create_file(rootfs, &root, &mount.destination) {
+                Ok(target) => target,
+                // The start reports this.
+                Err(_) => continue,
+            },
         };
         rustix::mount::mount_bind_recursive(&mount.source, descriptor(&target))
             .map_err(|e| failed(e.into()))?;
@@ -186,6 +182,20 @@ fn stopped_root(rootfs: &Path, mounts: &[MountInput]) -> Result<OwnedFd> {
         }
     }
     Ok(root.into())
+}
+
+/// Creates the mount point of a file, as the first start would.
+fn create_file(rootfs: &Path, root: &File, path: &Path) -> std::io::Result<File> {
+    let parent = path.parent().unwrap_or(path);
+    create_dir_all(rootfs, parent, 0o755)?;
+    rustix::fs::mknodat(
+        open_in_root(root, parent, libc::O_PATH)?,
+        path.file_name().unwrap_or_default(),
+        FileType::RegularFile,
+        Mode::from_raw_mode(0o644),
+        0,
+    )?;
+    open_in_root(root, path, libc::O_PATH)
 }
 
 fn descriptor(file: &File) -> PathBuf {

@@ -17,7 +17,6 @@ use creel_runtime::user_namespace::{IdMap, as_root_of};
 use creel_storage::{Owners, Placement, of_the_kernel, place, write_archive};
 use rustix::fs::{AtFlags, FileType, Stat};
 
-use super::access::Purpose;
 use crate::blocking::blocking;
 use crate::container::Container;
 use crate::container::Containers;
@@ -46,7 +45,7 @@ impl Containers {
         let container = self.index.find(&request.id)?;
         let containers = self.clone();
         blocking(move || {
-            containers.with_container_root(&container, Purpose::Read, |root, _| {
+            containers.with_container_root(&container, |root, _| {
                 let found = find(root, &request)?;
                 describe(&found, &request.path)
             })
@@ -58,7 +57,7 @@ impl Containers {
     pub fn read_archive(self: &Arc<Self>, request: PathRef) -> Result<ProgressStream> {
         let container = self.index.find(&request.id)?;
         self.stream_sockets.transfer(self, move |containers, stream, _| {
-            containers.with_container_root(&container, Purpose::Read, |root, ids| {
+            containers.with_container_root(&container, |root, ids| {
                 let found = find(root, &request)?;
                 send(stream, |out| {
                     write_archive(
@@ -80,7 +79,7 @@ impl Containers {
         let container = self.index.find(&request.id)?;
         self.stream_sockets.transfer(self, move |containers, stream, _| {
             set_timeouts(&stream)?;
-            containers.with_container_root(&container, Purpose::Write, |root, ids| {
+            containers.with_container_root(&container, |root, ids| {
                 let mut placement = placement(root, &container, &request)?;
                 placement.owners = ids
                     .cloned()

@@ -141,6 +141,9 @@ impl Containers {
             )
             .map_err(image_error)?
             .to_string();
+        if let Some(name) = &reference {
+            self.images.emit_tag(&id, name)?;
+        }
         let mut attributes = vec![
             ("comment".to_owned(), request.message.clone()),
             ("imageID".to_owned(), id.clone()),
