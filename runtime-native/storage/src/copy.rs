@@ -58,7 +58,7 @@ pub fn xattrs(path: &Path, follow: bool) -> rustix::io::Result<Vec<(Vec<u8>, Vec
 
 /// [`xattrs`] of an open file. Most have none, which the descriptor tells without the lookup of a path in /proc.
 pub fn file_xattrs(file: impl AsFd) -> rustix::io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
-    match rustix::fs::flistxattr(&file, &mut [0u8; 0]) {
+    match rustix::fs::flistxattr_query(&file) {
         Ok(0) => Ok(Vec::new()),
         _ => xattrs(&magic_path(file.as_fd()), true),
     }
