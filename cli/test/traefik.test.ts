@@ -1,16 +1,19 @@
 import assert from "node:assert/strict";
+import type { Service } from "../src/compose/model.ts";
 import { convertServices } from "../src/traefik/convert.ts";
 import { flatten } from "../src/traefik/settings.ts";
 
-/** The routes for labels without `traefik.`; `R.`, `M.` and `S.` stand for the routers, middlewares and services of HTTP. */
-function convert(lines: string[], elsewhere: object = {}) {
+/** A service with labels without `traefik.`; `R.`, `M.` and `S.` stand for the routers, middlewares and services of HTTP. */
+function service(lines: string[]): Service {
   const long = { R: "routers", M: "middlewares", S: "services" };
   const labels = lines.map((line) =>
     `traefik.${line.replace(/^([RMS])\./, (_, letter) => `http.${long[letter as "R"]}.`)}`.split(/=(.*)/s),
   );
-  return (
-    convertServices({ web: { labels: Object.fromEntries(labels) } }, flatten(elsewhere))[0]?.routes ?? []
-  );
+  return { labels: Object.fromEntries(labels) };
+}
+
+function convert(lines: string[], elsewhere: object = {}) {
+  return convertServices({ web: service(lines) }, flatten(elsewhere))[0]?.routes ?? [];
 }
 
 function labelsOf(lines: string[], elsewhere?: object): Record<string, string> {
@@ -29,6 +32,15 @@ const using = (...options: string[]) => [
   "R.a.middlewares=m@docker",
   ...options.map((it) => `M.m.${it}`),
 ];
+
+const chain = (...options: string[]) => [
+  "R.a.rule=Host(`a.example`) && PathPrefix(`/x`)",
+  `R.a.middlewares=${options.map((_, i) => `m${i}`)}`,
+  ...options.flatMap((each, i) => each.split(" ").map((it) => `M.m${i}.${it}`)),
+];
+const SSO = "forwardauth.address=http://auth/ forwardauth.authResponseHeaders=Remote-User,Authorization";
+const PASSWORD = "basicauth.users=ann:$2y$x";
+const sets = (field: string) => `headers.customRequestHeaders.${field}`;
 
 describe("Traefik's labels", () => {
   const translated: [string, string[], Record<string, string>][] = [
@@ -93,18 +105,63 @@ describe("Traefik's labels", () => {
     ["users", using("basicauth.users=ann:$apr1$x"), { hosts: "a.example", "basic-auth": "m-users" }],
     [
       "version 1",
-      [
-        "frontend.rule=Host:a.example;PathPrefixStrip:/x",
-        "port=80",
-        "frontend.auth.forward.address=http://auth:4181",
-      ],
+      ["frontend.rule=Host:a.example;PathPrefixStrip:/x", "port=80", "frontend.whiteList.sourceRange=::1"],
       {
         hosts: "a.example",
         paths: "/x",
         port: "80",
         "strip-path": "true",
-        "forward-auth": "http://auth:4181",
+        allow: "::1",
       },
+    ],
+    [
+      "a segment of version 1, which inherits",
+      ["frontend.auth.forward.address=http://auth:4181", "one.frontend.rule=Host:a.example", "one.port=80"],
+      { hosts: "a.example", port: "80", "forward-auth": "http://auth:4181" },
+    ],
+    [
+      "fields around a sign-in that they do not touch",
+      chain(sets("X-Forwarded-Proto=https"), "forwardauth.address=http://auth/", sets("X-A=b")),
+      {
+        hosts: "a.example",
+        paths: "/x",
+        "request-header.X-Forwarded-Proto": "https",
+        "forward-auth": "http://auth/",
+        "request-header.X-A": "b",
+      },
+    ],
+    [
+      "a password that tasks must not get",
+      using(PASSWORD, "basicauth.removeHeader=true"),
+      { hosts: "a.example", "basic-auth": "m-users", "request-header.Authorization": "" },
+    ],
+    [
+      "a field of answers, which the first middleware sets last",
+      chain("headers.frameDeny=true", "headers.customFrameOptionsValue=ALLOWALL"),
+      { hosts: "a.example", paths: "/x", "response-header.X-Frame-Options": "DENY" },
+    ],
+    [
+      "a router that only leads to HTTPS, for more than HTTPS serves",
+      [
+        ...chain(PASSWORD),
+        "R.a.tls=true",
+        "R.b.rule=Host(`a.example`)",
+        "R.b.entrypoints=web",
+        "R.b.middlewares=s",
+        "M.s.redirectscheme.scheme=https",
+      ],
+      { hosts: "a.example", paths: "/x", "basic-auth": "m0-users" },
+    ],
+    [
+      "no service behind a redirect of all",
+      [
+        ...using(
+          "redirectregex.regex=^https?://a.example/(.*)",
+          "redirectregex.replacement=https://b.example/",
+        ),
+        "R.a.service=noop@internal",
+      ],
+      { hosts: "a.example", redirects: "^https?://a.example/(.*) https://b.example/ 307" },
     ],
     ["a service that is turned off", [SITE, "enable=false"], {}],
   ];
@@ -138,6 +195,31 @@ describe("Traefik's labels", () => {
     [["R.a.rule=Host(`a.example`) && Header(`X-Key`, `1`)"], /the rule/],
     [["tcp.routers.a.rule=HostSNI(`*`)"], /publish the TCP port/],
     [["frontend.rule=Host:a.example", "frontend.auth.digest.users=x"], /nothing like auth/],
+    [chain(sets("X-Role="), SSO), /X-Role before forward-auth/],
+    [chain(sets("Authorization=Basic"), PASSWORD), /Authorization before basic-auth/],
+    [chain(SSO, sets("remote-user=")), /forward-auth-headers before request-header.remote-user/],
+    [chain(SSO, PASSWORD), /forward-auth-headers before basic-auth/],
+    [chain("stripprefix.prefixes=/x", SSO), /strip-path before forward-auth/],
+    [
+      chain(
+        "stripprefix.prefixes=/x",
+        "redirectregex.regex=^https://a.example/admin redirectregex.replacement=/",
+      ),
+      /strip-path before redirects/,
+    ],
+    [
+      [
+        "frontend.rule=Host:a.example",
+        "frontend.auth.forward.address=http://auth/",
+        "frontend.headers.customRequestHeaders=X-A:b",
+      ],
+      /X-A before forward-auth/,
+    ],
+    [chain("stripprefix.prefixes=/x/y,/x"), /another prefix/],
+    [using("ratelimit.average=3", "ratelimit.period=24h"), /less than one request an hour/],
+    [[SITE, "R.a.service=noop@internal"], /keeps requests from the service/],
+    [[...using("redirectscheme.scheme=https"), "R.a.entrypoints=web"], /only leads to HTTPS/],
+    [[SITE, "M.sso.compress=true", "R.a.middlewares=sso@file"], /sso@file is defined elsewhere/],
   ];
   for (const [lines, cause] of refused)
     it(`are named where they cannot be translated: ${lines.at(-1)}`, () =>
@@ -149,7 +231,7 @@ describe("Traefik's labels", () => {
     const missing = (...lines: string[]) => convert([...guarded, ...lines]).flatMap((it) => it.missing);
     assert.deepEqual(missing(api, "R.a.priority=100"), [
       "it could get the requests of router api",
-      "it would get requests that Traefik gives to the guarded router a",
+      "it would get requests such as a.example/api, which Traefik gives to the guarded router a",
     ]);
     assert.deepEqual(missing(api), []);
     assert.deepEqual(missing(api, "R.a.priority=100", "R.api.middlewares=m"), []);
@@ -165,5 +247,104 @@ describe("Traefik's labels", () => {
     ]);
     assert.deepEqual(routes[0]!.missing, ["it could get the requests of router admin"]);
     assert.deepEqual(routes[1]!.missing, []);
+  });
+
+  const guarded = (rule: string, ...more: string[]) => [`R.g.rule=${rule}`, "R.g.middlewares=m", ...more];
+  const ADMIN = "Host(`a.example`) && PathPrefix(`/admin`)";
+  const SUBDOMAINS = "HostRegexp(`^.+\\.example$`)";
+  const besideOpen: [string, string[], RegExp][] = [
+    ["a prefix that is no whole segment", [SITE, ...guarded(ADMIN, `M.m.${PASSWORD}`)], /a.example\/admin2/],
+    ["a limit", [SITE, ...guarded(ADMIN, "M.m.ratelimit.average=1")], /a.example\/admin2/],
+    [
+      "a redirect",
+      [
+        SITE,
+        ...guarded(
+          ADMIN,
+          "M.m.redirectregex.regex=^https://.*",
+          "M.m.redirectregex.replacement=https://b.example/",
+        ),
+      ],
+      /admin2/,
+    ],
+    [
+      "a longer name",
+      [
+        "R.a.rule=Host(`a.example`) && PathPrefix(`/admin-api`)",
+        ...guarded(ADMIN, "R.g.priority=99", `M.m.${PASSWORD}`),
+      ],
+      /admin-api/,
+    ],
+    [
+      "an open prefix with a slash",
+      [
+        "R.a.rule=Host(`a.example`) && PathPrefix(`/open/`)",
+        ...guarded("Host(`a.example`)", `M.m.${PASSWORD}`),
+      ],
+      /a.example\/open,/,
+    ],
+    [
+      "deeper subdomains",
+      ["R.a.rule=PathPrefix(`/`)", ...guarded(SUBDOMAINS, `M.m.${PASSWORD}`)],
+      /a.b.example/,
+    ],
+    [
+      "a narrow pattern",
+      ["R.a.rule=HostRegexp(`^[0-9]+\\.example$`)", ...guarded("PathPrefix(`/`)", `M.m.${PASSWORD}`)],
+      /a.example/,
+    ],
+    ["an unknown guard of a wildcard", [SITE, ...guarded(SUBDOMAINS)], /requests of router g/],
+    [
+      "a rule that also has other hosts",
+      [SITE, ...guarded("Host(`b.example`) || Path(`/admin`)")],
+      /router g/,
+    ],
+    ["a negated host", [SITE, ...guarded("!Host(`b.example`)")], /router g/],
+    [
+      "a guard that is held back itself",
+      [
+        "R.a.rule=HostRegexp(`^.+\\.example$`)",
+        "R.x.rule=Host(`b.test`) && Path(`/x`)",
+        ...guarded("Host(`b.test`, `b.example`, `and.another.test`)", `M.m.${PASSWORD}`),
+      ],
+      /requests of router g/,
+    ],
+  ];
+  for (const [what, lines, cause] of besideOpen)
+    it(`give no open route that gets what a guard had: ${what}`, () =>
+      assert.match(convert(lines)[0]!.missing.join(), cause));
+
+  it("give an open route beside a guarded prefix that ends with a slash", () => {
+    const lines = [SITE, ...guarded("Host(`a.example`) && PathPrefix(`/admin/`)", `M.m.${PASSWORD}`)];
+    assert.equal(labelsOf(lines)["g.paths"], "/admin/");
+  });
+
+  it("heed what the file says of Traefik itself", () => {
+    const missing = (traefik: Service) =>
+      convertServices(
+        { web: service([SITE]), traefik: { ...traefik, image: "traefik:v3" } },
+        [],
+      )[0]!.routes[0]!.missing.join();
+    assert.match(missing({ command: ["--entryPoints.websecure.http.middlewares=sso@file"] }), /sso@file/);
+    assert.match(
+      missing({ environment: { TRAEFIK_PROVIDERS_DOCKER_EXPOSEDBYDEFAULT: "false" } }),
+      /traefik.enable/,
+    );
+    assert.match(missing(service(guarded(ADMIN, "R.g.service=web@docker"))), /requests of router g/);
+    assert.equal(missing(service(guarded(ADMIN, "R.g.service=api@internal"))), "");
+  });
+
+  it("get a note for what is dropped without harm", () => {
+    const lines = chain(
+      `${PASSWORD} basicauth.realm=x`,
+      "ratelimit.average=5 ratelimit.burst=2",
+      "redirectregex.regex=^https://a redirectregex.replacement=/",
+    );
+    const notes = convertServices(
+      { web: service([...lines, "S.s.loadbalancer.sticky.cookie.name=s"]) },
+      [],
+    )[0]!.notes;
+    for (const note of [/realm/, /burst/, /redirects come before/, /sticky.cookie.name/, /whole segments/])
+      assert.match(notes.join("\n"), note);
   });
 });

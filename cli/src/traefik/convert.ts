@@ -1,24 +1,15 @@
 // Creel's labels for the Traefik routers of a stack's services.
 import { isDeepStrictEqual } from "node:util";
-import { ANY_HOST, ROUTE_LABEL, routesOf } from "@creel/shared/route-labels";
+import { ROUTE_LABEL, routesOf } from "@creel/shared/route-labels";
 import type { Service } from "../compose/model.ts";
-import { labelsOf, middlewareLabels, type RouteLabels } from "./middlewares.ts";
-import { holdBackNeighbours, holdBackOutranked, type Rank } from "./overlaps.ts";
-import { type Match, matchesOf, Untranslatable } from "./rule.ts";
-import { fromVersion1, listOf, Settings } from "./settings.ts";
+import { labelsOf, middlewareLabels, type RouteLabels, redirectsUrl } from "./middlewares.ts";
+import { append } from "./order.ts";
+import { type Draft, holdBackNeighbours, holdBackOutranked, shareHost } from "./overlaps.ts";
+import { hostsOf, type Match, matchesOf, possibleHosts, Untranslatable } from "./rule.ts";
+import { fromVersion1, Settings } from "./settings.ts";
 
-/** One route, or one router of which none could be made. */
-export interface ConvertedRoute {
-  router: string;
-  /** In lower case; of a rule that cannot be read, all that it names. */
-  hosts: string[];
-  /** With their whole keys. */
-  labels: Record<string, string>;
-  /** What could not be translated. Then the labels must not be used as they are: what is missing may be the authentication. */
-  missing: string[];
-  /** Only if its rule can be read. */
-  rank?: Rank;
-}
+/** One route, or one router of which none could be made. Its labels have their whole keys. */
+export type ConvertedRoute = Pick<Draft, "router" | "labels" | "missing">;
 
 export interface ConvertedService {
   key: string;
@@ -27,21 +18,24 @@ export interface ConvertedService {
   notes: string[];
 }
 
-/** A route before it has a name. */
-interface Draft extends ConvertedRoute {
-  /** The router is reached only by HTTP. */
-  isPlain: boolean;
-}
-
 type Services = Record<string, Service>;
+
+/** What the routers of all services share. */
+interface Surroundings {
+  services: Services;
+  /** Of Traefik itself, as far as its command and environment tell. */
+  settings: Settings;
+  /** The middlewares that the services do not define themselves. */
+  elsewhere: Settings;
+}
 
 const PLAIN_ENTRY_POINT = /^(web|http|insecure|web-?insecure)$/i;
 const SECURE_ENTRY_POINT = /^(web-?secured?|https|secure)$/i;
 const ROUTER_KEYS =
   /^(rule|rulesyntax|entrypoints|middlewares|service|priority|tls|tls\.(certresolver|domains.*)|observability\..*)$/i;
 const SERVICE_KEYS = /^loadbalancer\.(server\.(port|scheme)|sticky.*|passhostheader|healthcheck\..*|swarm)$/i;
-/** Of several middlewares, one may repeat these, and a later one may change them. */
-const REPLACEABLE = /^(request-header\.|response-header\.|hsts$|compress$|https$)/;
+/** Those of the two lists that get a note. */
+const DROPPED_KEYS = /^(tls\.domains|observability|loadbalancer\.sticky\.cookie\.)/i;
 const MAX_MIDDLEWARES = 100;
 
 export const isTraefik = (image: string | undefined): boolean => /(^|\/)traefik(:|@|$)/.test(image ?? "");
@@ -49,7 +43,7 @@ export const isTraefik = (image: string | undefined): boolean => /(^|\/)traefik(
 /** A service's labels for Traefik, without `traefik.`, in the form of its versions 2 and 3. */
 export function traefikLabels({ labels, deploy }: Service): Settings {
   const all = new Settings(Object.entries({ ...labels, ...deploy?.labels })).at("traefik");
-  if (/^(false|0)$/i.test(all.get("enable") ?? "")) return new Settings();
+  if (all.isFalse("enable")) return new Settings();
   return all.names().some((name) => ["http", "tcp", "udp"].includes(name)) ? all : fromVersion1(all);
 }
 
@@ -60,38 +54,79 @@ export function middlewaresOf(services: Service[]): [string, string][] {
 
 /** `elsewhere`: middlewares that the services do not define themselves. */
 export function convertServices(services: Services, elsewhere: [string, string][]): ConvertedService[] {
-  const shared = [...elsewhere, ...middlewaresOf(Object.values(services))];
-  const converted = Object.entries(services).flatMap(([key, service]): ConvertedService[] => {
+  const surroundings = { services, settings: traefikSettings(services), elsewhere: new Settings(elsewhere) };
+  const shared = middlewaresOf(Object.values(services));
+  const converted = Object.entries(services).flatMap(([key, service]) => {
     const labels = traefikLabels(service);
     if (labels.names().length === 0) return [];
-    if (isTraefik(service.image)) return [{ key, routes: [], notes: [traefikNote(service)] }];
     const notes = new Set<string>();
     const middlewares = new Settings([...shared, ...middlewaresOf([service])]);
-    const converter = new Converter(services, labels, middlewares, notes);
-    const routers = labels.at("http.routers").names();
-    const drafts = withoutPlainTwins(routers.flatMap((router) => converter.routesOf(router)));
-    const routes = [...named(drafts), ...others(labels)];
-    return routes.length === 0 ? [] : [{ key, routes, notes: [...notes] }];
+    const converter = new Converter(surroundings, labels, middlewares, notes);
+    const draftsOf = (routers: string[]) =>
+      withoutPlainTwins(routers.flatMap((it) => converter.routesOf(it)));
+    if (isTraefik(service.image))
+      return [
+        { key, drafts: draftsOf(forOthers(labels)).map(ofTraefik), notes: new Set([traefikNote(labels)]) },
+      ];
+    return [{ key, drafts: [...draftsOf(labels.at("http.routers").names()), ...others(labels)], notes }];
   });
-  const all = converted.flatMap(({ routes }) => routes);
+  const secure = converted.flatMap(({ drafts }) => drafts.filter(({ isPlain }) => !isPlain));
+  const named = converted.map(({ key, drafts, notes }) => {
+    const kept = withoutRedirectors(drafts, secure, notes);
+    return { key, drafts: kept, routes: withNames(kept), notes: [...notes] };
+  });
+  // a route has the same list of what is missing as its draft
+  const all = named.flatMap(({ drafts }) => drafts);
   holdBackOutranked(all);
   holdBackNeighbours(all);
-  return converted;
+  return named.filter(({ routes, notes }) => routes.length + notes.length > 0);
 }
 
-function traefikNote(service: Service): string {
-  const routers = traefikLabels(service).at("http.routers").names();
+function traefikSettings(services: Services): Settings {
+  const entries = Object.values(services)
+    .filter(({ image }) => isTraefik(image))
+    .flatMap(({ command = [], environment = {} }) => [
+      ...Object.entries(environment).map(
+        ([name, value]) => `--${name.replace(/^TRAEFIK_/, "").replaceAll("_", ".")}=${value ?? ""}`,
+      ),
+      ...command.map((word, i) => (word.includes("=") ? word : `${word}=${command[i + 1]}`)),
+    ]);
+  return new Settings(entries.map((it) => [it.slice(2, it.indexOf("=")), it.slice(it.indexOf("=") + 1)]));
+}
+
+/** Those of Traefik's own routers that may guard another service. */
+function forOthers(labels: Settings): string[] {
+  return labels
+    .at("http.routers")
+    .names()
+    .filter((router) => {
+      const service = labels.get(`http.routers.${router}.service`) ?? "";
+      const isOwn = labels.at("http.services").names().includes(service.replace(/@.*/, "").toLowerCase());
+      return service === "noop@internal" || !(service === "" || isOwn || service.endsWith("@internal"));
+    });
+}
+
+function ofTraefik(draft: Draft): Draft {
+  const isHarmless = draft.missing.length === 0 && draft.isPlain && leadsToHttps(draft);
+  return isHarmless
+    ? draft
+    : { ...draft, missing: ["it is among Traefik's own labels: move it to the service that it is for"] };
+}
+
+function traefikNote(labels: Settings): string {
+  const routers = labels.at("http.routers").names();
   const own = routers.length > 0 ? `; its own routers (${routers.join(", ")}) are not translated` : "";
   return `this is Traefik: remove it once the other services have their labels${own}`;
 }
 
 /** What is no HTTP router, or lacks one. */
-function others(labels: Settings): ConvertedRoute[] {
-  const lacking = (router: string, missing: string): ConvertedRoute => ({
+function others(labels: Settings): Draft[] {
+  const lacking = (router: string, missing: string): Draft => ({
     router,
     hosts: [],
     labels: {},
     missing: [missing],
+    isPlain: false,
   });
   const hasDefaultRule =
     labels.at("http.routers").names().length === 0 && labels.at("http.services").names().length > 0;
@@ -120,14 +155,40 @@ function withoutPlainTwins(drafts: Draft[]): Draft[] {
       const { https, ...labels } = draft.labels;
       const plain = draft.isPlain ? draft : drafts.find((each) => isTwin(each, draft));
       const servesHttp = plain?.missing.length === 0 && isDeepStrictEqual(plain.labels, labels);
+      if (draft.isPlain && leadsToHttps(draft)) return draft;
       return { ...draft, labels: { ...labels, ...(servesHttp && !https && { https: "optional" }) } };
     });
 }
 
+function leadsToHttps({ labels, hosts }: Draft): boolean {
+  return (
+    labels.https === "redirect" ||
+    (redirectsAll(labels, hosts, "http") && !redirectsAll(labels, hosts, "https"))
+  );
+}
+
+function redirectsAll(labels: RouteLabels, hosts: string[], scheme: string): boolean {
+  const paths = (labels.paths?.split(",") ?? [""]).flatMap((path) => [path || "/", `${path}/a/b?c`]);
+  return hosts.every((host) =>
+    paths.every((path) => redirectsUrl(labels, `${scheme}://${host.replace("*", "a")}${path}`)),
+  );
+}
+
+/** Every route leads HTTP to HTTPS. One for a router that does nothing else would open the service by HTTPS, past its guards. */
+function withoutRedirectors(drafts: Draft[], secure: Draft[], notes: Set<string>): Draft[] {
+  return drafts.filter((draft) => {
+    if (!draft.isPlain || !leadsToHttps(draft)) return true;
+    const isNeeded = !secure.some((other) => shareHost(draft, other)) && draft.labels.hosts !== "*";
+    if (isNeeded) draft.missing.push("it only leads to HTTPS, for which its host has no router");
+    else notes.add(`the router ${draft.router} is dropped: every route leads HTTP to HTTPS`);
+    return isNeeded;
+  });
+}
+
 /** Gives further routes a name, and checks the labels as the managers will. */
-function named(drafts: Draft[]): ConvertedRoute[] {
+function withNames(drafts: Draft[]): ConvertedRoute[] {
   const accepted: Record<string, string> = {};
-  return drafts.map(({ router, hosts, labels: plain, missing, rank }, i) => {
+  return drafts.map(({ router, labels: plain, missing }, i) => {
     const nth = drafts.slice(0, i + 1).filter((each) => each.router === router).length;
     const name = i === 0 ? "" : `${router.replace(/[^\w-]/g, "-")}${nth > 1 ? `-${nth}` : ""}.`;
     const labels = Object.fromEntries(
@@ -136,22 +197,22 @@ function named(drafts: Draft[]): ConvertedRoute[] {
     try {
       routesOf({ labels: { ...accepted, ...labels } });
     } catch (error) {
-      return { router, hosts, rank, labels, missing: [...missing, (error as Error).message] };
+      missing.push((error as Error).message);
     }
     if (missing.length === 0) Object.assign(accepted, labels);
-    return { router, hosts, rank, labels, missing };
+    return { router, labels, missing };
   });
 }
 
 /** Translates the routers of one service. */
 class Converter {
-  readonly #services: Services;
+  readonly #around: Surroundings;
   readonly #labels: Settings;
   readonly #middlewares: Settings;
   readonly #notes: Set<string>;
 
-  constructor(services: Services, labels: Settings, middlewares: Settings, notes: Set<string>) {
-    this.#services = services;
+  constructor(around: Surroundings, labels: Settings, middlewares: Settings, notes: Set<string>) {
+    this.#around = around;
     this.#labels = labels;
     this.#middlewares = middlewares;
     this.#notes = notes;
@@ -170,30 +231,53 @@ class Converter {
     for (const [key] of settings.entries()) if (!ROUTER_KEYS.test(key)) missing.push(`its setting ${key}`);
     if (settings.get("priority") !== undefined)
       this.#notes.add(`the priority of ${router} is dropped: an exact host and the longest path win`);
-    const hasTls = settings.isTrue("tls") || settings.at("tls").names().length > 0;
+    this.#noteDropped(settings, `the router ${router}`);
+    const isHidden = ["docker", "swarm"].some((it) =>
+      this.#around.settings.isFalse(`providers.${it}.exposedbydefault`),
+    );
+    if (isHidden && !this.#labels.isTrue("enable"))
+      missing.push("Traefik does not serve it, as the service lacks the label traefik.enable");
     const isPlain =
-      !hasTls && entryPoints.length > 0 && entryPoints.every((it) => PLAIN_ENTRY_POINT.test(it));
-    if (matches.length === 0) return [{ router, hosts: hostsIn(rule), labels: {}, missing, isPlain }];
+      !hasTls(settings) && entryPoints.length > 0 && entryPoints.every((it) => PLAIN_ENTRY_POINT.test(it));
+    const hosts = rule === undefined ? [] : possibleHosts(rule.toLowerCase());
+    if (matches.length === 0) return [{ router, hosts, labels: {}, missing, isPlain }];
     const backend = attempt(missing, "", () => this.#backendOf(settings.get("service")));
+    const routers = this.#labels.at("http.routers");
+    const leavesTlsToOthers =
+      !hasTls(settings) && entryPoints.length === 0 && routers.names().some((it) => hasTls(routers.at(it)));
     return matches.map((match) => {
-      const labels = { ...matchLabels(match), ...backend };
-      const draft = {
+      const draft: Draft = {
         router,
-        hosts: listOf(labels.hosts?.toLowerCase() ?? ""),
-        labels,
+        hosts: hostsOf(match).map((host) => host.toLowerCase()),
+        labels: { ...matchLabels(match), ...backend },
         missing: [...missing],
         isPlain,
+        rank: { ...match, priority: Number(settings.get("priority")) || (rule ?? "").length },
       };
-      this.#apply(settings.list("middlewares"), draft, match.paths);
-      // other clients than those of the rule go on to the next router
-      const keys = ["basic-auth", "forward-auth", ...(match.clients.length === 0 ? ["allow"] : [])];
-      const rank: Rank = {
-        priority: Number(settings.get("priority")) || (rule ?? "").length,
-        paths: match.paths.length > 0 ? match.paths : ["/"],
-        guards: keys.filter((key) => key in labels).map((key) => `${key}=${labels[key]}`),
-      };
-      return { ...draft, rank };
+      this.#apply([...this.#middlewaresAt(entryPoints), ...settings.list("middlewares")], draft, match.paths);
+      draft.isPlain ||= leavesTlsToOthers && leadsToHttps(draft);
+      const isRedirect =
+        (draft.isPlain && leadsToHttps(draft)) || redirectsAll(draft.labels, draft.hosts, "https");
+      if (settings.get("service") === "noop@internal" && !isRedirect)
+        draft.missing.push("noop@internal keeps requests from the service, and a route would pass them on");
+      if (match.paths.some((path) => !path.endsWith("/")))
+        this.#notes.add("paths are whole segments: a route for /a does not get /ab or /a.php");
+      if (draft.hosts.some((host) => host.startsWith("*.")))
+        this.#notes.add("a wildcard stands for one more part of the name, of any characters");
+      return draft;
     });
+  }
+
+  /** Those that Traefik's settings put before the routers of these entry points, or of all. */
+  #middlewaresAt(entryPoints: string[]): string[] {
+    const all = this.#around.settings.at("entrypoints");
+    const names = entryPoints.length > 0 ? entryPoints : all.names();
+    return [...new Set(names.flatMap((name) => all.list(`${name}.http.middlewares`)))];
+  }
+
+  #noteDropped(settings: Settings, owner: string): void {
+    const keys = settings.entries().flatMap(([key]) => (DROPPED_KEYS.test(key) ? [key] : []));
+    if (keys.length > 0) this.#notes.add(`dropped from ${owner}: ${keys.join(", ")}`);
   }
 
   #backendOf(name: string | undefined): RouteLabels {
@@ -209,8 +293,9 @@ class Converter {
       throw new Untranslatable(`it leads to ${name}, which is not this service`);
     const unknown = service.entries().find(([key]) => !SERVICE_KEYS.test(key));
     if (unknown) throw new Untranslatable(`the setting ${unknown[0]} of its service`);
+    this.#noteDropped(service, `the service ${chosen}`);
     const balancer = service.at("loadbalancer");
-    if (balancer.get("passhostheader") === "false") throw new Untranslatable("passHostHeader=false");
+    if (balancer.isFalse("passhostheader")) throw new Untranslatable("passHostHeader=false");
     if (balancer.names().includes("healthcheck"))
       this.#notes.add("Traefik's health check is dropped: give the service a healthcheck");
     return labelsOf({
@@ -225,10 +310,15 @@ class Converter {
     for (let count = 0, used = queue.shift(); used !== undefined; count++, used = queue.shift()) {
       if (count === MAX_MIDDLEWARES) return void missing.push("a chain of middlewares that does not end");
       const name = used.replace(/@.*/, "");
-      const middleware = this.#middlewares.at(name);
+      // a label may define another middleware with the name of one in a file
+      const isOwn = !used.endsWith("@file") && this.#middlewares.names().includes(name.toLowerCase());
+      const middleware = (isOwn ? this.#middlewares : this.#around.elsewhere).at(name);
       if (middleware.names().length === 0)
         missing.push(`the middleware ${used} is defined elsewhere: name its file with --middlewares`);
-      queue.unshift(...middleware.list("chain.middlewares"));
+      const provider = used.slice(name.length);
+      queue.unshift(
+        ...middleware.list("chain.middlewares").map((it) => (it.includes("@") ? it : it + provider)),
+      );
       const use = {
         name,
         paths,
@@ -237,13 +327,13 @@ class Converter {
       };
       for (const type of middleware.names().filter((each) => each !== "chain"))
         attempt(missing, `the middleware ${used}: `, () =>
-          add(labels, middlewareLabels(type, middleware.at(type), use)),
+          append(labels, middlewareLabels(type, middleware.at(type), use), use),
         );
     }
   }
 
   #urlOf(name: string): string {
-    for (const [key, service] of Object.entries(this.#services)) {
+    for (const [key, service] of Object.entries(this.#around.services)) {
       const server = traefikLabels(service).at(
         `http.services.${name.replace(/@.*/, "")}.loadbalancer.server`,
       );
@@ -253,29 +343,14 @@ class Converter {
   }
 }
 
-function hostsIn(rule: string | undefined): string[] {
-  if (rule === undefined) return [];
-  const named = [...rule.toLowerCase().matchAll(/\bhost\(([^)]*)\)/g)].flatMap(
-    ([, all]) => all?.match(/[^\s,`"]+/g) ?? [],
-  );
-  return named.length > 0 ? named : [ANY_HOST];
-}
+const hasTls = (router: Settings): boolean => router.isTrue("tls") || router.at("tls").names().length > 0;
 
-function matchLabels({ hosts, paths, clients }: Match): RouteLabels {
+function matchLabels(match: Match): RouteLabels {
   return labelsOf({
-    hosts: hosts.length > 0 ? hosts.join(",") : ANY_HOST,
-    paths: paths.join() !== "/" && paths.join(","),
-    allow: clients.join(","),
+    hosts: hostsOf(match).join(","),
+    paths: match.paths.join() !== "/" && match.paths.join(","),
+    allow: match.clients.join(","),
   });
-}
-
-function add(labels: RouteLabels, more: RouteLabels): void {
-  for (const [key, value] of Object.entries(more)) {
-    const before = labels[key];
-    if (before !== undefined && key === "redirects") labels[key] = `${before}\n${value}`;
-    else if (before === undefined || before === value || REPLACEABLE.test(key)) labels[key] = value;
-    else throw new Untranslatable(`a route has only one ${key}`);
-  }
 }
 
 /** Adds to `missing` why the work could not be done. */

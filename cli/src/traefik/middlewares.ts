@@ -1,5 +1,5 @@
 // Traefik's middlewares as labels of a route.
-import { Untranslatable } from "./rule.ts";
+import { regExpOf, Untranslatable } from "./rule.ts";
 import type { Settings } from "./settings.ts";
 
 /** By their keys after `creel.http.`. */
@@ -17,8 +17,10 @@ export interface Use {
 }
 
 interface Translation {
-  /** The options that `labels` reads, or that make no difference in Creel; any other cannot be translated. */
-  options: RegExp;
+  /** The options that `labels` reads. */
+  options?: RegExp;
+  /** Those that get only a note, as they keep nobody out. Any other cannot be translated. */
+  dropped?: RegExp;
   labels(options: Settings, use: Use): RouteLabels;
 }
 
@@ -43,13 +45,14 @@ const allowList: Translation = {
 };
 
 const TRANSLATIONS: Record<string, Translation> = {
-  basicauth: { options: /^(users|usersfile|realm|removeheader)$/, labels: basicAuth },
+  basicauth: { options: /^(users|usersfile|removeheader)$/, dropped: /^realm$/, labels: basicAuth },
   buffering: {
-    options: /^(maxrequestbodybytes|mem(request|response)bodybytes|retryexpression)$/,
+    options: /^maxrequestbodybytes$/,
+    dropped: /^(mem(request|response)bodybytes|retryexpression)$/,
     labels: (options) => labelsOf({ "max-body": options.get("maxrequestbodybytes")?.replace(/^0$/, "") }),
   },
   compress: {
-    options: /^(excludedcontenttypes|minresponsebodybytes|encodings)$/,
+    dropped: /^(excludedcontenttypes|minresponsebodybytes|encodings)$/,
     labels: () => ({ compress: "true" }),
   },
   errors: {
@@ -60,7 +63,8 @@ const TRANSLATIONS: Record<string, Translation> = {
     }),
   },
   forwardauth: {
-    options: /^(address|trustforwardheader|authresponseheaders|tls\.insecureskipverify|maxresponsebodysize)$/,
+    options: /^(address|authresponseheaders)$/,
+    dropped: /^(trustforwardheader|tls\.insecureskipverify|maxresponsebodysize)$/,
     labels: (options) =>
       labelsOf({
         "forward-auth": options.get("address") || "an address",
@@ -69,13 +73,14 @@ const TRANSLATIONS: Record<string, Translation> = {
   },
   headers: {
     options: new RegExp(
-      `^(custom(request|response)headers\\..+|sts\\w+|forcestsheader|sslredirect|sslproxyheaders\\..+|${Object.keys(FIELDS).join("|")})$`,
+      `^(custom(request|response)headers\\..+|sts\\w+|sslredirect|${Object.keys(FIELDS).join("|")})$`,
     ),
+    dropped: /^(forcestsheader|sslproxyheaders\..+)$/,
     labels: headers,
   },
   ipallowlist: allowList,
   ipwhitelist: allowList,
-  ratelimit: { options: /^(average|period|burst)$/, labels: rate },
+  ratelimit: { options: /^(average|period)$/, dropped: /^burst$/, labels: rate },
   redirectregex: { options: /^(regex|replacement|permanent)$/, labels: redirect },
   redirectscheme: {
     options: /^(scheme|permanent|port)$/,
@@ -89,13 +94,17 @@ const TRANSLATIONS: Record<string, Translation> = {
     },
   },
   // the proxy does this for every route
-  retry: { options: /^(attempts|initialinterval)$/, labels: () => ({}) },
+  retry: { dropped: /^(attempts|initialinterval)$/, labels: () => ({}) },
   stripprefix: {
-    options: /^(prefixes|forceslash)$/,
+    options: /^prefixes$/,
+    dropped: /^forceslash$/,
     labels(options, { paths }) {
       const plain = (path: string) => path.replace(/\/$/, "");
       const prefixes = options.list("prefixes").map(plain);
-      if (paths.length === 0 || !paths.every((path) => prefixes.includes(plain(path))))
+      // Traefik strips the first one that fits
+      const isFirst = (path: string) =>
+        prefixes.find((it) => path.startsWith(it) || it.startsWith(`${path}/`)) === path;
+      if (paths.length === 0 || !paths.map(plain).every(isFirst))
         throw new Untranslatable("stripping another prefix than the route's path");
       return { "strip-path": "true" };
     },
@@ -106,10 +115,20 @@ const TRANSLATIONS: Record<string, Translation> = {
 export function middlewareLabels(type: string, options: Settings, use: Use): RouteLabels {
   const translation = Object.hasOwn(TRANSLATIONS, type) ? TRANSLATIONS[type] : undefined;
   if (!translation) throw new Untranslatable(`Creel has nothing like ${type}`);
-  const unknown = options.entries().filter(([key]) => !translation.options.test(key.toLowerCase()));
-  if (unknown.length > 0)
-    throw new Untranslatable(`Creel has nothing like ${unknown.map(([key]) => `${type}.${key}`).join(", ")}`);
+  const unread = options
+    .entries()
+    .map(([key]) => key)
+    .filter((key) => !translation.options?.test(key.toLowerCase()));
+  const unknown = unread.filter((key) => !translation.dropped?.test(key.toLowerCase()));
+  const named = (keys: string[]): string => keys.map((key) => `${type}.${key}`).join(", ");
+  if (unknown.length > 0) throw new Untranslatable(`Creel has nothing like ${named(unknown)}`);
+  if (unread.length > 0) use.ask(`dropped from the middleware ${use.name}: ${named(unread)}`);
   return translation.labels(options, use);
+}
+
+/** Whether one of the route's `redirects` is known to match. */
+export function redirectsUrl({ redirects }: RouteLabels, url: string): boolean {
+  return redirects?.split("\n").some((line) => regExpOf(line.replace(/ .*/, ""))?.test(url)) ?? false;
 }
 
 /** Those that have a value. */
@@ -124,7 +143,10 @@ function basicAuth(options: Settings, { name, ask }: Use): RouteLabels {
   const source = options.get("usersfile") ?? `the users of the middleware ${name}`;
   const lines = isBcrypt ? `with ${source}, one on each line` : "with lines from htpasswd -nB USER";
   ask(`add the secret ${secret} to the file, ${lines}`);
-  return { "basic-auth": secret };
+  return {
+    "basic-auth": secret,
+    ...(options.isTrue("removeheader") && { "request-header.Authorization": "" }),
+  };
 }
 
 function headers(options: Settings): RouteLabels {
@@ -146,15 +168,19 @@ function headers(options: Settings): RouteLabels {
   return labels;
 }
 
-function rate(options: Settings): RouteLabels {
+/** Never more than Traefik allows. */
+function rate(options: Settings, { ask }: Use): RouteLabels {
   const [, count, unit] = /^(\d+)([smh]?)$/.exec(options.get("period") ?? "1s") ?? [];
   const seconds = Number(count) * ({ m: 60, h: 3_600 }[unit ?? ""] ?? 1);
   const average = Number(options.get("average") ?? 0);
   if (average === 0) return {};
-  const rates = Object.entries({ s: 1, m: 60, h: 3_600 })
-    .filter(([, length]) => length >= Math.min(seconds, 3_600))
-    .map(([name, length]) => `${Math.ceil((average * length) / seconds)}/${name}`);
-  return { rate: rates[0] ?? `${average} in ${options.get("period")}` };
+  if (!seconds) throw new Untranslatable(`the period ${options.get("period")}`);
+  const isExact = ([, length]: [string, number]) => length >= seconds && (average * length) % seconds === 0;
+  const [name, length] = Object.entries({ s: 1, m: 60 }).find(isExact) ?? ["h", 3_600];
+  const requests = Math.floor((average * length) / seconds);
+  if (requests === 0) throw new Untranslatable("a rate of less than one request an hour");
+  ask(`the rate ${requests}/${name} counts on each node, and allows a burst of ${requests}`);
+  return { rate: `${requests}/${name}` };
 }
 
 /** Traefik replaces only the part of the URL that matches, and Creel the whole URL. */

@@ -1,10 +1,12 @@
 // The rule of a Traefik router, as hosts and paths.
+import { ANY_HOST } from "@creel/shared/route-labels";
 
 /** What has no equivalent among Creel's labels. */
 export class Untranslatable extends Error {}
 
 /** The requests to one of these hosts and paths, from one of these clients. An empty list stands for all. */
 export interface Match {
+  /** A wildcard begins with a pattern for the characters that it stands for: `[a-z]*.example`. */
   hosts: string[];
   paths: string[];
   clients: string[];
@@ -15,8 +17,50 @@ const MAX_MATCHES = 100;
 const MAX_TOKENS = 1_000;
 const TOKEN = /\w+\((?:\s*(?:`[^`]*`|"[^"]*")\s*,?)*\s*\)|&&|\|\||\S/g;
 
-/** The rule's alternatives; those that differ only in their hosts, or only in their paths, are one. */
-export function matchesOf(rule: string): Match[] {
+/** The hosts as Creel writes them. */
+export function hostsOf({ hosts }: Match): string[] {
+  return hosts.length > 0 ? [...new Set(hosts.map((host) => host.replace(/^.*\*/, "*")))] : [ANY_HOST];
+}
+
+/** Whether Traefik finds the host, in lower case, among these. */
+export function matchesHost({ hosts }: Match, host: string): boolean {
+  const fits = (each: string): boolean => {
+    const [, sign, domain] = /^(.*)\*(.*)/.exec(each.toLowerCase()) ?? [];
+    if (domain === undefined) return each.toLowerCase() === host;
+    const name = host.slice(0, host.length - domain.length);
+    return host.endsWith(domain) && (regExpOf(`^${sign || "[^.]"}+$`)?.test(name) ?? true);
+  };
+  return hosts.length === 0 || hosts.some(fits);
+}
+
+/** A pattern of Go; undefined if JavaScript cannot read it. */
+export function regExpOf(pattern: string): RegExp | undefined {
+  try {
+    return new RegExp(
+      pattern.replace(/^\(\?i\)/, "").replaceAll("(?P<", "(?<"),
+      pattern.startsWith("(?i)") ? "i" : "",
+    );
+  } catch {
+    // the caller assumes what is safe
+    return undefined;
+  }
+}
+
+/** All hosts that a rule may match, also one that cannot be translated. */
+export function possibleHosts(rule: string): string[] {
+  try {
+    return matchesOf(rule, true).flatMap(hostsOf);
+  } catch (error) {
+    if (error instanceof Untranslatable) return [ANY_HOST];
+    throw error;
+  }
+}
+
+/**
+ * The rule's alternatives; those that differ only in their hosts, or only in their paths, are one.
+ * `isRough`: a condition that cannot be translated holds for all requests.
+ */
+export function matchesOf(rule: string, isRough = false): Match[] {
   const tokens = rule.match(TOKEN) ?? [];
   const unreadable = () => new Untranslatable(`the rule ${rule.slice(0, 200)}`);
   const skip = (token: string): boolean => tokens[0] === token && tokens.shift() === token;
@@ -35,13 +79,18 @@ export function matchesOf(rule: string): Match[] {
     return matches;
   }
   function one(): Match[] {
-    if (!skip("(")) return [matcherOf(tokens.shift() ?? "") ?? fail(unreadable())];
+    if (isRough && skip("!")) return one().slice(0, 1).fill(ALL);
+    if (!skip("(")) {
+      const token = tokens.shift() ?? "";
+      if (isRough) return [(/^host/i.test(token) && matcherOf(token)) || ALL];
+      return [matcherOf(token) ?? fail(unreadable())];
+    }
     const matches = any();
     return skip(")") ? matches : fail(unreadable());
   }
   function both(a: Match, b: Match): Match {
     const either = (key: keyof Match) =>
-      a[key].length > 0 && b[key].length > 0 ? fail(unreadable()) : [...a[key], ...b[key]];
+      a[key].length > 0 && b[key].length > 0 && !isRough ? fail(unreadable()) : [...a[key], ...b[key]];
     return { hosts: either("hosts"), paths: either("paths"), clients: either("clients") };
   }
   if (tokens.length > MAX_TOKENS) throw unreadable();
@@ -68,9 +117,9 @@ function matcherOf(token: string): Match | undefined {
 
 /** Patterns for any host, and for any subdomain, in the syntax of Traefik 2 or 3. */
 function wildcardOf(pattern: string): string[] {
-  const anyName = /^\^?(?:\{\w+(?::(?:\.|\[[^\]]+\])[+*])?\}|(?:\.|\[[^\]]+\])[+*])((?:\\?\.[\w-]+)*)\$?$/;
-  const domain = anyName.exec(pattern)?.[1];
-  return domain === undefined ? [] : [`*${domain.replaceAll("\\", "")}`];
+  const anyName = /^\^?(?:\{\w+(?::(\.|\[[^\]]+\])[+*])?\}|(\.|\[[^\]]+\])[+*])((?:\\?\.[\w-]+)*)\$?$/;
+  const [, inBraces, sign = inBraces ?? "", domain] = anyName.exec(pattern) ?? [];
+  return domain === undefined ? [] : [`${sign}*${domain.replaceAll("\\", "")}`];
 }
 
 function merged(matches: Match[], key: keyof Match): Match[] {

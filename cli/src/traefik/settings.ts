@@ -19,7 +19,11 @@ export class Settings {
   }
 
   isTrue(key: string): boolean {
-    return /^(true|1)$/i.test(this.get(key) ?? "");
+    return /^(true|t|1)$/i.test(this.get(key) ?? "");
+  }
+
+  isFalse(key: string): boolean {
+    return /^(false|f|0)$/i.test(this.get(key) ?? "");
   }
 
   list(key: string): string[] {
@@ -59,15 +63,27 @@ const MIDDLEWARE_KEYS: [RegExp, string][] = [
   [/^redirect\.(?=regex|replacement)/i, "redirectregex."],
 ];
 
-/** The labels of Traefik 1, without `traefik.`, as those of later versions. */
+/** In which Traefik 1 applies them; all others follow. */
+const ORDER = ["stripprefix", "ipallowlist", "redirectscheme", "redirectregex", "headers"];
+
+/** The labels of Traefik 1, without `traefik.`, as those of later versions. Segments inherit all other labels. */
 export function fromVersion1(labels: Settings): Settings {
-  const segments = labels.names().filter((name) => labels.get(`${name}.frontend.rule`) !== undefined);
-  const named = segments.map((name): [string, Settings] => [name, labels.at(name)]);
-  if (labels.get("frontend.rule") !== undefined) named.push(["default", labels]);
-  return new Settings(named.flatMap(([name, segment]) => frontendOf(name, segment, labels)));
+  const segments = labels.names().filter((name) =>
+    labels
+      .at(name)
+      .names()
+      .some((it) => /^(frontend|port)$/.test(it)),
+  );
+  const named = segments.map((name): [string, Settings] => [
+    name,
+    new Settings([...labels.entries(), ...labels.at(name).entries()]),
+  ]);
+  if (named.length === 0) named.push(["default", labels]);
+  const ruled = named.filter(([, segment]) => segment.get("frontend.rule") !== undefined);
+  return new Settings(ruled.flatMap(([name, segment]) => frontendOf(name, segment)));
 }
 
-function frontendOf(name: string, segment: Settings, all: Settings): [string, string][] {
+function frontendOf(name: string, segment: Settings): [string, string][] {
   const router = new Map([["service", name]]);
   const options = new Map<string, string>();
   for (const [key, value] of segment.at("frontend").entries()) {
@@ -88,9 +104,13 @@ function frontendOf(name: string, segment: Settings, all: Settings): [string, st
   });
   const middlewareOf = (key: string): string => `${name}-${key.replace(/\..*/s, "").toLowerCase()}`;
   router.set("rule", matchers.join(" && "));
-  router.set("middlewares", [...new Set([...options.keys()].map(middlewareOf))].join(","));
-  const server = { port: segment.get("port") ?? all.get("port"), scheme: segment.get("protocol") };
-  const sticky = all.get("backend.loadbalancer.stickiness") ?? all.get("backend.loadbalancer.sticky");
+  const used = [...options.keys()].map(middlewareOf);
+  router.set(
+    "middlewares",
+    [...new Set([...ORDER.map(middlewareOf).filter((it) => used.includes(it)), ...used])].join(","),
+  );
+  const server = { port: segment.get("port"), scheme: segment.get("protocol") };
+  const sticky = segment.get("backend.loadbalancer.stickiness") ?? segment.get("backend.loadbalancer.sticky");
   return [
     ...flatten(Object.fromEntries(router), `http.routers.${name}`),
     ...[...options].flatMap(([key, value]) => flatten(value, `http.middlewares.${middlewareOf(key)}.${key}`)),

@@ -11,7 +11,7 @@ import { flatten, listOf, Settings } from "../../traefik/settings.ts";
 import { collectFiles, type FileOptions, loadFiles, projectOptions } from "../stack/files.ts";
 
 const HEADING = [
-  "# Creel's labels for Traefik's. Middlewares that Traefik's own settings add to an entry point are not among them.",
+  "# Creel's labels for Traefik's. Routers in Traefik's own files, and the middlewares that those add to an entry point, are not among them.",
   "services:",
 ];
 
