@@ -287,7 +287,9 @@ export class Dispatcher implements SessionHandler {
     if (this.#flushTimer || !this.#serving) return;
     const pause = Math.min(this.#pauseUntil - this.#clock.now(), MAX_PAUSE_MS);
     this.#flushTimer = this.#clock.after(Math.max(pause, FLUSH_DELAY_MS), () => {
-      const drained = this.#draining.release(this.#sessions.values());
+      const drained = this.#draining.release(this.#sessions.values(), (nodes) =>
+        this.#log.warn({ nodes }, "stopping tasks although these nodes may still send them connections"),
+      );
       for (const { nodeId, id } of drained) this.#markChanged(nodeId, id);
       const due = [...this.#pending];
       this.#pending.clear();

@@ -18,7 +18,7 @@ interface Group {
 /** What matters of a node's session. */
 interface NodeSession {
   open: boolean;
-  tracker: Pick<AssignmentTracker, "hasApplied">;
+  tracker: Pick<AssignmentTracker, "hasApplied" | "nodeId">;
 }
 
 /** Whether the change stops a task that has got connections until now. */
@@ -81,15 +81,21 @@ export class DrainingTasks {
     return volumes.length > 0 && this.#groups.some(({ tasks }) => tasks.some(isPredecessor));
   }
 
-  /** Removes and returns the tasks that all nodes have removed from their load balancers, or that have waited long enough. */
-  release(sessions: Iterable<NodeSession>): TaskRecord[] {
+  /**
+   * Removes and returns the tasks that all nodes have removed from their load balancers, or that have waited long enough.
+   * `onLate` gets the nodes that may still send them connections.
+   */
+  release(sessions: Iterable<NodeSession>, onLate?: (nodeIds: string[]) => void): TaskRecord[] {
     if (this.#groups.length === 0) return [];
     const trackers = [...sessions].filter(({ open }) => open).map(({ tracker }) => tracker);
     const now = this.#clock.now();
-    const isReleased = ({ versions, until }: Group) =>
-      until <= now ||
-      [...versions].every(([id, version]) => trackers.every((tracker) => tracker.hasApplied(id, version)));
-    const released = this.#groups.filter(isReleased);
+    const lacks = (tracker: NodeSession["tracker"], { versions }: Group) =>
+      [...versions].some(([id, version]) => !tracker.hasApplied(id, version));
+    const released = this.#groups.filter(
+      (group) => group.until <= now || !trackers.some((tracker) => lacks(tracker, group)),
+    );
+    const late = trackers.filter((tracker) => released.some((group) => lacks(tracker, group)));
+    if (late.length > 0) onLate?.(late.map(({ nodeId }) => nodeId));
     if (released.length > 0) this.#groups = this.#groups.filter((group) => !released.includes(group));
     const successors = this.#successors;
     this.#successors = [];

@@ -9,7 +9,7 @@ describe("dispatcher/draining", () => {
   const endpoints = { table: () => ({ version: 7 }) } as unknown as Endpoints;
   const node = (applied: number, open = true) => ({
     open,
-    tracker: { hasApplied: (_: string, version: number) => applied >= version },
+    tracker: { nodeId: `at-${applied}`, hasApplied: (_: string, version: number) => applied >= version },
   });
 
   it("a task waits until all connected nodes have removed its endpoint", () => {
@@ -44,13 +44,14 @@ describe("dispatcher/draining", () => {
     it(`it waits for at most ${ms} ms for ${nodes} nodes`, () => {
       const clock = new HandClock();
       let released: TaskRecord[] = [];
+      const late: string[] = [];
       const draining = new DrainingTasks(clock, () => {
-        released = draining.release([node(6)]);
+        released = draining.release([node(6), node(7)], (ids) => late.push(...ids));
       });
       draining.add([task], endpoints, nodes);
       clock.advance(ms - 100);
       assert.deepEqual(released, []);
       clock.advance(200);
-      assert.deepEqual(released, [task]);
+      assert.deepEqual([released, late], [[task], ["at-6"]]);
     });
 });
