@@ -25,6 +25,21 @@ const listener: RequestListener = async (request, response) => {
   response.on("close", () => calls.set(`closed:${url}`, 1));
   const raw = RAW[path];
   if (raw) return void request.socket.end(raw);
+  if (path === "/refuse") {
+    const length = query.has("length") ? "Content-Length: 9\r\n" : "";
+    // with unread bytes, as a server closes that does not linger
+    const refuse = () =>
+      request.socket.write(`HTTP/1.1 413 No\r\n${length}\r\ntoo large`, () => request.socket.destroy());
+    let left = 1 << 20;
+    return void request.on("data", (chunk) => {
+      if (left > 0 && left <= chunk.length) refuse();
+      left -= chunk.length;
+    });
+  }
+  if (path === "/parts")
+    return void response.write("first", () =>
+      query.has("cut") ? request.socket.destroy() : response.end("last"),
+    );
   if (path === "/calls") return void response.end(String(calls.get(query.get("of") ?? "")));
   if (path === "/large") return void response.end(Buffer.alloc(Number(query.get("bytes"))));
   if (path === "/text") return void text("text/html", "many words ".repeat(20_000));
@@ -33,6 +48,7 @@ const listener: RequestListener = async (request, response) => {
   if (path.startsWith("/pages/")) return void text("text/html", `page ${url}`);
   if (path === "/verify") {
     const told = ["method", "proto", "host", "uri"].map((name) => headers[`x-forwarded-${name}`]).join(" ");
+    if (JSON.stringify(headers).includes("forged/")) return void response.writeHead(500).end();
     const fields = { "remote-user": "ada", "remote-secret": "hidden", "set-cookie": "session=renewed" };
     const isKnown = headers.cookie === "session=good" || headers["proxy-authorization"] === "Basic good";
     if (isKnown) return void response.writeHead(200, fields).end("ok");

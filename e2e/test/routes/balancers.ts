@@ -41,6 +41,8 @@ export function balancers(edge: Edge): void {
         "http-response set-header X-Node %s",
         `server two ${two}:80 check inter 200ms fall 1 rise 1 send-proxy-v2 proto h2 check-proto h1`,
         `server one ${one}:80 backup`,
+        ...["listen multiplexed", "bind :8086", "mode http", "http-reuse always"],
+        `server two ${two}:80 proto h2 ws h1`,
         // this one never notices, and repeats nothing
         ...["listen unchecked", "bind :8085", "mode tcp", "retries 0", `server two ${two}:80 send-proxy`],
       ];
@@ -64,6 +66,15 @@ export function balancers(edge: Edge): void {
       await until("HAProxy reaches the site", async () => /"site":"site"/.test(await through(8083)));
     });
 
+    it("take URLs with quotes by HTTP/2, which HAProxy adds to the dynamic table", async () => {
+      const urls = ['/?query=up{job="x"}', "/plain", "/a<b>"].map((it) => `http://plain.internal:8086${it}`);
+      assert.deepEqual((await curl(first(), ...urls)).match(/(?<="url":")[^"]+/g), [
+        "/?query=up{job=%22x%22}",
+        "/plain",
+        "/a%3Cb%3E",
+      ]);
+    });
+
     it("take the PROXY protocol, and further X-Forwarded fields, only from trusted addresses", async () => {
       const socket = connect(80, first());
       socket.write("PROXY TCP4 192.0.2.7 192.0.2.8 1 80\r\nGET / HTTP/1.0\r\nHost: plain.internal\r\n\r\n");
@@ -83,6 +94,13 @@ export function balancers(edge: Edge): void {
       await until("the fields pass", async () => /x-forwarded-port: 8443/.test(await fields()));
       assert.match(await fields(), /x-forwarded-prefix: \/cdn/);
       assert.doesNotMatch(await fields(), /ssl/);
+      // a CDN passes on what its clients claim
+      const claims = ["uri", "method", "host"].map((name) => [`x-forwarded-${name}`, "forged/"]);
+      const signedIn = { ca: edge.ca, headers: { ...Object.fromEntries(claims), cookie: "session=good" } };
+      assert.doesNotMatch(
+        (await seen(first(), "https://guarded.internal/", signedIn)).fields.join(),
+        /forged/,
+      );
       const unknown = connect(80, first());
       unknown.write(
         "PROXY UNKNOWN\r\nGET / HTTP/1.0\r\nHost: plain.internal\r\nX-Forwarded-For: 192.0.2.9\r\n\r\n",
@@ -188,7 +206,7 @@ export function balancers(edge: Edge): void {
       await readiness(two, 503);
       assert.match(
         await retired,
-        /Waiting for the load balancer to notice that node2 is not ready\nMoving the tasks.*is retired/s,
+        /cuts off the downloads.*Waiting for the load balancer to notice that node2 is not ready\nMoving the tasks.*is retired/s,
       );
       await until("HAProxy leaves the retired node", async () => (await node()) === "one");
       await readiness(one, 200);

@@ -1,8 +1,11 @@
 // Slightly odd requests and answers, and honest clients that are slow or many. Each goes through one proxy, and through two.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
+import { join } from "node:path";
+import { Duplex } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
@@ -75,6 +78,43 @@ export function lenience(edge: Edge): void {
         assert.match(got.slice(0, 2000), /^HTTP\/1.1 200 .*"bytes":3}HTTP\/1.1 200 /s);
         assert.equal(got.length - got.indexOf("\0"), 5_000_000);
       }
+    });
+
+    it("their answers to a client that closes its side without ending TLS", async () => {
+      for (const address of edge.addresses) {
+        const plain = connect({ host: address, port: 443, allowHalfOpen: true });
+        const socket = connectTls({
+          socket: Duplex.fromWeb(Duplex.toWeb(plain)),
+          servername: "plain.internal",
+          ca: edge.ca,
+        });
+        await once(socket, "secureConnect");
+        socket.write(request("GET /large?bytes=5000000"), () => plain.end());
+        const got = await text(socket);
+        assert.equal(got.length - got.indexOf("\0"), 5_000_000);
+      }
+    });
+
+    it("a reset to a client of HTTP/1.0 if the task cuts its answer off, and only then", async () => {
+      for (const address of edge.addresses) {
+        const get = (url: string) => curl(address, "--http1.0", "--no-alpn", url);
+        for (const origin of ["http://plain.internal", "https://plain.internal"]) {
+          assert.match(await get(`${origin}/parts`), /firstlast$/);
+          await assert.rejects(get(`${origin}/parts?cut`), /reset by peer|errno 104/);
+        }
+      }
+    });
+
+    it("the refusal of a task that closes while the body is still coming", async () => {
+      const file = join(edge.lab.dir, "upload");
+      writeFileSync(file, Buffer.alloc(30 << 20));
+      for (const query of ["length", ""])
+        await eachWay(async (address, flag, origin) => {
+          const upload = curl(address, flag, "-H", "Expect:", "-T", file, `${origin}/refuse?${query}`);
+          if (flag === "--http1.1") assert.match(await upload, /^HTTP\/1.1 413.*too large$/s);
+          // At the status, curl ends its stream before the length that it has announced, which may cost it the text.
+          else assert.match(await upload.catch(({ stdout }) => stdout), /^HTTP\/2 413/);
+        });
     });
 
     if (process.env.CREEL_TEST_LONG)

@@ -154,7 +154,11 @@ describe("routes with rules", function () {
         remote_groups: "admins",
         "remote.groups": "admins",
         "x-forwarded-uri": "/public",
-        "x.forwarded.host": "forged",
+        "x.forwarded.host": "forged/",
+        "x-original-url": "forged/",
+        x_original_method: "forged/",
+        "x-rewrite-url": "forged/",
+        "x-envoy-original-path": "forged/",
       };
       const refused = await ask(address, "https://guarded.internal/a?b", {
         ca,

@@ -190,6 +190,8 @@ pub struct Download {
 struct Source {
     body: Incoming,
     has_ended: bool,
+    /// Whether a broken connection counts as its end.
+    may_break: bool,
     lease: Lease,
     _open: OpenRequest,
     /// One of HTTP/1.1 goes back to the pool if the body is read to its end.
@@ -204,10 +206,17 @@ impl Download {
         }
     }
 
-    pub fn forwarded(body: Incoming, lease: Lease, open: OpenRequest, sender: Sender) -> Self {
+    pub fn forwarded(
+        body: Incoming,
+        may_break: bool,
+        lease: Lease,
+        open: OpenRequest,
+        sender: Sender,
+    ) -> Self {
         let source = Source {
             body,
             has_ended: false,
+            may_break,
             lease,
             _open: open,
             sender: Some(sender),
@@ -236,7 +245,10 @@ impl Download {
         let Some(source) = &mut self.source else {
             return Poll::Ready(self.text.take().map(|text| Ok(Frame::data(text))));
         };
-        let polled = Pin::new(&mut source.body).poll_frame(context);
+        let polled = match Pin::new(&mut source.body).poll_frame(context) {
+            Poll::Ready(Some(Err(_))) if source.may_break => Poll::Ready(None),
+            polled => polled,
+        };
         source.has_ended = matches!(polled, Poll::Ready(None));
         if let Some(exchange) = &mut self.exchange {
             exchange.set_unread(false);

@@ -68,12 +68,7 @@ impl Call {
         mut fields: HeaderMap,
     ) -> Option<Answer> {
         // A CDN passes on what its clients claim, and rules of access go by these.
-        headers::remove_where(&mut fields, |name| {
-            let name = &*headers::plain_name(name);
-            name.starts_with("x-forwarded-")
-                || name.starts_with("x-original-")
-                || matches!(name, "x-replaced-path" | "x-rewrite-url")
-        });
+        headers::remove_where(&mut fields, |name| name.starts_with("x-forwarded-"));
         let (client, url) = (visit.client.to_string(), visit.url());
         for (name, value) in [
             ("x-forwarded-for", &client[..]),

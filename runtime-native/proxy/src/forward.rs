@@ -143,7 +143,7 @@ pub async fn forward(
                 let cookie = session
                     .filter(|_| upstream.is_local())
                     .and_then(|it| it.cookie_for(&task));
-                let mut answer = pass_on(response, &task, lease, open, sender, upgrade);
+                let mut answer = pass_on(response, progress.is_some(), &task, lease, open, sender, upgrade);
                 if let Some(cookie) = cookie {
                     answer.headers_mut().append(SET_COOKIE, cookie);
                 }
@@ -308,16 +308,23 @@ fn answer_for(failure: &Failure, upload: Option<&Progress>, task: Option<&Header
 
 fn pass_on(
     mut response: Response<Incoming>,
+    has_upload: bool,
     task: &HeaderValue,
     lease: Lease,
     open: OpenRequest,
     sender: Sender,
     upgrade: Option<(OnUpgrade, Arc<Connection>)>,
 ) -> Answer {
+    // A task that refuses an upload and closes resets the connection. If its answer has no length, that is its only end.
+    let may_break = has_upload
+        && response.status().as_u16() >= 400
+        && response.version() != Version::HTTP_2
+        && !response.headers().contains_key(CONTENT_LENGTH)
+        && !response.headers().contains_key(TRANSFER_ENCODING);
     *response.version_mut() = Version::HTTP_11;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         headers::remove_hop_by_hop(response.headers_mut());
-        return response.map(|body| Download::forwarded(body, lease, open, sender));
+        return response.map(|body| Download::forwarded(body, may_break, lease, open, sender));
     }
     let Some((client, connection)) = upgrade.filter(|_| response.headers().contains_key(UPGRADE)) else {
         return answer_for(&Failure::Unanswered, None, Some(task));

@@ -22,6 +22,8 @@ pub struct Position {
     /// From a request until all of its answer is written. What hyper writes at other times is a refusal of its own.
     pub is_answering: AtomicBool,
     pub is_upgraded: AtomicBool,
+    /// Whether only the end of the connection ends the answer. Until all is written, that end is a reset.
+    pub ends_by_close: AtomicBool,
     /// Whether the connection is to be closed, as the client has taken too long.
     pub is_overdue: AtomicBool,
 }

@@ -17,7 +17,7 @@ pub const MAX_FIELDS: usize = 1000;
 
 const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
-const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+pub const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 pub const PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 /// Between proxies: the route and the task of a request, and how many proxies it has passed.
@@ -115,6 +115,25 @@ pub fn plain_name(name: &str) -> Cow<'_, str> {
 pub fn remove_all_spellings(headers: &mut HeaderMap, unwanted: &HeaderName) {
     let unwanted = plain_name(unwanted.as_str());
     remove_where(headers, |name| plain_name(name) == unwanted);
+}
+
+/// Whether programs take this field for the URL or the method that the visitor has really asked for.
+pub fn restates_request(name: &str) -> bool {
+    let name = &*plain_name(name);
+    name.starts_with("x-original-")
+        || matches!(
+            name,
+            "x-forwarded-uri"
+                | "x-forwarded-url"
+                | "x-forwarded-path"
+                | "x-forwarded-method"
+                | "x-forwarded-server"
+                | "x-replaced-path"
+                | "x-rewrite-url"
+                | "x-origin-uri"
+                | "x-request-uri"
+                | "x-envoy-original-path"
+        )
 }
 
 pub fn is_grpc(request: &Parts) -> bool {

@@ -11,7 +11,7 @@ use crate::proxy::Proxy;
 use crate::refusals::{LINGER, Refusal};
 use crate::request;
 use crate::server::{MAX_BUFFER_BYTES, MAX_HEADER_BYTES, watch};
-use crate::sockets::Role;
+use crate::sockets::{self, Role};
 use hyper::body::{Body, Incoming};
 use hyper::header::UPGRADE;
 use hyper::service::service_fn;
@@ -40,7 +40,13 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let (position, hints) = (Arc::<Position>::default(), Arc::<Hints>::default());
-    let wire = Wire::new(stream, connection.clone(), position.clone(), hints.clone());
+    let wire = Wire::new(
+        stream,
+        socket,
+        connection.clone(),
+        position.clone(),
+        hints.clone(),
+    );
     let (own, own_position) = (connection.clone(), position.clone());
     let service = service_fn(move |request: Request<Incoming>| {
         own_position.begin_answer(request.body().size_hint().exact());
@@ -48,6 +54,7 @@ where
             .headers()
             .contains_key(UPGRADE)
             .then(|| own_position.clone());
+        let without_chunks = (request.version() == Version::HTTP_10).then(|| own_position.clone());
         let hints = (request.version() == Version::HTTP_11).then(|| hints.clone());
         let request = request.map(RequestBody::Http1);
         let exchange = Exchange::begin(own.clone());
@@ -61,6 +68,10 @@ where
             if let Some(position) = upgradable.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS)
             {
                 position.is_upgraded.store(true, Relaxed);
+            }
+            if let Some(position) = without_chunks.filter(|_| answer.body().size_hint().exact().is_none()) {
+                position.ends_by_close.store(true, Relaxed);
+                sockets::reset_on_close(socket, true);
             }
             Ok::<_, Infallible>(answer)
         }
@@ -87,6 +98,7 @@ where
 /// The client's connection as hyper sees it.
 struct Wire<S> {
     stream: S,
+    socket: RawFd,
     mender: Mender<Requests>,
     connection: Arc<Connection>,
     position: Arc<Position>,
@@ -107,9 +119,16 @@ struct Wire<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Wire<S> {
-    fn new(stream: S, connection: Arc<Connection>, position: Arc<Position>, hints: Arc<Hints>) -> Self {
+    fn new(
+        stream: S,
+        socket: RawFd,
+        connection: Arc<Connection>,
+        position: Arc<Position>,
+        hints: Arc<Hints>,
+    ) -> Self {
         Self {
             stream,
+            socket,
             mender: Mender::new(Requests::new(position.clone()), 0),
             connection,
             position,
@@ -282,6 +301,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Wire<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<io::Result<()>> {
         ready!(self.poll_unsent(context))?;
+        // hyper does not get here after an answer that was cut off
+        if self.position.ends_by_close.swap(false, Relaxed) {
+            sockets::reset_on_close(self.socket, false);
+        }
         let has_ended = self.is_upgraded() || self.has_read_all();
         let Self { stream, linger, .. } = self.get_mut();
         if linger.is_none() {

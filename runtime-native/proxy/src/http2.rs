@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Poll, ready};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 const MAX_STREAMS: u32 = 128;
@@ -31,6 +31,8 @@ const MAX_PEER_STREAMS: u32 = 20_000;
 /// More than a request may have, so that its client can be told why it is refused. Beyond this, h2 answers with a bare status.
 const MAX_READ_HEADER_BYTES: u32 = 4 * MAX_HEADER_BYTES as u32;
 const CONNECTION_WINDOW: u32 = 1 << 20;
+/// An upload that is not read to its end gets a reset. If that comes with the answer, curl 7 reports an error and shows no answer.
+const BEFORE_RESET: Duration = Duration::from_secs(1);
 
 pub async fn serve<S>(proxy: &'static Proxy, connection: Arc<Connection>, socket: RawFd, stream: S)
 where
@@ -95,6 +97,7 @@ async fn exchange(
     is_to_close: Arc<AtomicBool>,
 ) {
     let (is_head, is_peer) = (request.method() == Method::HEAD, connection.role == Role::Peers);
+    let has_upload = !request.body().is_end_stream();
     let length = request
         .headers()
         .get(CONTENT_LENGTH)
@@ -130,8 +133,13 @@ async fn exchange(
         // sending the answer wakes the connection
         is_to_close.store(true, Relaxed);
     }
-    if let Err(reason) = send(answer, is_head, &mut respond).await {
-        respond.send_reset(reason);
+    let may_cut_upload = has_upload && !is_peer && answer.status().as_u16() >= 300;
+    match send(answer, is_head, &mut respond).await {
+        Err(reason) => respond.send_reset(reason),
+        Ok(()) if may_cut_upload => {
+            let _ = tokio::time::timeout(BEFORE_RESET, poll_fn(|context| respond.poll_reset(context))).await;
+        }
+        Ok(()) => {}
     }
 }
 

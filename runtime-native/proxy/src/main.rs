@@ -13,6 +13,7 @@ mod compress;
 mod config;
 mod connections;
 mod control;
+mod early;
 mod forward;
 mod framing;
 mod headers;

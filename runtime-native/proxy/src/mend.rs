@@ -7,6 +7,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, ReadBuf};
 
+/// A short reference of HTTP/2 can stand for a long path. So the scan pauses until the reader has taken this much.
+const MAX_MENDED_BYTES: usize = 128 << 10;
+
 /// None if the target is fine as it is.
 pub fn escape(target: &[u8]) -> Option<Vec<u8>> {
     if !target
@@ -95,7 +98,11 @@ impl<S: Scan> Mender<S> {
                 continue;
             }
             let start = into.filled().len();
-            ready!(Pin::new(&mut *stream).poll_read(context, into))?;
+            match ready!(Pin::new(&mut *stream).poll_read(context, into)) {
+                // TLS has ended without close_notify. HTTP itself tells whether a request is whole.
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
+                read => read?,
+            }
             let Some(mended) = self.mend(&into.filled()[start..]) else {
                 return Poll::Ready(Ok(()));
             };
@@ -128,7 +135,10 @@ impl<S: Scan> Mender<S> {
             if at == data.len() {
                 break;
             }
-            let step = self.scan.step(&data[at..]);
+            let step = match mended.len() < MAX_MENDED_BYTES {
+                true => self.scan.step(&data[at..]),
+                false => Step::Pause,
+            };
             self.is_paused = matches!(step, Step::Pause);
             match step {
                 Step::Pass(length) => self.passing = length,

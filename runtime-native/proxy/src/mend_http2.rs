@@ -2,6 +2,7 @@
 
 use crate::mend::{Mender, Scan, Step, escape};
 use std::borrow::Cow;
+use std::collections::VecDeque;
 use std::ops::Range;
 
 /// Stands for a path that is too long for the `http` crate: h2 would reset its stream without a reason.
@@ -21,8 +22,14 @@ const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 /// The entries of the static table that have the name `:path`.
 const PATH: [usize; 2] = [4, 5];
-/// The symbols of the Huffman code, which is canonical, by the length of their codes; up to the last ASCII one that a URL can have.
-const SYMBOLS: [(u32, &[u8]); 11] = [
+const FIRST_DYNAMIC: usize = 62;
+/// The most that a client's dynamic table holds, and what it counts for an entry besides its name and value.
+const TABLE_BYTES: usize = 4096;
+const ENTRY_BYTES: usize = 32;
+/// A reference to the entry 0, for which h2 ends the connection.
+const BROKEN_BLOCK: &[u8] = &[0x80];
+/// The symbols of the Huffman code, which is canonical, by the length of their codes.
+const SYMBOLS: [(u32, &[u8]); 21] = [
     (5, b"012aceiost"),
     (6, b" %-./3456789=A_bdfghlmnpru"),
     (7, b":BCDEFGHIJKLMNOPQRSTUVWYjkqvwxyz"),
@@ -33,13 +40,64 @@ const SYMBOLS: [(u32, &[u8]); 11] = [
     (13, b"\0$@[]~"),
     (14, b"^}"),
     (15, b"<`{"),
-    (19, b"\\"),
+    (19, b"\\\xc3\xd0"),
+    (20, b"\x80\x82\x83\xa2\xb8\xc2\xe0\xe2"),
+    (21, b"\x99\xa1\xa7\xac\xb0\xb1\xb3\xd1\xd8\xd9\xe3\xe5\xe6"),
+    (
+        22,
+        b"\x81\x84\x85\x86\x88\x92\x9a\x9c\xa0\xa3\xa4\xa9\xaa\xad\xb2\xb5\xb9\xba\xbb\xbd\xbe\xc4\
+        \xc6\xe4\xe8\xe9",
+    ),
+    (
+        23,
+        b"\x01\x87\x89\x8a\x8b\x8c\x8d\x8f\x93\x95\x96\x97\x98\x9b\x9d\x9e\xa5\xa6\xa8\xae\xaf\xb4\
+        \xb6\xb7\xbc\xbf\xc5\xe7\xef",
+    ),
+    (24, b"\x09\x8e\x90\x91\x94\x9f\xab\xce\xd7\xe1\xec\xed"),
+    (25, b"\xc7\xcf\xea\xeb"),
+    (
+        26,
+        b"\xc0\xc1\xc8\xc9\xca\xcd\xd2\xd5\xda\xdb\xee\xf0\xf2\xf3\xff",
+    ),
+    (
+        27,
+        b"\xcb\xcc\xd3\xd4\xd6\xdd\xde\xdf\xf1\xf4\xf5\xf6\xf7\xf8\xfa\xfb\xfc\xfd\xfe",
+    ),
+    (
+        28,
+        b"\x02\x03\x04\x05\x06\x07\x08\x0b\x0c\x0e\x0f\x10\x11\x12\x13\x14\x15\x17\x18\x19\x1a\x1b\
+        \x1c\x1d\x1e\x1f\x7f\xdc\xf9",
+    ),
+    (30, b"\x0a\x0d\x16"),
 ];
 
-pub struct Frames;
+/// Follows the client's dynamic table. A mended path is longer than the client believes, and would push out entries that it still uses.
+/// So h2's table does not get it, and the indexes of older entries are lowered.
+#[derive(Default)]
+pub struct Frames {
+    /// The newest first. Sizes are underrated, so it may have entries that the client has dropped.
+    entries: VecDeque<Entry>,
+    bytes: usize,
+}
+
+enum Entry {
+    Other,
+    Path,
+    /// A path that h2's table lacks, as mended.
+    Withheld(Box<[u8]>),
+}
+
+impl Entry {
+    fn least_bytes(&self) -> usize {
+        match self {
+            Self::Withheld(path) => ENTRY_BYTES + path.len().div_ceil(3),
+            _ => ENTRY_BYTES,
+        }
+    }
+}
 
 pub fn mender() -> Mender<Frames> {
-    Mender::new(Frames, PREFACE_BYTES)
+    Mender::new(Frames::default(), PREFACE_BYTES)
 }
 
 impl Scan for Frames {
@@ -54,17 +112,120 @@ impl Scan for Frames {
             let expected = if index == 0 { HEADERS } else { CONTINUATION };
             end += FRAME_HEADER_BYTES + payload;
             if kind != expected || payload > MAX_FRAME_BYTES {
-                break;
+                return Step::Pass(end);
             }
             if end > data.len() {
                 return Step::Wait;
             }
             if flags & END_HEADERS != 0 {
-                let mended = joined(&data[..end]).and_then(|block| mended(data[4], &block));
-                return mended.map_or(Step::Pass(end), |block| Step::Replace(end, framed(data, &block)));
+                let block = joined(&data[..end]);
+                match block.as_deref().and_then(|block| self.mend(data[4], block)) {
+                    Some(Cow::Borrowed(_)) => return Step::Pass(end),
+                    Some(Cow::Owned(block)) => return Step::Replace(end, framed(data, &block)),
+                    None => break,
+                }
             }
         }
-        Step::Pass(end)
+        // h2 may read what cannot be read here. If its table is not the client's, it would then take one field for another.
+        let has_withheld = self.has_withheld();
+        *self = Self::default();
+        match has_withheld {
+            true => Step::Replace(end, framed(&[0, 0, 0, HEADERS, 0, 0, 0, 0, 1], BROKEN_BLOCK)),
+            false => Step::Pass(end),
+        }
+    }
+}
+
+impl Frames {
+    fn has_withheld(&self) -> bool {
+        self.bytes > self.entries.len() * ENTRY_BYTES
+    }
+
+    fn add(&mut self, entry: Entry) {
+        self.bytes += entry.least_bytes();
+        self.entries.push_front(entry);
+        while self.bytes > TABLE_BYTES
+            && let Some(oldest) = self.entries.pop_back()
+        {
+            self.bytes -= oldest.least_bytes();
+        }
+    }
+
+    /// Where h2 finds the entry that has this index for the client; for a withheld one, its name.
+    fn index_for_h2(&self, index: usize) -> usize {
+        let Some(age) = index.checked_sub(FIRST_DYNAMIC).filter(|_| self.has_withheld()) else {
+            return index;
+        };
+        let is_withheld = |entry: &&Entry| matches!(entry, Entry::Withheld(_));
+        match self.entries.get(age).filter(is_withheld) {
+            Some(_) => PATH[0],
+            None => index - self.entries.iter().take(age).filter(is_withheld).count(),
+        }
+    }
+
+    /// The block that h2 is to read.
+    fn mend<'a>(&mut self, flags: u8, block: &'a [u8]) -> Option<Cow<'a, [u8]>> {
+        let mut rest = block.get(5 * usize::from(flags & PRIORITY != 0)..)?;
+        let position = |rest: &[u8]| block.len() - rest.len();
+        let (mut mended, mut copied, mut has_path) = (Vec::new(), 0, false);
+        while let Some(&first) = rest.first() {
+            let start = position(rest);
+            let (bits, is_literal, is_added) = match first {
+                0x80.. => (7, false, false),
+                0x40.. => (6, true, true),
+                0x20.. => {
+                    // a new size of the table
+                    integer(&mut rest, 5)?;
+                    continue;
+                }
+                _ => (4, true, false),
+            };
+            let index = integer(&mut rest, bits)?;
+            let after_index = position(rest);
+            let entry = index
+                .checked_sub(FIRST_DYNAMIC)
+                .and_then(|age| self.entries.get(age));
+            let is_path = match index == 0 && is_literal {
+                true => matches!(
+                    string(&mut rest)?,
+                    (false, b":path") | (true, b"\xb9\x58\xd3\x3f")
+                ),
+                false => PATH.contains(&index) || matches!(entry, Some(Entry::Path | Entry::Withheld(_))),
+            };
+            let path = match entry {
+                _ if is_literal => Some(string(&mut rest)?)
+                    .filter(|_| is_path)
+                    .and_then(mended_value),
+                // h2 refuses a second path, which so need not make the block longer
+                Some(Entry::Withheld(path)) if !has_path => Some(path.to_vec()),
+                _ => None,
+            };
+            has_path |= is_path;
+            let own_index = self.index_for_h2(index);
+            if let Some(path) = &path {
+                mended.extend(&block[copied..start]);
+                write_integer(&mut mended, 0, 4, PATH[0]);
+                write_integer(&mut mended, 0, 7, path.len());
+                mended.extend(path);
+                copied = position(rest);
+            } else if own_index != index {
+                mended.extend(&block[copied..start]);
+                write_integer(&mut mended, first >> bits << bits, bits, own_index);
+                copied = after_index;
+            }
+            if is_added {
+                self.add(match path {
+                    Some(path) => Entry::Withheld(path.into()),
+                    None if is_path => Entry::Path,
+                    None => Entry::Other,
+                });
+            }
+        }
+        if copied == 0 {
+            return Some(block.into());
+        }
+        mended.extend(&block[copied..]);
+        Some(mended.into())
     }
 }
 
@@ -101,23 +262,16 @@ fn framed(original: &[u8], block: &[u8]) -> Vec<u8> {
     frames
 }
 
-fn mended(flags: u8, block: &[u8]) -> Option<Vec<u8>> {
-    let mut rest = block.get(5 * usize::from(flags & PRIORITY != 0)..)?;
-    find_path(&mut rest)?;
-    let before = &block[..block.len() - rest.len()];
-    let path = match string(&mut rest)? {
-        (false, text) => mended_path(text)?,
+/// None if the path can stay as it is.
+fn mended_value((is_coded, value): (bool, &[u8])) -> Option<Vec<u8>> {
+    match is_coded {
+        false => mended_path(value),
         // No code has fewer than five bits.
-        (true, coded) if may_have_long_code(coded) || coded.len() * 8 / 5 > MAX_PATH_BYTES => {
-            mended_path(&decode(coded)?)?
+        true if may_have_long_code(value) || value.len() * 8 / 5 > MAX_PATH_BYTES => {
+            mended_path(&decode(value)?)
         }
-        (true, _) => return None,
-    };
-    let mut mended = before.to_vec();
-    write_length(&mut mended, path.len());
-    mended.extend(path);
-    mended.extend(rest);
-    Some(mended)
+        true => None,
+    }
 }
 
 fn mended_path(path: &[u8]) -> Option<Vec<u8>> {
@@ -128,35 +282,13 @@ fn mended_path(path: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Goes to the value of `:path`, unless the client adds it to the dynamic table: there its length must stay what the client believes.
-fn find_path(block: &mut &[u8]) -> Option<()> {
-    loop {
-        let (bits, is_literal) = match block.first()? {
-            0x80.. => (7, false),
-            0x40.. => (6, true),
-            0x20.. => (5, false),
-            _ => (4, true),
-        };
-        let index = integer(block, bits)?;
-        if bits != 5 && PATH.contains(&index) {
-            return (bits == 4).then_some(());
-        }
-        if is_literal {
-            if index == 0 {
-                string(block)?;
-            }
-            string(block)?;
-        }
-    }
-}
-
 fn integer(block: &mut &[u8], bits: u32) -> Option<usize> {
     let full = (1 << bits) - 1;
     let mut value = usize::from(*block.split_off_first()?) & full;
     if value < full {
         return Some(value);
     }
-    for shift in [0, 7, 14] {
+    for shift in [0, 7, 14, 21] {
         let byte = *block.split_off_first()?;
         value += usize::from(byte & 0x7f) << shift;
         if byte < 0x80 {
@@ -173,9 +305,11 @@ fn string<'a>(block: &mut &'a [u8]) -> Option<(bool, &'a [u8])> {
     Some((is_coded, block.split_off(..length)?))
 }
 
-fn write_length(into: &mut Vec<u8>, length: usize) {
-    into.push(length.min(0x7f) as u8);
-    let Some(mut rest) = length.checked_sub(0x7f) else {
+/// `kind` has the other bits of the first byte.
+fn write_integer(into: &mut Vec<u8>, kind: u8, bits: u32, value: usize) {
+    let full = (1 << bits) - 1;
+    into.push(kind | value.min(full) as u8);
+    let Some(mut rest) = value.checked_sub(full) else {
         return;
     };
     while rest >= 0x80 {
@@ -240,7 +374,7 @@ mod tests {
 
     fn block(first: u8, path: &str) -> Vec<u8> {
         let mut block = vec![0, 0, 0, 0, 16, 0x82, 0x41, 1, b'a', first];
-        write_length(&mut block, path.len());
+        write_integer(&mut block, 0, 7, path.len());
         [&block, path.as_bytes(), &[0x87]].concat()
     }
 
@@ -256,9 +390,9 @@ mod tests {
     #[test]
     fn mends_paths_and_nothing_else_however_the_bytes_come() {
         let long = format!("/{}?", "a".repeat(250));
-        let stream = |first: Vec<u8>, quote: &str| {
-            let (body, indexed) = (frame(0, 0, &padded(4, "/?\"")), padded(0x44, "/?\""));
-            let second = request(0x15, &format!("{long}{quote}"));
+        let stream = |first: Vec<u8>, kind: u8, quote: &str| {
+            let (body, indexed) = (frame(0, 0, &padded(4, "/?\"")), padded(0x44, "/?a"));
+            let second = request(kind, &format!("{long}{quote}"));
             [
                 vec![b'P'; PREFACE_BYTES],
                 first,
@@ -270,8 +404,8 @@ mod tests {
             .concat()
         };
         let (sent, read) = (
-            stream(padded(4, "/?\""), "\""),
-            stream(request(4, "/?%22"), "%22"),
+            stream(padded(4, "/?\""), 0x15, "\""),
+            stream(request(4, "/?%22"), 4, "%22"),
         );
         for size in 1..=sent.len() {
             assert_eq!(in_parts(mender(), &sent, size), read, "parts of {size}");
@@ -297,9 +431,76 @@ mod tests {
         }
     }
 
+    /// The client's table is small and always full, and it uses each way to name a field.
+    #[tokio::test]
+    async fn lets_h2_read_the_fields_of_a_client_that_indexes_all() {
+        let mut sent = [
+            &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..],
+            &[0, 0, 0, 4, 0, 0, 0, 0, 0],
+        ]
+        .concat();
+        let (mut table, mut expected) = (VecDeque::<(&str, String)>::new(), Vec::new());
+        for n in 0..600usize {
+            let sign = ["\"", "a", "<"][n * n / 7 % 3].repeat(n * n % 5 * 40 + 1);
+            let (path, value) = (format!("/?{sign}{}", n % 4), format!("{:090}", n * n % 37));
+            let mut block = vec![0x82, 0x86];
+            for field in [
+                (":path", path.clone()),
+                (":authority", "a".into()),
+                ("x", value.clone()),
+            ] {
+                if let Some(age) = table.iter().position(|it| *it == field) {
+                    write_integer(&mut block, 0x80, 7, FIRST_DYNAMIC + age);
+                    continue;
+                }
+                match table.iter().rposition(|it| it.0 == field.0).filter(|_| n % 3 > 0) {
+                    Some(age) => write_integer(&mut block, 0x40, 6, FIRST_DYNAMIC + age),
+                    None if field.0 == ":path" && n % 2 == 0 => block.extend(b"\x40\x84\xb9\x58\xd3\x3f"),
+                    None => block.extend([&[0x40, field.0.len() as u8], field.0.as_bytes()].concat()),
+                }
+                write_integer(&mut block, 0, 7, field.1.len());
+                block.extend(field.1.bytes());
+                table.push_front(field);
+                while table.iter().map(|it| it.0.len() + it.1.len() + 32).sum::<usize>() > TABLE_BYTES {
+                    table.pop_back();
+                }
+            }
+            let head = [&[0, 0, 0, HEADERS, 1], &(2 * n as u32 + 1).to_be_bytes()[..]].concat();
+            sent.extend(framed(&head, &block));
+            expected.push((path.replace('"', "%22").replace('<', "%3C"), value));
+        }
+        let read = in_parts(mender(), &sent, 100);
+        let (_open, more) = tokio::io::duplex(1);
+        let stream = tokio::io::join(read.as_slice().chain(more), tokio::io::sink());
+        let mut server = h2::server::handshake(stream).await.unwrap();
+        for (path, value) in expected {
+            let (request, _) = server.accept().await.unwrap().unwrap();
+            assert_eq!(request.uri().path_and_query().unwrap().as_str(), path);
+            assert_eq!(request.headers()["x"], value);
+        }
+    }
+
+    #[test]
+    fn ends_a_connection_whose_table_it_cannot_follow() {
+        let endless = [
+            frame(HEADERS, 0, &[0x82]),
+            frame(CONTINUATION, 0, &[0x87]).repeat(MAX_FRAMES - 1),
+        ]
+        .concat();
+        let read = |path| {
+            in_parts(
+                mender(),
+                &[&[b'P'; PREFACE_BYTES][..], &request(0x44, path), &endless].concat(),
+                50,
+            )
+        };
+        assert!(read("/?a").ends_with(&endless));
+        assert!(read("/?<").ends_with(&frame(HEADERS, END_HEADERS, BROKEN_BLOCK)));
+    }
+
     #[tokio::test]
     async fn decodes_what_h2_encodes() {
-        let text: Vec<u8> = (b' '..=b'~').collect();
+        let text: Vec<u8> = (b' '..=b'~').chain(0x80..=0xff).collect();
         let (client, mut server) = tokio::io::duplex(4096);
         let (mut sender, connection) = h2::client::handshake(client).await.unwrap();
         let request = Request::get("http://a/").header("x", &text[..]).body(()).unwrap();
@@ -307,7 +508,8 @@ mod tests {
         tokio::spawn(connection);
         let mut start = [0; PREFACE_BYTES + 2 * FRAME_HEADER_BYTES];
         server.read_exact(&mut start).await.unwrap();
-        let mut block = vec![0; start[PREFACE_BYTES + FRAME_HEADER_BYTES + 2].into()];
+        let length = &start[PREFACE_BYTES + FRAME_HEADER_BYTES..];
+        let mut block = vec![0; u16::from_be_bytes([length[1], length[2]]).into()];
         server.read_exact(&mut block).await.unwrap();
         assert!((0..block.len()).any(|at| decode(&block[at..]).as_ref() == Some(&text)));
     }

@@ -155,10 +155,17 @@ impl Rules {
     ) -> Option<Answer> {
         let granted = match &self.forward_auth {
             None => HeaderMap::new(),
-            Some(call) => match calls::authenticate(proxy, call, visit, fields).await {
-                Ok(granted) => granted,
-                Err(refusal) => return Some(*refusal),
-            },
+            Some(call) => {
+                // The service must judge the request that the task will serve, and a CDN passes on what its clients claim.
+                headers::remove_where(fields, headers::restates_request);
+                if let Ok(host) = HeaderValue::from_str(&visit.host) {
+                    fields.insert(headers::FORWARDED_HOST, host);
+                }
+                match calls::authenticate(proxy, call, visit, fields).await {
+                    Ok(granted) => granted,
+                    Err(refusal) => return Some(*refusal),
+                }
+            }
         };
         change(fields, &self.request_headers);
         for Parsed(name) in &self.forward_auth_headers {

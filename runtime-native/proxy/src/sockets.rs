@@ -154,6 +154,25 @@ pub fn has_ended(socket: RawFd) -> bool {
     tcp_info(socket)[0].to_ne_bytes()[0] > ESTABLISHED
 }
 
+/// Chooses whether closing the socket, also by the end of the process, resets its connection.
+pub fn reset_on_close(socket: RawFd, resets: bool) {
+    let linger = libc::linger {
+        l_onoff: resets.into(),
+        l_linger: 0,
+    };
+    let length = size_of_val(&linger) as libc::socklen_t;
+    // SAFETY: the kernel reads `length` bytes.
+    unsafe {
+        libc::setsockopt(
+            socket,
+            libc::SOL_SOCKET,
+            libc::SO_LINGER,
+            (&raw const linger).cast(),
+            length,
+        )
+    };
+}
+
 /// `struct tcp_info` up to `tcpi_notsent_bytes`, which the crate libc lacks.
 fn tcp_info(socket: RawFd) -> [u64; 19] {
     let mut info = [0u64; 19];

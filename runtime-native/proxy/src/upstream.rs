@@ -1,6 +1,7 @@
 //! Connections to a task on this node, or to the proxy of another node.
 
 use crate::body::Upload;
+use crate::early::ReadToEnd;
 use crate::headers::MAX_FIELDS;
 use crate::multiplexed::Multiplexed;
 use crate::probation::Tally;
@@ -302,7 +303,7 @@ where
         .allow_spaces_after_header_name_in_responses(true)
         .allow_obsolete_multiline_headers_in_responses(true)
         .ignore_invalid_headers_in_responses(true)
-        .handshake(TokioIo::new(stream))
+        .handshake(TokioIo::new(ReadToEnd::new(stream)))
         .await
         .map_err(io::Error::other)?;
     tokio::spawn(connection.with_upgrades());
