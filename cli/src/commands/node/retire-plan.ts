@@ -89,6 +89,7 @@ async function visitorNotes(client: Client, { Description, Status }: Node): Prom
   return [
     `Host names${named} or a load balancer may point at ${Description.Hostname} (${Status.Addr}).`,
     "It stops answering visitors when it leaves: point them at other nodes first.",
+    "Leaving cuts off the downloads and WebSockets that still pass through it to other nodes.",
   ];
 }
 
