@@ -17,7 +17,9 @@ export function tryPort(addr: string, ms: number): Promise<"open" | "closed" | "
     const socket = connect({ host, port: Number(addr.slice(at + 1)) });
     const finish = (state: "open" | "closed" | "blocked") => {
       clearTimeout(timer);
-      socket.destroy();
+      // After an orderly end, both kernels would track the connection for two minutes, and every node tries every other.
+      if (state === "open") socket.resetAndDestroy();
+      else socket.destroy();
       resolve(state);
     };
     const timer = setTimeout(finish, ms, "blocked");
