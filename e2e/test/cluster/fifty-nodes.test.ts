@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
-import { shareProcessors } from "../../../tools/src/lab/shares.ts";
+import { shareProcessors, shrinkConntrack } from "../../../tools/src/lab/shares.ts";
 import { creel } from "../../src/cli.ts";
 import { ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -41,8 +41,12 @@ if (process.env.CREEL_TEST_LONG !== undefined)
     const status = () => fixture.lab.rest("node1").get<ClusterStatus>("/creel/status");
     const running = (service: string) => runningTasks(fixture.lab, "node1", service);
 
+    let restoreConntrack = () => {};
+    after(() => restoreConntrack());
+
     before(async () => {
       takeOffline(fixture.lab);
+      restoreConntrack = shrinkConntrack();
       shareProcessors(fixture.lab, 3);
       await fixture.lab.rest("node1").post("/images/load", await whoamiImage());
       await run("network create -d overlay app");

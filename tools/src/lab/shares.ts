@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { setPriority } from "node:os";
 import { join } from "node:path";
 import type { Lab } from "./lab.ts";
@@ -11,6 +11,20 @@ const WEIGHTS = [
   ["/sys/fs/cgroup/cpu", "cpu.shares", 1024],
   ["/sys/fs/cgroup", "cpu.weight", 100],
 ] as const;
+
+const BUCKETS = "/proc/sys/net/netfilter/nf_conntrack_buckets";
+/** Enough for the most entries that the kernel allows by default. */
+const FEW_BUCKETS = 16_384;
+
+/**
+ * Makes the kernel's conntrack table as small as on a small machine, and returns a function that undoes it. The kernel sizes the table
+ * by all memory, and every host reads the whole of it when a task has gone. Fifty hosts would need a core for that alone.
+ */
+export function shrinkConntrack(): () => void {
+  const before = readFileSync(BUCKETS, "utf8");
+  writeFileSync(BUCKETS, String(Math.min(Number(before), FEW_BUCKETS)));
+  return () => writeFileSync(BUCKETS, before);
+}
 
 /**
  * Shares this machine's processors among dozens of hosts more like real machines have them. Otherwise a manager, which works for
