@@ -54,7 +54,7 @@ async function main(names: string[], options: Options): Promise<void> {
 
 async function runOne(name: string, options: Options): Promise<void> {
   const bench = await BENCHES[name]!();
-  if (options.installPeers) install(bench.peers);
+  if (options.installPeers) install([...bench.needs, ...bench.peers]);
   const absent = missing(bench.peers);
   if (absent.length > 0) console.error(missingSentence(absent));
   const needed = missing(bench.needs);
