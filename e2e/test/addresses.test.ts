@@ -179,9 +179,11 @@ describe("subnets and addresses", function () {
       });
     });
 
-    it("are not called default, unless a stack names one so, and warn of options without effect", async () => {
+    it("warn of the name default, which only services can use, and of options without effect", async () => {
       await createCluster(fixture.lab);
-      assert.match(await refusal("network create -d overlay default"), /means the default network/);
+      const created = await creel(fixture.lab).run("network create -d overlay default".split(" "));
+      assert.match(created.stderr, /only services can join it by this name/);
+      await run("network rm default");
       const file = join(fixture.lab.dir, "compose.yaml");
       const option = "com.docker.network.bridge.gateway_mode_ipv4";
       const networks = `{default: {}, plain: {name: default, driver_opts: {${option}: routed}}}`;

@@ -132,7 +132,8 @@ export function networkHandlers(rest: RestTable, context: ApiContext): void {
         message: `a ${body.Driver} network cannot span the cluster; use --driver overlay`,
       });
     }
-    if ([...BUILTIN, "default"].includes(body.Name ?? "")) {
+    // services can use an overlay of that name, and released versions allow it
+    if (BUILTIN.includes(body.Name ?? "") || (!isOverlay && body.Name === "default")) {
       const why = body.Name === "default" ? "means the default network" : "already exists";
       throw new CreelError("predefined_network", {
         message: `operation is not permitted on predefined ${body.Name} network: it ${why}`,

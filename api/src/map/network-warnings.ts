@@ -20,7 +20,7 @@ const OPTIONS = new Map<string, RegExp>([
 ]);
 
 /** What a new network does not take literally from POST /networks/create. */
-export function networkWarnings({ Driver, Scope, Internal, IPAM, Options }: NetworkCreate): string[] {
+export function networkWarnings({ Name, Driver, Scope, Internal, IPAM, Options }: NetworkCreate): string[] {
   const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet }) => {
     const exact = withoutHostBits(Subnet ?? "");
     return exact === undefined ? [] : `the subnet ${Subnet} has host bits: using ${exact}`;
@@ -35,7 +35,14 @@ export function networkWarnings({ Driver, Scope, Internal, IPAM, Options }: Netw
     return hasEffect ? [] : `the option ${key}=${value} has no effect`;
   });
   const unknown = Object.keys(IPAM?.Options ?? {}).filter((name) => name !== SERIAL);
-  return [...subnets, ...options, ...unknown.map((name) => `the IPAM option ${name} has no effect`)];
+  return [
+    ...(Name === "default"
+      ? ["only services can join it by this name: for a container, that means the default network"]
+      : []),
+    ...subnets,
+    ...options,
+    ...unknown.map((name) => `the IPAM option ${name} has no effect`),
+  ];
 }
 
 /** For a container on the network: these decide who reaches it, and Docker's client shows no warning of a new network. */
