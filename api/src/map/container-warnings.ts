@@ -19,14 +19,22 @@ export function endpointWarnings(options: Record<string, string> | null | undefi
   return unknown.map((name) => `the network driver option ${name} has no effect`);
 }
 
+/** The network modes in which a container gets no interface of its own. */
+const WITHOUT_INTERFACE = new Map([
+  ["host", "on the host's network"],
+  ["none", "without a network"],
+  ["container", "on another container's network"],
+]);
+
 /** Names the fields of POST /containers/create that have no effect. */
 export function createWarnings({ HostConfig, MacAddress, NetworkingConfig }: CreateContainer): string[] {
   const endpoints = Object.values(NetworkingConfig?.EndpointsConfig ?? {});
   const hasMac = Boolean(MacAddress) || endpoints.some((endpoint) => endpoint?.MacAddress);
+  const hasIp = endpoints.some((each) => each?.IPAMConfig?.IPv4Address || each?.IPAMConfig?.IPv6Address);
+  const without = WITHOUT_INTERFACE.get(HostConfig?.NetworkMode?.replace(/:.*/, "") ?? "");
   return [
-    ...(hasMac && HostConfig?.NetworkMode === "host"
-      ? ["a MAC address has no effect on the host's network"]
-      : []),
+    ...(hasMac && without ? [`a MAC address has no effect ${without}`] : []),
+    ...(hasIp && without ? [`an IP address has no effect ${without}`] : []),
     ...(HostConfig?.Cgroup ? ["Cgroup has no effect: set CgroupParent"] : []),
     ...endpoints.flatMap((endpoint) => endpointWarnings(endpoint?.DriverOpts)),
   ];

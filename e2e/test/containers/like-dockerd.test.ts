@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { type ImageFile, tar } from "../../../tools/src/image.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
@@ -81,6 +82,17 @@ describe("less usual requests of Docker's client", function () {
       await refused("/bound", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf");
       await run(`cp ${file("other")} mounts:/etc/${change}`);
     }
+  });
+
+  it("report a copy out of a container before the client has all of it", async () => {
+    const since = now();
+    // more than the sockets hold, and nobody reads it
+    await run("run --name large busybox dd if=/dev/zero of=/large bs=1M count=40");
+    const socket = connect(fixture.lab.socket("node1")).pause();
+    socket.write("GET /containers/large/archive?path=/large HTTP/1.1\r\nHost: creel\r\n\r\n");
+    const events = () =>
+      run(`events --since ${since} --until ${now()} -f event=archive-path -f container=large`);
+    await until("the event", async () => (await events()) !== "", 20_000).finally(() => socket.destroy());
   });
 
   it("report the tags that import and commit give, and the labels of a loaded image", async () => {
@@ -343,7 +355,13 @@ describe("less usual requests of Docker's client", function () {
     assert.match(await run("start -a reader"), / \/host\/shm tmpfs ro,/);
   });
 
-  it("warn of a MAC address on the host's network", async () => {
+  it("warn of addresses for a container without an interface of its own", async () => {
+    for (const mode of ["host", "none"]) {
+      const { code, stderr } = await cli.run(
+        `run --rm --network ${mode} --ip 10.1.1.1 busybox true`.split(" "),
+      );
+      assert.deepEqual([code, /an IP address has no effect/.test(stderr)], [0, true], stderr);
+    }
     const line = "run --rm --network host --mac-address 02:00:00:00:00:01 busybox true";
     const { code, stderr } = await cli.run(line.split(" "));
     assert.equal(code, 0, stderr);

@@ -59,6 +59,8 @@ impl Containers {
         self.stream_sockets.transfer(self, move |containers, stream, _| {
             containers.with_container_root(&container, |root, ids| {
                 let found = find(root, &request)?;
+                // First, as the client is done with the archive's last byte.
+                containers.emit_container(&container, "archive-path", []);
                 send(stream, |out| {
                     write_archive(
                         &found.directory,
@@ -69,7 +71,6 @@ impl Containers {
                     )
                 })
             })?;
-            containers.emit_container(&container, "archive-path", []);
             Ok((Vec::new(), ProgressDone::default()))
         })
     }
