@@ -6,6 +6,7 @@ import { type Cli, cliFor, docker } from "../../src/cli.ts";
 import { dockerPlugins } from "../../src/docker-plugins.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { until } from "../../src/wait.ts";
 import type { Json } from "../services/flags/row.ts";
 
 const SLEEP = ["busybox", "sleep", "1000"];
@@ -59,17 +60,20 @@ describe("links between containers", function () {
 
   it("follow a container that gets another address or name", async () => {
     await runWebAndDb();
-    const before = await addressOf("db");
     await cli.ok("stop", "-t", "0", "db");
     const { stderr } = await cli.fails("restart", "-t", "0", "web");
     assert.match(stderr, /Cannot link to a non running container: \/db AS \/web\/my-db/);
-    await cli.ok("run", "-d", "--name", "other", ...SLEEP);
     await cli.ok("start", "db");
     await cli.ok("start", "web");
-    await cli.ok("stop", "-t", "0", "db", "other");
-    await cli.ok("start", "other", "db");
-    const after = await addressOf("db");
-    assert.notEqual(after, before);
+    const before = await addressOf("db");
+    // addresses are released in the background, so one more container may not take that of db
+    const after = await until("db has another address", async () => {
+      await cli.ok("stop", "-t", "0", "db");
+      await cli.ok("run", "-d", ...SLEEP);
+      await cli.ok("start", "db");
+      const address = await addressOf("db");
+      return address !== before && address;
+    });
     assert.ok((await hosts("web")).includes(`${after}\tmy-db store db\n`));
     await cli.ok("rename", "db", "db2");
     assert.deepEqual((await inspect("web")).HostConfig.Links, ["/db2:/web/my-db", "/db2:/web/db"]);
