@@ -18,6 +18,7 @@ mod forward;
 mod framing;
 mod headers;
 mod hints;
+mod hpack;
 mod http1;
 mod http2;
 mod mend;

@@ -80,7 +80,7 @@ impl Builds {
         let Some(agent) = agent else {
             return match mount.required {
                 true => Err(EngineError::invalid(format!(
-                    "the build client has no ssh agent {:?}: start docker build with --ssh {}",
+                    "the build client has no ssh agent {:?}: start the build with --ssh {}",
                     mount.id, mount.id
                 ))),
                 false => Ok(()),

@@ -117,7 +117,7 @@ fn run_ps(arguments: &[&str]) -> Result<Output> {
     Command::new("ps").args(arguments).output().map_err(|e| {
         EngineError::new(
             ErrorCode::Unsupported,
-            format!("`docker top` with options of ps needs the program ps on the host: {e}"),
+            format!("`top` with options of ps needs the program ps on the host: {e}"),
         )
     })
 }
