@@ -116,11 +116,11 @@ export class Faults {
   }
 
   #closeOverlay({ name }: Machine): Fault {
-    const { overlayClosed } = this.#world.network;
+    const { network } = this.#world;
     return {
       description: `${name}'s firewall drops the packets of overlay networks`,
-      begin: () => overlayClosed.add(name),
-      end: () => overlayClosed.delete(name),
+      begin: () => network.setOverlayClosed(name, true),
+      end: () => network.setOverlayClosed(name, false),
     };
   }
 

@@ -17,8 +17,8 @@ export class Network {
   readonly #random: Random;
   /** Machines that are switched off. */
   readonly poweredOff = new Set<string>();
-  /** Machines whose firewall drops the packets of overlay networks. */
-  readonly overlayClosed = new Set<string>();
+  /** Until when each machine's firewall drops the packets of overlay networks. */
+  readonly #overlayClosedUntil = new Map<string, number>();
   /** How often each machine has got another address. */
   readonly #leases = new Map<string, number>();
   /** `a>b`: packets from a to b are dropped. */
@@ -66,8 +66,18 @@ export class Network {
     return to !== undefined && !this.isBlocked(from, to) && !this.isBlocked(to, from);
   }
 
+  setOverlayClosed(machine: string, isClosed: boolean): void {
+    const until = this.#overlayClosedUntil.get(machine) ?? -Infinity;
+    this.#overlayClosedUntil.set(machine, isClosed ? Infinity : Math.min(until, this.time.now));
+  }
+
+  /** Whether a firewall has dropped the packets of overlay networks between the two within the last `ms`. */
+  wasOverlayClosed(a: string, b: string, ms: number): boolean {
+    return [a, b].some((each) => (this.#overlayClosedUntil.get(each) ?? -Infinity) > this.time.now - ms);
+  }
+
   carriesOverlay(a: string, b: string): boolean {
-    return this.converses(a, this.hostOf(b)) && !this.overlayClosed.has(a) && !this.overlayClosed.has(b);
+    return this.converses(a, this.hostOf(b)) && !this.wasOverlayClosed(a, b, 0);
   }
 
   #machineAt(host: string): string | undefined {

@@ -3,6 +3,8 @@ import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Environment } from "./environment.ts";
 import type { SimulatedServer } from "./rpc.ts";
 
+/** For so long the engine remembers that a node has left its pings unanswered. */
+const LATELY_MS = 4_000;
 const MTU = 1450;
 /** How long a node tries a path that does not answer. */
 const TRY_MS = 3_000;
@@ -25,6 +27,7 @@ export function servePaths(
           dataPathAddr: network.dataPathOf(other),
           mtu: MTU,
           passed: network.carriesOverlay(machine, other) ? MTU : 0,
+          wasSilent: network.wasOverlayClosed(machine, other, LATELY_MS),
         }));
       const hasFault = unreachable.length > 0 || overlay.some(({ passed }) => passed === 0);
       clock.after(hasFault ? TRY_MS : network.delay(), () =>

@@ -37,8 +37,7 @@ function links(...pairs: string[]): Row["set"] {
 const offTheNetwork = (name: string, ...others: string[]) =>
   links(...others.flatMap((other) => [`${name}>${other}`, `${other}>${name}`]));
 
-const overlayOfHome: Row["set"] = ({ network }, isOn, { name }) =>
-  isOn ? network.overlayClosed.add(name) : network.overlayClosed.delete(name);
+const overlayOfHome: Row["set"] = ({ network }, isOn, { name }) => network.setOverlayClosed(name, isOn);
 
 const LEADER_CUT_OFF = /^node1, the leader, has lost contact with most nodes\n.*firewall of node1 first/;
 const OVERLAY_CLOSED = /^node3 is only partly reachable\ncontainers on node3 and on node1, node2 .*4789\/udp/;
