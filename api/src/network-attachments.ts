@@ -1,4 +1,4 @@
-import { isCreelError, sleep } from "@creel/shared";
+import { append, isCreelError, sleep } from "@creel/shared";
 import type { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import type { ApiContext } from "./context.ts";
 import { gatewayWarnings } from "./map/network-warnings.ts";
@@ -9,55 +9,33 @@ const POLL_INTERVAL_MS = 100;
 
 /**
  * Runs `connect` with addresses reserved on those of the `networks` that belong to the cluster, where the managers
- * assign them. The engine handles local networks, and rejects unknown ones.
+ * assign them. The engine handles local networks, and rejects unknown ones. `connect` is told what a container on them does not get.
  */
 export async function withNetworkAttachments<T>(
-  context: ApiContext,
+  { engine, cluster }: ApiContext,
   networks: NetworkAttachment[],
-  connect: () => Promise<T>,
+  connect: (warnings: string[]) => Promise<T>,
 ): Promise<T> {
+  const wanted = networks.filter(({ network }) => !BUILTIN.includes(network));
+  const local = wanted.length > 0 ? (await engine.networks.list({})).networks : [];
+  const isInCluster = ["active", "pending"].includes(cluster.local().state);
+  const warnings: string[] = [];
   const reservations: { release(): void }[] = [];
   try {
-    for (const attachment of await clusterNetworks(context, networks)) {
-      const reservation = await context.cluster.attachNetwork(
-        attachment.network,
-        attachment.address || attachment.address6,
-      );
+    for (const attachment of wanted) {
+      const { network, address, address6 } = attachment;
+      const exact = local.find(({ id, name }) => id === network || name === network);
+      const found = exact ?? local.find(({ id }) => id.startsWith(network));
+      if (found) append(warnings, gatewayWarnings(found));
+      if (!isInCluster || (found && exact?.driver !== "overlay")) continue;
+      const reservation = await cluster.attachNetwork(network, address || address6);
       reservations.push(reservation);
       attachment.address = reservation.address;
     }
-    return await connect();
+    return await connect(warnings);
   } finally {
     for (const reservation of reservations) reservation.release();
   }
-}
-
-async function clusterNetworks(
-  { engine, cluster }: ApiContext,
-  networks: NetworkAttachment[],
-): Promise<NetworkAttachment[]> {
-  const candidates = networks.filter(({ network }) => !BUILTIN.includes(network));
-  if (candidates.length === 0 || !["active", "pending"].includes(cluster.local().state)) return [];
-  const { networks: local } = await engine.networks.list({});
-  return candidates.filter(({ network }) => {
-    const found = local.find(({ id, name }) => id === network || name === network);
-    if (!found) return !local.some(({ id }) => id.startsWith(network));
-    return found.driver === "overlay";
-  });
-}
-
-/** What a container on these networks does not get. */
-export async function attachmentWarnings(
-  { engine }: ApiContext,
-  networks: NetworkAttachment[],
-): Promise<string[]> {
-  const wanted = networks.map(({ network }) => network).filter((network) => !BUILTIN.includes(network));
-  if (wanted.length === 0) return [];
-  const { networks: local } = await engine.networks.list({});
-  return wanted.flatMap((ref) => {
-    const found = local.find(({ name }) => name === ref) ?? local.find(({ id }) => id.startsWith(ref));
-    return found ? gatewayWarnings(found) : [];
-  });
 }
 
 /** Removes a network; retries for a moment, as the addresses of containers just removed are released with a delay. */

@@ -21,7 +21,7 @@ import { requestedDevices } from "../map/device-requests.ts";
 import { logsRequest } from "../map/logs.ts";
 import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
 import { limitWarnings } from "../map/resources.ts";
-import { attachmentWarnings, withNetworkAttachments } from "../network-attachments.ts";
+import { withNetworkAttachments } from "../network-attachments.ts";
 import { bodyOf } from "../schema/body.ts";
 
 const readCreate = bodyOf(CreateContainerSchema);
@@ -64,10 +64,10 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
     }
     await checkImagePlatform(context, spec.image, text(request.query, "platform"));
     const name = text(request.query, "name").replace(/^\//, "");
-    const ofNetworks = await attachmentWarnings(context, spec.networks);
-    const { id, warnings } = await withNetworkAttachments(context, spec.networks, () =>
-      containers.create({ name, spec }),
-    ).catch((error: unknown) => {
+    const { id, warnings } = await withNetworkAttachments(context, spec.networks, async (ofNetworks) => {
+      const created = await containers.create({ name, spec });
+      return { id: created.id, warnings: [...ofNetworks, ...created.warnings] };
+    }).catch((error: unknown) => {
       // Docker's client takes any 404 for a missing image, which it would pull
       if (
         !isCreelError(error) ||
@@ -76,12 +76,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
         throw error;
       throw CreelError.withText("invalid_parameter", error.message);
     });
-    const Warnings = [
-      ...createWarnings(body),
-      ...limitWarnings(body.HostConfig ?? {}),
-      ...ofNetworks,
-      ...warnings,
-    ];
+    const Warnings = [...createWarnings(body), ...limitWarnings(body.HostConfig ?? {}), ...warnings];
     reply.code(201);
     return { Id: id, Warnings };
   });
