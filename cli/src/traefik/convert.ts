@@ -71,15 +71,17 @@ export function convertServices(services: Services, elsewhere: [string, string][
     return [{ key, drafts: [...draftsOf(labels.at("http.routers").names()), ...others(labels)], notes }];
   });
   const secure = converted.flatMap(({ drafts }) => drafts.filter(({ isPlain }) => !isPlain));
-  const named = converted.map(({ key, drafts, notes }) => {
+  const checked = converted.map(({ key, drafts, notes }) => {
     const kept = withoutRedirectors(drafts, secure, notes);
-    return { key, drafts: kept, routes: withNames(kept), notes: [...notes] };
+    holdBackInvalid(kept);
+    return { key, drafts: kept, notes: [...notes] };
   });
-  // a route has the same list of what is missing as its draft
-  const all = named.flatMap(({ drafts }) => drafts);
+  const all = checked.flatMap(({ drafts }) => drafts);
   holdBackOutranked(all);
   holdBackNeighbours(all);
-  return named.filter(({ routes, notes }) => routes.length + notes.length > 0);
+  return checked
+    .map(({ key, drafts, notes }) => ({ key, routes: drafts.map(named), notes }))
+    .filter(({ routes, notes }) => routes.length + notes.length > 0);
 }
 
 function traefikSettings(services: Services): Settings {
@@ -185,23 +187,26 @@ function withoutRedirectors(drafts: Draft[], secure: Draft[], notes: Set<string>
   });
 }
 
-/** Gives further routes a name, and checks the labels as the managers will. */
-function withNames(drafts: Draft[]): ConvertedRoute[] {
+/** The route of a service's `i`th draft. All but the first get a name. */
+function named({ router, labels, missing }: Draft, i: number, drafts: Draft[]): ConvertedRoute {
+  const nth = drafts.slice(0, i + 1).filter((each) => each.router === router).length;
+  const name = i === 0 ? "" : `${router.replace(/[^\w-]/g, "-")}${nth > 1 ? `-${nth}` : ""}.`;
+  const entries = Object.entries(labels).map(([key, it]) => [ROUTE_LABEL + name + key, it]);
+  return { router, labels: Object.fromEntries(entries), missing: [...missing] };
+}
+
+/** Checks the labels of a service's drafts as the managers will. */
+function holdBackInvalid(drafts: Draft[]): void {
   const accepted: Record<string, string> = {};
-  return drafts.map(({ router, labels: plain, missing }, i) => {
-    const nth = drafts.slice(0, i + 1).filter((each) => each.router === router).length;
-    const name = i === 0 ? "" : `${router.replace(/[^\w-]/g, "-")}${nth > 1 ? `-${nth}` : ""}.`;
-    const labels = Object.fromEntries(
-      Object.entries(plain).map(([key, it]) => [ROUTE_LABEL + name + key, it]),
-    );
+  for (const [i, draft] of drafts.entries()) {
+    const { labels } = named(draft, i, drafts);
     try {
       routesOf({ labels: { ...accepted, ...labels } });
     } catch (error) {
-      missing.push((error as Error).message);
+      draft.missing.push((error as Error).message);
     }
-    if (missing.length === 0) Object.assign(accepted, labels);
-    return { router, labels, missing };
-  });
+    if (draft.missing.length === 0) Object.assign(accepted, labels);
+  }
 }
 
 /** Translates the routers of one service. */
