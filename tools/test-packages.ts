@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "
 import { dirname, join, resolve } from "node:path";
 import { removeTreeSync } from "../shared/src/remove-tree.ts";
 import { currentPostgres, installQuietly, unpackWithLibraries, updateLists } from "./src/debian-packages.ts";
+import { targetOf } from "./src/package/native-build.ts";
 import { DOCKER_CLIENT, LINTERS, UNPACKED } from "./src/servers.ts";
 
 /** Only unpacked, with PostgreSQL. Tests find them on the PATH, or by `unpacked` of src/servers.ts. */
@@ -63,10 +64,12 @@ const TOOLS = [
   { program: "qemu-system-x86_64", packages: ["qemu-system-x86"] },
 ];
 
-/** For the tests of other clients. */
+/** For the tests of other clients, and of the package for arm64. */
 const LONG_TOOLS = [
   { program: "mvn", packages: ["maven"] },
   { program: "javac", packages: ["default-jdk-headless"] },
+  { program: "qemu-system-aarch64", packages: ["qemu-system-arm"] },
+  { program: "aarch64-linux-gnu-gcc", packages: ["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross"] },
 ];
 
 const isLong = process.argv.includes("--long");
@@ -118,3 +121,5 @@ if (missing.length > 0 || !isUnpacked) updateLists();
 if (missing.length > 0) attempt("install the tools", () => installQuietly("install", missing));
 if (!isUnpacked) attempt("unpack the servers", unpackServers);
 if (isLong) attempt("get the programs from conda-forge", fetchLinters);
+if (isLong)
+  attempt("add Rust's library for arm64", () => execFileSync("rustup", ["target", "add", targetOf("arm64")]));

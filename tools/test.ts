@@ -34,6 +34,8 @@ const raft = join(root, "node-raft-server");
 
 /** Emulates whole machines, on one core, for minutes. */
 const VM = "e2e/test/vm.test.ts";
+/** Compiles all programs for arm64, and boots their package. */
+const ARM64 = "e2e/release/arm64.test.ts";
 /** Compiles a suite in Go, then makes hundreds of containers. */
 const VALIDATION = "e2e/test/oci/validation.test.ts";
 /** Image builds by the tests of BuildKit and buildah, which Go compiles for minutes. */
@@ -140,6 +142,7 @@ const lanes: Stage[][] = [
     ...(long
       ? [
           { name: "systemd and cgroup v2, in a VM", command: mocha(VM) },
+          gently({ name: "arm64, in a VM", command: mocha(ARM64) }),
           { name: "OCI validation", command: mocha(VALIDATION) },
           { name: "build suites of BuildKit and buildah", command: mocha(BUILD_SUITES) },
         ]
