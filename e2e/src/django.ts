@@ -74,7 +74,8 @@ function pythonImage(): Promise<Buffer> {
     ),
   );
   const files = [
-    ...busyboxFiles(),
+    // the real image has no wget
+    ...busyboxFiles().filter(({ path }) => path !== "bin/wget"),
     ...pythonFiles(),
     ...filesIn(packages, "packages", /\/locale\/(?!en\/|__)|^django\/contrib\/(admin|gis)\//),
     {
