@@ -51,6 +51,7 @@ describe("the client's GET", () => {
     };
     const advice = /no cluster is selected.*\n +creel cluster create .*\n +creel context import /;
     await assert.rejects(ask(nowhere), advice);
+    await assert.rejects(ask(mkdtempSync(join(dir, "empty-"))), advice);
     await assert.rejects(ask(dir), /is creeld running\?$/);
     await assert.rejects(ask(nowhere, nowhere, { CREEL_HOST: `unix://${nowhere}` }), /is creeld running\?$/);
 

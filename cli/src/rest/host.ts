@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { invalid } from "@creel/shared/errors";
 import { pemOf } from "@creel/shared/text";
 import { type Certificates, ContextStore, DEFAULT, hostsOf, readCertificates } from "../config/contexts.ts";
@@ -49,7 +49,7 @@ export function resolveHost(
   if (name === DEFAULT) {
     const host = parseAddress(defaultAddress(global, env), tlsOf(global, env));
     const isChosen = global.host || env.CREEL_HOST || env.DOCKER_HOST;
-    if (isChosen || nodeFiles.some((path) => existsSync(path))) return host;
+    if (isChosen || nodeFiles.some(isInUse)) return host;
     return { ...host, advice: () => howToGetContext(store) };
   }
   const context = store.get(name);
@@ -59,6 +59,16 @@ export function resolveHost(
   const [first, ...others] = addresses.keys();
   if (!first) throw invalid(`context "${name}" has no host: create it again with --docker host=ADDRESS`);
   return others.length === 0 ? first : { ...first, others, context: { name, dir, addresses } };
+}
+
+/** Whether the path exists, and is not an empty folder. */
+function isInUse(path: string): boolean {
+  try {
+    return readdirSync(path).length > 0;
+  } catch {
+    // a file, or a folder that only root may read
+    return existsSync(path);
+  }
 }
 
 function howToGetContext(store: ContextStore): string {
