@@ -19,6 +19,8 @@ import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
 const IN_USE_MS = 60_000;
 /** The rest of the name of a volume that keeps a path of the compose file, or an anonymous one. */
 const OF_PATH = /^[a-zA-Z0-9-]+-[0-9a-f]{6}(-sent|-\d+)?$/;
+/** The end of the name of a volume with what a restore has replaced. */
+const REPLACED = /\.replaced-\d{8}-\d{6}$/;
 
 type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: boolean; json?: boolean };
 
@@ -115,6 +117,11 @@ async function volumesOf(context: Context, stack: string, declared: string[]): P
     mounted.includes(name) ||
     (name.startsWith(`${stack}_`) && OF_PATH.test(name.slice(stack.length + 1)));
   const isOfStack = (name: string) => services.some(({ Spec }) => Spec.Name === name);
+  for (const { Name, Node } of all)
+    if (REPLACED.test(Name) && isOwn(Name.replace(REPLACED, "")))
+      warn(
+        `volume ${Name} stays, with the data that a restore has replaced: remove it with creel volume rm --node ${Node} ${Name}`,
+      );
   return all.filter(({ Name, Services, State }) => {
     // volumes with placeholders in their names are found by their users
     if (
