@@ -56,6 +56,8 @@ if (process.env.CREEL_TEST_LONG)
         assert.doesNotMatch((await sidebar.textContent()) ?? "", /Architecture/);
 
         await page.getByRole("button", { name: "Search" }).click();
+        await page.locator("#localsearch-input").fill("COMPOSE_FILE");
+        await page.locator('.results li:nth-child(-n+4) a[href^="/from-compose"]').first().waitFor();
         await page.locator("#localsearch-input").fill("creel.scale.down-after");
         await page.locator('.results a[href^="/reference/labels"]').first().click();
         await page.locator("main td", { hasText: "creel.http.strip-path" }).waitFor();

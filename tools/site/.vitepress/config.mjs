@@ -59,7 +59,16 @@ export default defineConfig({
       provider: "local",
       options: {
         detailedView: true,
-        miniSearch: { searchOptions: { combineWith: "AND" } },
+        miniSearch: {
+          // A name such as env-file is a word, and in a page so are its parts.
+          options: {
+            tokenize: (text) => [
+              ...(text.match(/\w+(?:[.-]\w+)+|\w*_\w*/g) ?? []),
+              ...(text.match(/[^\W_]+/g) ?? []),
+            ],
+          },
+          searchOptions: { combineWith: "AND", tokenize: (text) => text.match(/\w+(?:[.-]\w+)*/g) ?? [] },
+        },
         _render: (text, env, markdown) =>
           env.relativePath.startsWith("contributors/") ? "" : markdown.render(text, env),
       },
