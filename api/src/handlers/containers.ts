@@ -100,7 +100,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
   rest.add("GET /containers/:id/top", { access: "admin:container", forwarded: true }, async (request) => {
     const psArgs = text(request.query, "ps_args");
     // rows are chosen by the column PID, so another column of that name would show the node's processes
-    if (callerOf(request).via === "task" && /=.*PID/s.test(psArgs))
+    if (callerOf(request).via === "task" && /^[^=]*=.*PID/s.test(psArgs))
       throw invalid("no other column of ps can be named PID");
     const { titles, processes } = await containers.top({ id: request.params.id, psArgs });
     return { Titles: titles, Processes: processes.map(({ fields }) => fields) };

@@ -30,7 +30,7 @@ export function unlistedNames(scope: Scope, spec: ServiceSpec, existing: Service
   const networks = foreign(view.networks()).filter(({ labels }) => STACK_LABEL in labels);
   const domains = ofStacks.map(({ labels }) => `.${stackDomain(labels[STACK_LABEL] ?? "")}`.toLowerCase());
   const isTaken = ([what, given]: Name): boolean => {
-    const name = given.toLowerCase().replace(/\.+$/, "");
+    const name = given.toLowerCase().replace(/(?<!\.)\.+$/, "");
     const plain = name.replace(/^tasks\./, "");
     const inStack = what === "alias" && stack ? `${name}.${stackDomain(stack)}`.toLowerCase() : "";
     const ownDomain = `.${stackDomain(stack ?? "")}`;

@@ -9,7 +9,7 @@ import {
   httpSettings,
   MAINTENANCES,
   NODE_PAUSES,
-  proxyPort,
+  proxyAddress,
 } from "@creel/shared/kinds/routes";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
@@ -173,7 +173,7 @@ function holdSeconds({ spec }: Service): number {
 }
 
 function peerOf(node: Node, pausedUntil: number): Kind {
-  const addr = nodeAddress(node).replace(/\d+$/, (port) => String(proxyPort(Number(port))));
+  const addr = proxyAddress(nodeAddress(node));
   const key = node.description?.proxyKey ?? "";
   const isDrained = node.spec?.availability === Availability.AVAILABILITY_DRAIN;
   return { $case: "peer", value: { nodeId: node.id, addr, key, isDrained, pausedUntil } };

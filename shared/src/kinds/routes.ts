@@ -37,5 +37,5 @@ export function proxyPort(clusterPort: number): number {
 
 /** The same for a node's `HOST:PORT`. */
 export function proxyAddress(addr: string): string {
-  return addr.replace(/\d+$/, (port) => String(proxyPort(Number(port))));
+  return addr.replace(/(?<!\d)\d+$/, (port) => String(proxyPort(Number(port))));
 }

@@ -17,7 +17,7 @@ export function driverDigest(driver: string, options: Record<string, string>): s
 
 /** Whether the DNS name is in the domain of a stack, and that is not this one. */
 export function isInOtherDomain(name: string, stack: string | undefined): boolean {
-  const plain = name.toLowerCase().replace(/\.+$/, "");
+  const plain = name.toLowerCase().replace(/(?<!\.)\.+$/, "");
   return (
     plain.endsWith(stackDomain("")) && !(stack && plain.endsWith(`.${stackDomain(stack.toLowerCase())}`))
   );

@@ -59,7 +59,7 @@ export const legoOrders =
         ...domain.resolvers.map((resolver) => `--dns.resolvers=${resolver}`),
       ];
       // from version 5 on, which has this command, options follow the command
-      const isVersion5 = /^\s+migrate\s/m.test((await lego("--help")).stdout);
+      const isVersion5 = /^[ \t]+migrate\s/m.test((await lego("--help")).stdout);
       await lego(...(isVersion5 ? ["run", ...options] : [...options, "run"]));
       const names = await readdir(join(dir, "certificates"));
       const chain = names.find((name) => name.endsWith(".crt") && !names.includes(issuedBy(name)));
