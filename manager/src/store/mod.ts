@@ -45,7 +45,7 @@ export { awaitedByJob, expectedReplicas, isAsleep, sleepsEndedBy, wantedReplicas
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";
-export { couldNotStart, errorCodeOf, failedTaskIdOf, lacksImage } from "./task-error.ts";
+export { couldNotStart, errorCodeOf, failedTaskIdOf, isMisdirected, lacksImage } from "./task-error.ts";
 export { nextTask, type TaskGroup, type TaskNetwork, type TaskRecord } from "./task-row.ts";
 export {
   acceptsTraffic,

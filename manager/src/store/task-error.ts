@@ -12,6 +12,7 @@ const CODES: Partial<Record<TaskError, TaskErrorCode>> = {
   [TaskError.TASK_ERROR_UNHEALTHY]: "unhealthy",
   [TaskError.TASK_ERROR_UNREACHABLE]: "unreachable",
   [TaskError.TASK_ERROR_LISTENS_ELSEWHERE]: "unreachable",
+  [TaskError.TASK_ERROR_NO_WAY]: "unreachable",
   [TaskError.TASK_ERROR_BAD_ANSWERS]: "bad-answers",
   [TaskError.TASK_ERROR_HOOK_FAILED]: "hook-failed",
   [TaskError.TASK_ERROR_NEIGHBOUR_ENDED]: "neighbour-ended",
@@ -56,6 +57,11 @@ function olderCode({ state, message, err }: TaskRecord): TaskErrorCode {
 export function couldNotStart(task: TaskRecord): boolean {
   const code = errorCodeOf(task);
   return code === "rejected" || code === "not-started";
+}
+
+/** Whether the task is out of the proxy's reach for a wrong port, address or network, rather than for a slow start. */
+export function isMisdirected({ errCode }: TaskRecord): boolean {
+  return errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE || errCode === TaskError.TASK_ERROR_NO_WAY;
 }
 
 /** Whether the task has failed as its image was not found, or replaces one that has. All releases use Docker's words for that. */

@@ -178,6 +178,7 @@ describe("a probation", () => {
       ["stop-first", TaskError.TASK_ERROR_LISTENS_ELSEWHERE, "failed"],
       ["stop-first", TaskError.TASK_ERROR_UNREACHABLE, "running"],
       ["start-first", TaskError.TASK_ERROR_LISTENS_ELSEWHERE, "running"],
+      ["start-first", TaskError.TASK_ERROR_NO_WAY, "failed"],
     ] as const) {
       const sim = new Site();
       const stack = (version: number) => [
@@ -194,6 +195,14 @@ describe("a probation", () => {
       assert.match(sim.last.error, /s_web\.1 cannot be reached: it listens on port 81/);
       assert.equal(sim.serving(), "web:1");
     }
+  });
+
+  it("gives up on the first task of a site after 45 s if its route has no port", () => {
+    const sim = new Site();
+    sim.start([web(1, replicas(1))]);
+    sim.stallNext(TaskError.TASK_ERROR_NO_WAY);
+    sim.run(54_000);
+    assert.match(sim.last.error, /s_web\.1 cannot be reached/);
   });
 
   it("is not blocked where both versions have no room, and keeps the last old task", () => {

@@ -1,7 +1,7 @@
 // What makes an update fail.
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { CauseKind, type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { validRoutesOf } from "@creel/shared/route-labels";
 import { restartConditionOf } from "@creel/shared/stack";
@@ -10,6 +10,7 @@ import {
   hasFailed,
   hasMembers,
   isLive,
+  isMisdirected,
   type StoreView,
   servingTasks,
   type TaskRecord,
@@ -30,8 +31,7 @@ export interface Failure {
 /** When an update gives up on a new task that the proxy cannot reach; infinite for any other. */
 export function unreachableAt({ spec }: Service, task: TaskRecord | undefined, monitor: Millis): Millis {
   if (!task || !isLive(task) || errorCodeOf(task) !== "unreachable") return Number.POSITIVE_INFINITY;
-  const limit =
-    UNREACHABLE_MS[task.errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE ? "elsewhere" : "slow"];
+  const limit = UNREACHABLE_MS[isMisdirected(task) ? "elsewhere" : "slow"];
   const startPeriod = (spec?.task?.container?.healthcheck?.startPeriodNanos ?? 0) / 1e6;
   return task.updatedAt + Math.max(limit + startPeriod, monitor);
 }

@@ -155,7 +155,8 @@ function failureOnProbation(
   if (failure) return headed("has failed its probation", failure);
   if (isReady) return undefined;
   const outage = outageCause(round, service, probation, verdict.progress);
-  if (outage) return headed("could not be updated", outage);
+  if (outage)
+    return headed(probation.earlier.length > 0 ? "could not be updated" : "cannot converge", outage);
   const waiting = probation.waiting && objectionCause(round.view, probation.waiting);
   if (waiting && round.now >= verdict.deadline) return headed("did not become ready in time", waiting);
   const cause = waiting ?? verdict.cause;

@@ -15,6 +15,7 @@ import {
   errorCodeOf,
   hasFailed,
   isLive,
+  isMisdirected,
   type StoreView,
   servingTasks,
   startsBeside,
@@ -84,8 +85,8 @@ export function probationFailure(
 }
 
 /**
- * A new task that listens on something else, while visitors get nothing as the old tasks have had to stop for it. It has as long as in
- * a `service update`, unless the deployment has been given a time.
+ * A new task to which its route has no way, or that listens on something else while visitors get nothing as the old tasks have had to
+ * stop for it. It has as long as in a `service update`, unless the deployment has been given a time.
  */
 export function outageCause(
   round: Round,
@@ -94,11 +95,11 @@ export function outageCause(
   slots: Progress,
 ): VerdictCause | undefined {
   const { view, now, deployment } = round;
-  if (deployment.timeout !== 0 || probation.earlier.length === 0 || servingTasks(view, service).length > 0)
-    return undefined;
+  if (deployment.timeout !== 0) return undefined;
+  const isDown = () => probation.earlier.length > 0 && servingTasks(view, service).length === 0;
   const task = slots.tasks.find(
     (each) =>
-      each.errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE &&
+      (each.errCode === TaskError.TASK_ERROR_NO_WAY || (isMisdirected(each) && isDown())) &&
       now >= unreachableAt(service, each, service.spec?.update?.monitor ?? 0),
   );
   return (
@@ -114,7 +115,7 @@ export function isInTrouble(
   slots: Progress,
 ): boolean {
   const unreachable = slots.tasks.filter((task) => isLive(task) && errorCodeOf(task) === "unreachable");
-  if (unreachable.some(({ errCode }) => errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE)) return true;
+  if (unreachable.some(isMisdirected)) return true;
   return (unreachable.length > 0 || probation.waiting !== undefined) && now >= step.appliedAt + IN_TROUBLE_MS;
 }
 
