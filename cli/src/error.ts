@@ -7,6 +7,9 @@ export class Exit extends Error {
   }
 }
 
+/** The project has environments, and the command names none. */
+export class UnnamedEnvironment extends Error {}
+
 /** An error response of the daemon. Status 0: the daemon could not be reached. */
 export class DaemonError extends Error {
   readonly status: number;
@@ -18,6 +21,8 @@ export class DaemonError extends Error {
 
 /** Where an error in dockerd's exact words, which Docker's clients match, advises a command that `creel` has too. */
 const DOCKERDS_ADVICE = /(?<=")docker(?= swarm \w+")|(?<=')docker(?= login')/g;
+/** Such as `ENOENT: no such file or directory, open 'a'`. */
+const NODES_FILE_ERROR = /^E[A-Z]+: ([^,]+), \w+ '([^']*)'$/;
 
 /** The text that is printed for an error: it shows whether the daemon or this program reports it. */
 export function errorText(error: unknown): string {
@@ -25,7 +30,8 @@ export function errorText(error: unknown): string {
   // One error, and those of older daemons, have this prefix for the sake of Docker's clients.
   const message = (error as Error).message
     .replace(/rpc error: code = \w+ desc = /, "")
-    .replace(DOCKERDS_ADVICE, "creel");
+    .replace(DOCKERDS_ADVICE, "creel")
+    .replace(NODES_FILE_ERROR, "$2: $1");
   return `${daemon ? "Error response from daemon" : "creel"}: ${message}`;
 }
 

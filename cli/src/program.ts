@@ -50,14 +50,14 @@ export function makeProgram(): Command {
     (action) =>
     async (...args) => {
       const { makeContext } = await import("./context.ts");
-      const { withFullNames } = await import("./short-names.ts");
+      const { runWithFullNames } = await import("./short-names.ts");
       // commander's last argument is the command
       const command = args.at(-1) as Command;
       let context = makeContext(program.opts<GlobalOptions>(), program);
       const named = { ...context.globalOptions, ...command.opts() };
       if ((named.environment ?? named.preview) !== undefined)
         context = await (await import("./commands/stack/environment.ts")).enterEnvironment(context, command);
-      await action(context, ...(await withFullNames(context, command, args)));
+      await runWithFullNames(context, command, args, (full) => action(context, ...full));
     };
   for (const entry of topLevelCommands) addCommand(program, entry, bind).helpGroup("Commands:");
   addHelp(program);

@@ -5,6 +5,7 @@ import type { Argument, Command } from "commander";
 import { clusterName } from "./compose/convert/names.ts";
 import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
+import { UnnamedEnvironment } from "./error.ts";
 import type { Client } from "./rest/client.ts";
 
 type Kind = "service" | "volume" | "network" | "secret" | "config";
@@ -49,15 +50,17 @@ export function takesShortNames(command: Command): boolean {
   return command.registeredArguments.some((argument) => kindOf(command, argument));
 }
 
-/** The arguments of a command's action, with the names that the cluster has for those of the project in this folder. */
-export async function withFullNames<A extends unknown[]>(
+/** Runs a command's action with the names that the cluster has for those of the project in this folder. */
+export async function runWithFullNames<A extends unknown[]>(
   context: Context,
   command: Command,
   args: A,
-): Promise<A> {
+  action: (args: A) => Promise<void> | void,
+): Promise<void> {
   // these commands find their project by themselves
-  if (command.options.some(({ long }) => long === "--project")) return args;
+  if (command.options.some(({ long }) => long === "--project")) return await action(args);
   const result = [...args] as A;
+  const hints = new Map<string, string>();
   for (const [i, argument] of command.registeredArguments.entries()) {
     const kind = kindOf(command, argument);
     const given = [args[i] ?? []].flat() as string[];
@@ -66,6 +69,7 @@ export async function withFullNames<A extends unknown[]>(
     const names = await fullNames(context, kind, given, mayBeOther).catch((error: Error) => {
       // the command needs no compose file, and itself reports a daemon that is away
       debug(`no short names: ${error.message}`);
+      if (error instanceof UnnamedEnvironment) for (const name of given) hints.set(name, error.message);
       return given;
     });
     const short = given.findIndex((name, j) => name !== names[j]);
@@ -76,7 +80,14 @@ export async function withFullNames<A extends unknown[]>(
       );
     result[i] = Array.isArray(args[i]) ? names : names[0];
   }
-  return result;
+  try {
+    await action(result);
+  } catch (error) {
+    const words = (error as Error).message.split(/[\s"',:]+/);
+    const [name, hint] = [...hints].find(([each]) => !each.includes("_") && words.includes(each)) ?? [];
+    if (hint) context.warn(`if ${name} is a name of the compose file: ${hint}`);
+    throw error;
+  }
 }
 
 /** Something that has the name itself comes first. `mayBeOther`: also a container, node, image or stack. */

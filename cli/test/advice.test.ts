@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { CreelError } from "@creel/shared/errors";
 import type { Command } from "commander";
@@ -94,5 +95,10 @@ describe("commands that messages advise", () => {
     assert.match(message, /Use "docker swarm init" or "docker swarm join"/);
     assert.match(errorText(new DaemonError(503, message)), /Use "creel swarm init" or "creel swarm join"/);
     assert.match(errorText(new DaemonError(404, "app may require 'docker login'")), /require 'creel login'$/);
+  });
+
+  it("name a file that cannot be read before the cause", async () => {
+    const error = await readFile("/no/such.context").catch((error) => error);
+    assert.equal(errorText(error), "creel: /no/such.context: no such file or directory");
   });
 });

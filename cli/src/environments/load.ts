@@ -2,8 +2,8 @@
 
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
-import { invalid } from "@creel/shared/errors";
 import { type LoadedStack, type LoadOptions, loadStack } from "../compose/load.ts";
+import { UnnamedEnvironment } from "../error.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { ENVIRONMENTS_FILE, findEnvironments } from "./file.ts";
 import { makePreview } from "./preview-model.ts";
@@ -44,7 +44,7 @@ export function loadEnvironment(
 export function refuseToGuess(folder = "."): void {
   const names = [...(findEnvironments(folder)?.keys() ?? [])];
   if (names.length > 0)
-    throw invalid(
+    throw new UnnamedEnvironment(
       `${ENVIRONMENTS_FILE} has the environments ${names.join(", ")}: name one, such as --environment ${names[0]}`,
     );
 }

@@ -59,6 +59,10 @@ describe("environments, as a deployer on two clusters", function () {
       (await notes.ok("-e", name, "service", "inspect", "web", "db")).match(/@sha256:\w+/g);
     assert.match(await notes.fails("up", "-e", "production", "--from", "staging"), /staging is not deployed/);
     await notes.ok("up", "-q", "-e", "staging");
+    assert.match(
+      await notes.fails("-c", "test", "why", "web"),
+      /if web is a name of the compose file: .* such as --environment staging/,
+    );
     notes.write(version(2));
 
     const [demo = "", production = ""] = await Promise.all(

@@ -87,7 +87,7 @@ function sharingWarnings(spec: ServiceSpec): string[] {
       : []),
     ...(replicasOf(spec) > 1 && !isTemplate(source) && !isOnePerNode
       ? [
-          `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which damages a database, and those on other nodes have other data: for a volume each, name it ${source}-{{.Task.Slot}}`,
+          `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which damages a database, and those on other nodes have other data: unless they are meant to share it, name it ${source}-{{.Task.Slot}}`,
         ]
       : []),
   ]);
