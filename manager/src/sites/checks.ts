@@ -11,7 +11,7 @@ import {
   secretsOfRoute,
   validRoutesOf,
 } from "@creel/shared/route-labels";
-import { listenersOn, type StoreView, stackOf } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { wildcardText } from "./certificates.ts";
 import {
@@ -25,11 +25,11 @@ import {
   routesOfService,
 } from "./claims.ts";
 import { dnsDomainOf } from "./dns-domains.ts";
+import { holdersOf, takenText } from "./port-holders.ts";
 import { loopOf } from "./redirect-loops.ts";
 import { currentValue, readSecrets, secretNamed } from "./secrets.ts";
 
 const MAX_ROUTES = 5_000;
-const PROGRAM = "creel-proxy";
 
 /** Checks the resolved spec of a service, whose id is empty if it is new. Returns warnings. */
 export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): string[] {
@@ -123,20 +123,12 @@ function portWarnings(id: string, spec: ServiceSpec, view: StoreView): string[] 
     const other = publisherOf(view, port);
     const publisher = publishes(spec, port) ? spec : other?.id === id ? undefined : other?.spec;
     if (publisher) return [publishedText(port, publisher.name)];
-    const config = {
-      name: "",
-      protocol: "tcp",
-      targetPort: port,
-      publishedPort: port,
-      publishMode: "",
-      hostIp: "",
-    };
-    return listenersOn(view, config)
-      .filter(({ program }) => program !== PROGRAM)
-      .map(
-        ({ hostname, program }) =>
-          `${hostname} serves no routes on port ${port}, which ${program || "another program"} has`,
-      );
+    const text = takenText(view, port);
+    if (text) return [text];
+    return holdersOf(view, port).map(
+      ({ hostname, program }) =>
+        `${hostname} serves no routes on port ${port}, which ${program || "another program"} has`,
+    );
   });
 }
 

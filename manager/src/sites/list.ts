@@ -24,6 +24,7 @@ import {
 } from "./claims.ts";
 import { currentFailure } from "./failure-watch.ts";
 import { hostMaintenancesOf } from "./maintenance.ts";
+import { takenText } from "./port-holders.ts";
 import { secretsOf } from "./secrets.ts";
 
 const FAILURES: Partial<Record<SiteFault, HttpRoute["Failure"]>> = {
@@ -39,7 +40,7 @@ export function listRoutes(view: StoreView): HttpRoute[] {
   if (served.size === 0) return [];
   const [http, https] = [HTTP_PORT, HTTPS_PORT].map((port) => {
     const publisher = publisherOf(view, port);
-    return publisher ? publishedText(port, publisher.spec.name) : "";
+    return publisher ? publishedText(port, publisher.spec.name) : takenText(view, port);
   });
   const errorOf = ({ route, service }: Claim) =>
     secretsOf(view, service.spec, route).error ||

@@ -9,7 +9,7 @@ export {
   noChange,
   type Refusal,
 } from "./changes.ts";
-export { listenersOn, portName } from "./host-listeners.ts";
+export { listenersOn, type PortHolder, portName } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
 export { changesOf } from "./kinds.ts";
 export { addressedTasks, hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";

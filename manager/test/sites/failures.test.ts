@@ -125,6 +125,22 @@ class Site extends Cluster {
 describe("a site that fails", () => {
   const ERRORS = "critical site-failing: shop.internal answers most requests with errors";
 
+  it("is a problem while another program has its port on every node", () => {
+    const site = new Site();
+    const listen = (program: (id: string) => string) => {
+      for (const { id, status, description } of site.view.nodes()) {
+        const listeners = [{ port: 443, protocol: "tcp", address: "", program: program(id) }];
+        site.setNode(id, status, { ...description!, listeners });
+      }
+    };
+    listen(() => "nginx");
+    const [[summary, cause = ""]] = site.alerts() as [string[]];
+    assert.equal(summary, "the route shop.internal/ of shop_web is not served as its labels say");
+    assert.match(cause, /port 443, as another program has it on every node \(nginx on host-/);
+    listen((id) => (id === "w" ? "creel-proxy" : "nginx"));
+    assert.deepEqual(site.problems(), []);
+  });
+
   it("is a problem after a minute of mostly errors, with the way back, also under a new leader", async () => {
     const site = new Site();
     await site.visit(10, 1_000, 0);

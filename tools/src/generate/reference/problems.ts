@@ -56,7 +56,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "no task of a route is ready or can be reached, or most of its requests have got a 5xx for a minute ([routes](../routes.md#when-a-site-fails))",
     "at once; 30 s if no task is ready",
   ],
-  "route-failed": ["a route cannot be served as its labels say", "30 s"],
+  "route-failed": [
+    "a route cannot be served as its labels say, as when another program has its port on every node",
+    "30 s",
+  ],
   "node-down": ["a node is down that was not drained and has not left", "5 s"],
   "node-unreachable": [
     "a node or manager is [only half there](../outages.md#a-node-is-only-half-there)",
