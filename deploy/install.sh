@@ -34,6 +34,7 @@ download() {
 open_release() {
   [ -n "$url" ] || fail "this release has no address: set CREEL_RELEASE_URL to that of its folder"
   [ -n "$key" ] || fail "this script has no key: use that of a release, or set CREEL_RELEASE_KEY to its publisher's public key"
+  case $key in *" "*) ;; *) fail "CREEL_RELEASE_KEY takes the key's text, as in \"ssh-ed25519 AAAA…\"" ;; esac
   has curl || has wget || fail "curl or wget is needed: install one"
   has ssh-keygen || fail "ssh-keygen is needed to check the signature: install OpenSSH's client, 8.1 or newer"
   work=$(mktemp -d /var/tmp/creel-install.XXXXXX)
@@ -42,6 +43,7 @@ open_release() {
   # apt reads the package as a user of its own.
   chmod 755 "$work"
   download SHA256SUMS
+  grep -Eq '^[0-9a-f]{64}  ' "$work/SHA256SUMS" || fail "$url/SHA256SUMS is no list of checksums: is this the address of a release?"
   download SHA256SUMS.sig
   echo "creel $key" >"$work/signers"
   ssh-keygen -Y verify -f "$work/signers" -I creel -n creel-release -s "$work/SHA256SUMS.sig" <"$work/SHA256SUMS" >/dev/null 2>&1 ||
@@ -64,6 +66,7 @@ install_client() {
   node -e 'const [major, minor] = process.versions.node.split(".").map(Number); process.exit(major * 100 + minor < 2019 ? 1 : 0)' 2>/dev/null ||
     fail "the client needs Node 20.19 or newer: install it, and run this again"
   case $prefix in /*) ;; *) prefix=$PWD/$prefix ;; esac
+  prefix=${prefix%/}
   root=$prefix/lib/creel-client
   link=$prefix/bin/creel
   if [ -e "$link" ] && [ "$(readlink "$link")" != "$root/build/creel/main.cjs" ]; then
@@ -99,6 +102,8 @@ install_node() {
   fetch "creel_[[:alnum:].+-]+_$architecture\\.$kind" ".$kind for $architecture"
   if [ $kind = deb ]; then
     export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+    # An installation that was killed leaves apt refusing all work.
+    [ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --configure --pending || true
     apt-get -qq update || echo "apt could not update its lists; going on with those it has." >&2
     apt-get -qy -o DPkg::Lock::Timeout=600 install --no-remove "$package"
   else
@@ -122,6 +127,7 @@ main() {
   case "$# ${1:-}" in
   "0 ") install_client ;;
   "2 --prefix") prefix=$2 && install_client ;;
+  "1 --prefix="*) prefix=${1#*=} && install_client ;;
   "1 --node") install_node ;;
   "1 --help") usage ;;
   *) usage >&2 && exit 1 ;;

@@ -19,6 +19,8 @@ import { cliOf, program, type Result } from "../src/cli.ts";
 import { ReleaseServer } from "../src/release-server.ts";
 
 // e2e/test/vm.test.ts installs the Debian package, and machines.test.ts installs machines from a release.
+type Advisory = { id: string; analysis: { state: string }; affects: unknown };
+
 describe("a release and its npm package", function () {
   this.timeout(900_000);
   let dir: string;
@@ -87,7 +89,12 @@ describe("a release and its npm package", function () {
   });
 
   it("lists what is bundled, and has its licences, also inside the packages", () => {
-    const { components } = JSON.parse(readFileSync(released(`creel-${version}.cdx.json`), "utf8"));
+    const bill = JSON.parse(readFileSync(released(`creel-${version}.cdx.json`), "utf8"));
+    const { components, vulnerabilities } = bill;
+    assert.deepEqual(
+      vulnerabilities.map((each: Advisory) => [each.id, each.analysis.state, each.affects]),
+      [["RUSTSEC-2024-0437", "not_affected", [{ ref: "pkg:cargo/protobuf@2.28.0" }]]],
+    );
     const listed = new Set<string>(components.map(({ name }: { name: string }) => name));
     // What the bundler and the compiler have really taken in, by the paths that they record.
     const maps = ["creel", "creeld"].flatMap((name) =>
@@ -119,8 +126,8 @@ describe("a release and its npm package", function () {
 
   it("installs the client by its script, also a second time", async () => {
     const prefix = join(dir, "with space");
-    for (const _ of [1, 2]) {
-      const { code, stderr } = await installClient(prefix);
+    for (const end of ["", "/"]) {
+      const { code, stderr } = await installClient(prefix + end);
       assert.equal(code, 0, stderr);
     }
     assert.equal(program(join(prefix, "bin/creel"), ["--version"]).stdout, `Creel version ${version}\n`);
@@ -156,6 +163,9 @@ describe("a release and its npm package", function () {
     await refusal(/the signature of .* is wrong/, { CREEL_RELEASE_KEY: otherKey });
     server.replaced.set("SHA256SUMS", `${readFileSync(released("SHA256SUMS"))}\n`);
     await refusal(/the signature of .* is wrong/);
+    server.replaced.set("SHA256SUMS", "<html>Welcome</html>");
+    await refusal(/is no list of checksums/);
+    await refusal(/takes the key's text/, { CREEL_RELEASE_KEY: join(dir, "other-key.pub") });
     server.replaced.set("SHA256SUMS.sig", null);
     await refusal(/cannot download .*SHA256SUMS\.sig/);
     server.replaced.set(`creel-client-${version}.tgz`, "another file");
