@@ -7,7 +7,10 @@ services:
     volumes: ["etcd:/data"]
     networks: [consensus]
     healthcheck:
-      test: [CMD, curl, -fsS, "http://localhost:2379/health"]
+      # A new cluster calls itself version 3.0 for a moment, and a Patroni that hears this never connects.
+      test: >-
+        curl -fsS http://localhost:2379/health &&
+        curl -fsS http://localhost:2379/version | grep -q '"etcdcluster":"3[.][1-9]'
       interval: 5s
       retries: 24
       start_period: 10m
