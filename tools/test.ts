@@ -43,6 +43,8 @@ const BUILD_SUITES = "e2e/test/build/suites/*.test.ts";
 
 /** Counts the requests that fail while dozens of releases are judged at once. */
 const RELEASES = "e2e/test/stacks/releases.test.ts";
+/** Needs both cores. */
+const FIFTY_NODES = "e2e/test/cluster/fifty-nodes.test.ts";
 
 /** Folders of e2e/test with stages of their own. */
 const IMAGES = ["images", "build"];
@@ -114,7 +116,10 @@ const gently = (stage: Stage): Stage => ({
 const lanes: Stage[][] = [
   [
     { name: "end to end: basics", command: mocha("e2e/test/*.test.ts", "--ignore", VM) },
-    { name: "end to end: clusters", command: mocha("e2e/test/{cluster,faults}/**/*.test.ts") },
+    {
+      name: "end to end: clusters",
+      command: mocha("e2e/test/{cluster,faults}/**/*.test.ts", "--ignore", FIFTY_NODES),
+    },
     {
       name: "end to end: applications",
       command: mocha(`e2e/test/{${APPLICATIONS}}/**/*.test.ts`, "--ignore", RELEASES),
@@ -165,7 +170,10 @@ const lanes: Stage[][] = [
 ];
 
 /** After the lanes, as what they measure depends on having the processor. */
-const alone: Stage[] = [{ name: "end to end: releases", command: mocha(RELEASES) }];
+const alone: Stage[] = [
+  { name: "end to end: releases", command: mocha(RELEASES) },
+  ...(long ? [{ name: "end to end: fifty nodes", command: mocha(FIFTY_NODES) }] : []),
+];
 
 interface Result extends Count {
   output: string;
