@@ -47,6 +47,8 @@ export class Presence {
   readonly #unconfirmed = new Set<string>();
   /** Nodes that have missed their heartbeats since their last session; the store may not show it yet. */
   readonly #timedOut = new Set<string>();
+  /** Each node's last arrival, until it times out. A write can take so long that it ends after the next one has begun. */
+  readonly #arrivals = new Map<string, symbol>();
   #isLeading = false;
 
   constructor(options: PresenceOptions) {
@@ -85,6 +87,7 @@ export class Presence {
     this.#liveness.stop();
     this.#unconfirmed.clear();
     this.#timedOut.clear();
+    this.#arrivals.clear();
   }
 
   /** The node has sent a message. */
@@ -96,6 +99,8 @@ export class Presence {
   async arrived(nodeId: string, addr: string, hello: Hello): Promise<void> {
     const view = this.#options.replica.view();
     const node = view.node(nodeId);
+    const arrival = Symbol();
+    this.#arrivals.set(nodeId, arrival);
     const hasTimedOut = this.#timedOut.has(nodeId);
     const isOutdated = hasTimedOut || this.#unconfirmed.has(nodeId) || !isReady(node);
     const wasLost = hasTimedOut || isDown(node) || node?.status?.survivors !== undefined;
@@ -111,6 +116,7 @@ export class Presence {
       };
     const refusals = await this.#write(nodeId, status, hello.description, hello.dataPathAddr);
     if (refusals.length > 0) throw new CreelError("node_removed", { id: nodeId });
+    if (this.#arrivals.get(nodeId) !== arrival) return;
     this.#timedOut.delete(nodeId);
     if (!waitForReport) this.#unconfirmed.delete(nodeId);
     this.heard(nodeId);
@@ -119,8 +125,9 @@ export class Presence {
   /** The node has applied its assignments, and reported which of its tasks have ended. */
   async reported(nodeId: string, addr: string): Promise<void> {
     if (!this.#unconfirmed.has(nodeId)) return;
+    const arrival = this.#arrivals.get(nodeId);
     await this.#write(nodeId, this.#ready(addr));
-    this.#unconfirmed.delete(nodeId);
+    if (this.#arrivals.get(nodeId) === arrival) this.#unconfirmed.delete(nodeId);
   }
 
   /** The node has said that it leaves the cluster. */
@@ -133,6 +140,7 @@ export class Presence {
     this.#liveness.forget(nodeId);
     this.#unconfirmed.delete(nodeId);
     this.#timedOut.delete(nodeId);
+    this.#arrivals.delete(nodeId);
   }
 
   async #onTimeout(nodeId: string): Promise<void> {
@@ -140,6 +148,7 @@ export class Presence {
     const view = replica.view();
     const hasWaited = view.node(nodeId)?.status?.state === NodeState.NODE_STATE_DISCONNECTED;
     this.#timedOut.add(nodeId);
+    this.#arrivals.delete(nodeId);
     onSilent(nodeId);
     try {
       if (!hasWaited && knowsOutlasting(view) && this.#hasLostMost(view, nodeId)) await this.#doubt(nodeId);
