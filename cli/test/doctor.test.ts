@@ -68,7 +68,8 @@ describe("doctor", () => {
     const now = Date.now();
     assert.equal(of(checkDaemonClock(now - 3 * 3600_000, now), "daemon's clock").status, "missing");
     assert.equal(of(checkDaemonClock(now, now), "daemon's clock").status, "ok");
-    assert.equal(of(checkDaemon(new Error("is creeld running?"), "1"), "creeld").status, "poor");
+    assert.equal(of(checkDaemon(new Error("is creeld running?"), "1", true), "creeld").status, "missing");
+    assert.equal(of(checkDaemon(new Error("no cluster is selected"), "1", false), "creeld").status, "poor");
   });
   it("summarizes its findings", () => {
     const finding = (status: Finding["status"], means = ""): Finding => ({

@@ -197,16 +197,16 @@ describe("ssh:// as the daemon's address", function () {
   it("examines the node with doctor, also if its creeld is stopped", async () => {
     const dataRoot = async (address: string) => {
       const { findings } = JSON.parse((await hosts.creel.run(["-H", address, "doctor", "--json"])).stdout);
-      const found = (name: string) =>
-        findings.findLast((each: { name: string }) => each.name === name)?.found;
-      return { disk: found("file system"), port: found("2377/tcp"), creeld: found("creeld") };
+      const named = (name: string) => findings.findLast((each: { name: string }) => each.name === name);
+      return { disk: named("file system")?.found, port: named("2377/tcp")?.found, creeld: named("creeld") };
     };
     const running = await dataRoot("ssh://root@node2");
     assert.ok(running.disk.endsWith(join(fixture.lab.dir, "node2/data")), running.disk);
     assert.equal(running.port, "in use by Creel");
     const stopped = await dataRoot("ssh://root@node2/run/none.sock");
     assert.match(stopped.port, /^in use by /);
-    assert.match(stopped.creeld, /creeld does not run there/);
+    assert.match(stopped.creeld.found, /creeld does not run there/);
+    assert.deepEqual([running.creeld.status, stopped.creeld.status], ["ok", "missing"]);
     const { code, stdout } = await hosts.creel.run(["-H", "ssh://root@node2:2222", "doctor"]);
     assert.deepEqual([code, /not examined/.test(stdout), /kernel/.test(stdout)], [1, true, false], stdout);
   });

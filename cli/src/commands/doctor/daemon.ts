@@ -33,8 +33,11 @@ export async function fetchDaemonFacts({ client }: Context): Promise<DaemonFacts
   }
 }
 
-/** Checks the daemon, and that all components have the same version. */
-export function checkDaemon(facts: DaemonFacts | Error, own: string): Finding[] {
+/**
+ * Checks the daemon, and that all components have the same version. `isNode`: a daemon must answer, unlike on a machine that is
+ * checked before Creel is set up.
+ */
+export function checkDaemon(facts: DaemonFacts | Error, own: string, isNode: boolean): Finding[] {
   const versions: Finding[] = [
     {
       area: "versions",
@@ -50,7 +53,7 @@ export function checkDaemon(facts: DaemonFacts | Error, own: string): Finding[] 
       {
         area: "daemon",
         name: "creeld",
-        status: "poor",
+        status: isNode ? "missing" : "poor",
         found: facts.message,
         means: "nothing runs until it does; start it, or name it with -H",
       },

@@ -37,7 +37,7 @@ export function doctor(command: Command, bind: Bind): void {
   );
   command.addHelpText(
     "after",
-    "\nExit status: 0 when all that is needed is there, 1 when something is missing.",
+    "\nExit status: 0 when all that is needed is there, 1 when something is missing or the node's creeld does not answer.",
   );
 }
 
@@ -76,7 +76,8 @@ async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding
     const found = client.host.ssh && !(daemon instanceof SshError) && (await examineBySsh(client.host.ssh));
     return found || [unexamined("missing", `${addressOf(client.host)} does not answer`, "see below")];
   };
-  return [...(await machine()), ...checkDaemonClock(facts?.date), ...checkDaemon(daemon, VERSION)];
+  const isNode = client.host.advice === undefined;
+  return [...(await machine()), ...checkDaemonClock(facts?.date), ...checkDaemon(daemon, VERSION, isNode)];
 }
 
 async function run(context: Context, o: DoctorOptions): Promise<void> {
