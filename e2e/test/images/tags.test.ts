@@ -129,9 +129,8 @@ describe("what runs is what the user has named", function () {
     const other = process.arch === "arm64" ? "amd64" : "arm64";
     const file = write("Dockerfile", 'FROM scratch\nCMD ["/none"]');
     await cli().ok("build", "-q", "--platform", `linux/${other}`, "-t", "foreign:1", join(file, ".."));
-    await create("foreign", "-d", "foreign:1");
-    const state = () => cli().ok("service", "ps", "--no-trunc", "foreign");
-    await until("no node suits", async () => /unsupported platform on 3 nodes/.test(await state()));
+    const { stderr } = await cli().fails("service", "create", "--name", "foreign", "foreign:1");
+    assert.ok(stderr.includes(`(unsupported platform on 3 nodes): it needs linux/${other}`), stderr);
     const global = ["service", "create", "--name", "everywhere", "--mode", "global", "foreign:1"];
     const unfit = new RegExp(`no node fits: it needs linux/${other}`);
     assert.match((await cli().fails(...global)).stderr, unfit);

@@ -63,8 +63,11 @@ export function explain(requirements: Requirements, infos: readonly NodeInfo[], 
 export function noSuitableNode(requirements: Requirements, infos: readonly NodeInfo[]): string {
   const all = rejections(requirements, infos);
   if (all.length === 0) return "no suitable node";
-  const where = requirements.data ? `: ${requirements.data.text}` : "";
-  return `no suitable node (${all.map(([filter, refused]) => filter.short(refused.length)).join("; ")})${where}`;
+  const summary = `no suitable node (${all.map(([filter, refused]) => filter.short(refused.length)).join("; ")})`;
+  if (requirements.data) return `${summary}: ${requirements.data.text}`;
+  // like the place of its data, the platform of its image is not in what the user wrote
+  const [platform] = all.find(([{ name }]) => name === "platform") ?? [];
+  return platform ? `${summary}: it ${platform.detail(requirements)}` : summary;
 }
 
 /** Nodes by the first filter that rejects them; the filter with most nodes comes first. */

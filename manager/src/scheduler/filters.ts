@@ -6,7 +6,7 @@ import { acceptsTasks } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
 import { devicesText } from "./devices.ts";
 import type { NodeInfo } from "./node-info.ts";
-import { fitsPlatform, platformsOf } from "./platform.ts";
+import { fitsPlatform, platformsOf, platformsText } from "./platform.ts";
 import { constraintsOf, type Requirements } from "./requirements.ts";
 
 /** A condition that a node has to meet to run a task. */
@@ -79,10 +79,7 @@ const platform: Filter = {
   stable: true,
   passes: ({ spec }, { node }) => fitsPlatform(platformsOf(spec), node.description?.platform),
   short: onNodes("unsupported platform"),
-  detail: ({ spec }) =>
-    `needs ${platformsOf(spec)
-      .map((p) => `${p.os}/${p.architecture}`)
-      .join(" or ")}`,
+  detail: ({ spec }) => `needs ${platformsText(platformsOf(spec))}`,
 };
 
 const volume: Filter = {

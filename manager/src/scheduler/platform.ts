@@ -6,6 +6,12 @@ export function platformsOf({ placement }: TaskSpec): Platform[] {
   return (placement?.platforms.length ? placement.platforms : placement?.imagePlatforms) ?? [];
 }
 
+/** Such as `linux/amd64 or linux/arm64`. */
+export function platformsText(platforms: Platform[]): string {
+  const names = platforms.map(({ os, architecture }) => `${os}/${architectureOf(architecture) || "*"}`);
+  return [...new Set(names)].join(" or ");
+}
+
 /** Whether the node has one of the platforms. Empty lists and fields match any platform. */
 export function fitsPlatform(platforms: Platform[], node: Platform | undefined): boolean {
   if (platforms.length === 0) return true;

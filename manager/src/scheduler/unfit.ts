@@ -1,8 +1,7 @@
-import { architectureOf } from "@creel/shared/architecture";
-import type { Platform, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasLeft, isPerNode, type StoreView } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
-import { fitsPlatform, platformsOf } from "./platform.ts";
+import { fitsPlatform, platformsOf, platformsText } from "./platform.ts";
 import { constraintsOf } from "./requirements.ts";
 
 /** Why a global service or job has no task on any node. */
@@ -28,9 +27,4 @@ export function unfitOf(view: StoreView, service: Service): Unfit | undefined {
   if (present.length < meant.length || present.some((each) => fitsPlatform(needed, each))) return undefined;
   const text = `no node fits: it needs ${platformsText(needed)}, and its nodes are ${platformsText(present)}`;
   return { isFault: true, text };
-}
-
-function platformsText(platforms: Platform[]): string {
-  const names = platforms.map(({ os, architecture }) => `${os}/${architectureOf(architecture) || "*"}`);
-  return [...new Set(names)].join(" or ");
 }

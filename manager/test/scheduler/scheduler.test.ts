@@ -53,12 +53,16 @@ describe("scheduler", () => {
   });
 
   it("reports each filter in Docker's format", () => {
-    const cases: [Parameters<typeof aTaskSpec>[0], string][] = [
+    const cases: [Parameters<typeof aTaskSpec>[0], string, string?][] = [
       [
         { placement: { constraints: ["node.role==manager"] } },
         "scheduling constraints not satisfied on 2 nodes",
       ],
-      [{ placement: { platforms: [{ os: "windows" }] } }, "unsupported platform on 2 nodes"],
+      [
+        { placement: { platforms: [{ os: "windows" }] } },
+        "unsupported platform on 2 nodes",
+        ": it needs windows/*",
+      ],
       [{ reservations: { generic: { gpu: 1 } } }, "insufficient resources on 2 nodes"],
       [{ logDriver: { name: "fluentd" } }, "missing plugin on 2 nodes"],
       [
@@ -68,11 +72,11 @@ describe("scheduler", () => {
         "missing plugin on 2 nodes",
       ],
     ];
-    for (const [change, text] of cases) {
+    for (const [change, text, detail = ""] of cases) {
       const sim = nodes("n1", "n2");
       sim.service("s", aServiceSpec("s", 1, { task: aTaskSpec(change) }));
       sim.run(2_000);
-      assert.deepEqual(errors(sim, "s"), [`no suitable node (${text})`]);
+      assert.deepEqual(errors(sim, "s"), [`no suitable node (${text})${detail}`]);
     }
     const sim = nodes("n1", "n2");
     const endpoint = { mode: "", ports: [aPort(80, 8080, "host")] };
