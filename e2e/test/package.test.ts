@@ -95,6 +95,14 @@ describe("a release and its npm package", function () {
       vulnerabilities.map((each: Advisory) => [each.id, each.analysis.state, each.affects]),
       [["RUSTSEC-2024-0437", "not_affected", [{ ref: "pkg:cargo/protobuf@2.28.0" }]]],
     );
+    const named = (wanted: string) => (each: { name: string }) => each.name === wanted;
+    assert.equal(
+      components.find(named("node")).components.find(named("openssl")).version,
+      program(installed("lib/node_modules/creel/build/native/node"), [
+        "-p",
+        "process.versions.openssl",
+      ]).stdout.trim(),
+    );
     const listed = new Set<string>(components.map(({ name }: { name: string }) => name));
     // What the bundler and the compiler have really taken in, by the paths that they record.
     const maps = ["creel", "creeld"].flatMap((name) =>

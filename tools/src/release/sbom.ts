@@ -8,15 +8,33 @@ import { root } from "../root.ts";
 /** An advisory that a workspace's deny.toml ignores. Its reason begins with the crate's name. */
 const IGNORED = /id = "(RUSTSEC-[\d-]+)", reason = "((\S+) [^"]*)"/g;
 
+/** Keys of `process.versions` that are not libraries inside Node. */
+const NOT_LIBRARIES = ["node", "modules", "napi", "unicode"];
+const LIBRARY_NAMES: Record<string, string> = { ares: "c-ares", uv: "libuv" };
+
 const purlOf = ({ origin, name, version }: Component): string =>
   `pkg:${origin}/${name.replace("@", "%40")}@${encodeURIComponent(version)}`;
 
+/** What is compiled into Node, such as OpenSSL. This program runs on the version that the packages contain. */
+function nodeLibraries(): object[] {
+  return Object.entries(process.versions)
+    .filter(([key, version]) => version && !NOT_LIBRARIES.includes(key))
+    .map(([key, version]) => ({ type: "library", name: LIBRARY_NAMES[key] ?? key, version }));
+}
+
 function describe(component: Component): object {
   const [{ origin, name, version, license }, purl] = [component, purlOf(component)];
-  // scanners know Node by this name
-  const cpe =
-    origin === "generic" && name === "node" ? `cpe:2.3:a:nodejs:node.js:${version}:*:*:*:*:*:*:*` : undefined;
-  return { type: "library", "bom-ref": purl, name, version, purl, cpe, licenses: [{ expression: license }] };
+  const entry = {
+    type: "library",
+    "bom-ref": purl,
+    name,
+    version,
+    purl,
+    licenses: [{ expression: license }],
+  };
+  if (origin !== "generic" || name !== "node") return entry;
+  // scanners know Node by its CPE
+  return { ...entry, cpe: `cpe:2.3:a:nodejs:node.js:${version}:*:*:*:*:*:*:*`, components: nodeLibraries() };
 }
 
 /** The advisories that scanners will report although they do not apply. */
