@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { findProgram } from "@creel/shared/local-files";
+import { installQuietly, updateLists } from "../../tools/src/debian-packages.ts";
 import "../../tools/src/servers.ts";
 
 /** Programs that Creel is compared with, and their Debian packages. */
@@ -63,29 +64,13 @@ export function install(wanted: readonly Peer[]): void {
     if (peer in CRATES) build(CRATES[peer as keyof typeof CRATES]);
     else packages.add(PACKAGES[peer as keyof typeof PACKAGES]);
   }
-  if (packages.size > 0) installPackages([...packages]);
+  if (packages.size === 0) return;
+  updateLists();
+  installQuietly("install", [...packages]);
 }
 
 function build(crate: readonly string[]): void {
   const args = ["install", "--locked", "--quiet", "--root", CACHE, ...crate];
   const { status, error } = spawnSync("cargo", args, { stdio: "inherit" });
   if (status !== 0) throw new Error(`cargo ${args.join(" ")} failed: ${error?.message ?? "see above"}`);
-}
-
-function installPackages(packages: string[]): void {
-  if (spawnSync("apt-get", ["--version"]).error !== undefined)
-    throw new Error(`apt-get is missing: install ${packages.join(", ")} with this machine's package manager`);
-  const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive", RUNLEVEL: "1" };
-  // dpkg calls policy-rc.d before it starts a service; the machine's own script is restored afterwards.
-  const policy = "/usr/sbin/policy-rc.d";
-  const script = `
-    set -e
-    [ ! -e ${policy} ] || cp -a ${policy} ${policy}.creel-bench
-    restore() { if [ -e ${policy}.creel-bench ]; then mv ${policy}.creel-bench ${policy}; else rm -f ${policy}; fi; }
-    trap restore EXIT
-    printf '#!/bin/sh\\nexit 101\\n' > ${policy}; chmod 755 ${policy}
-    apt-get update -q
-    apt-get install -q -y --no-install-recommends "$@"`;
-  const result = spawnSync("sh", ["-c", script, "sh", ...packages], { stdio: "inherit", env });
-  if (result.status !== 0) throw new Error(`installing ${packages.join(", ")} failed: see above`);
 }
