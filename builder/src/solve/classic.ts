@@ -48,8 +48,10 @@ export async function timeOfConfiguration(
 
 /** The error about a file that the context lacks in the classic builder's words, which name the usual cause. */
 export function notInContext(error: unknown): unknown {
-  const [, path] = /^(?:(?!"\/).)*"\/(.*)": not found$/m.exec(messageOf(error)) ?? [];
-  if (!isCreelError(error) || path === undefined) return error;
+  const [message, ending] = [messageOf(error), '": not found'];
+  const start = message.indexOf('"/', message.lastIndexOf("\n"));
+  if (!isCreelError(error) || start < 0 || !message.endsWith(ending)) return error;
+  const path = message.slice(start + 2, -ending.length);
   const text = `file not found in build context or excluded by .dockerignore: stat ${path}: file does not exist`;
   return CreelError.withText(error.code, text, error);
 }
