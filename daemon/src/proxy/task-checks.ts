@@ -127,7 +127,7 @@ function tryPorts(local: LocalTask, checks: Check[], timeoutMs: number): Promise
 
 async function explain(local: LocalTask, { check, answer }: Try): Promise<Obstacle> {
   const { TASK_ERROR_LISTENS_ELSEWHERE: ELSEWHERE, TASK_ERROR_UNREACHABLE: UNREACHABLE } = TaskError;
-  if (!answer) return { code: TaskError.TASK_ERROR_NO_WAY, text: obstacleOf(local, check.port) };
+  if (!answer) return { code: TaskError.TASK_ERROR_UNROUTABLE, text: obstacleOf(local, check.port) };
   // in the node's network, the listeners are those of all programs
   if (answer.outcome !== Outcome.OUTCOME_REFUSED || local.hasHostNetwork)
     return { code: UNREACHABLE, text: `it ${answerText(check, answer)}` };

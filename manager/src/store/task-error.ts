@@ -12,7 +12,7 @@ const CODES: Partial<Record<TaskError, TaskErrorCode>> = {
   [TaskError.TASK_ERROR_UNHEALTHY]: "unhealthy",
   [TaskError.TASK_ERROR_UNREACHABLE]: "unreachable",
   [TaskError.TASK_ERROR_LISTENS_ELSEWHERE]: "unreachable",
-  [TaskError.TASK_ERROR_NO_WAY]: "unreachable",
+  [TaskError.TASK_ERROR_UNROUTABLE]: "unreachable",
   [TaskError.TASK_ERROR_BAD_ANSWERS]: "bad-answers",
   [TaskError.TASK_ERROR_HOOK_FAILED]: "hook-failed",
   [TaskError.TASK_ERROR_NEIGHBOUR_ENDED]: "neighbour-ended",
@@ -61,7 +61,7 @@ export function couldNotStart(task: TaskRecord): boolean {
 
 /** Whether the task is out of the proxy's reach for a wrong port, address or network, rather than for a slow start. */
 export function isMisdirected({ errCode }: TaskRecord): boolean {
-  return errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE || errCode === TaskError.TASK_ERROR_NO_WAY;
+  return errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE || errCode === TaskError.TASK_ERROR_UNROUTABLE;
 }
 
 /** Whether the task has failed as its image was not found, or replaces one that has. All releases use Docker's words for that. */

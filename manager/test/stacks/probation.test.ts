@@ -178,7 +178,7 @@ describe("a probation", () => {
       ["stop-first", TaskError.TASK_ERROR_LISTENS_ELSEWHERE, "failed"],
       ["stop-first", TaskError.TASK_ERROR_UNREACHABLE, "running"],
       ["start-first", TaskError.TASK_ERROR_LISTENS_ELSEWHERE, "running"],
-      ["start-first", TaskError.TASK_ERROR_NO_WAY, "failed"],
+      ["start-first", TaskError.TASK_ERROR_UNROUTABLE, "failed"],
     ] as const) {
       const sim = new Site();
       const stack = (version: number) => [
@@ -200,7 +200,7 @@ describe("a probation", () => {
   it("gives up on the first task of a site after 45 s if its route has no port", () => {
     const sim = new Site();
     sim.start([web(1, replicas(1))]);
-    sim.stallNext(TaskError.TASK_ERROR_NO_WAY);
+    sim.stallNext(TaskError.TASK_ERROR_UNROUTABLE);
     sim.run(54_000);
     assert.match(sim.last.error, /s_web\.1 cannot be reached/);
   });

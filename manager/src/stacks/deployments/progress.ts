@@ -22,10 +22,10 @@ import {
   isNeedless,
   lackingSlots,
   objectionCause,
-  outageCause,
   passedNote,
   probationFailure,
   servingNote,
+  unreachableCause,
 } from "./standing.ts";
 
 /** How long a job that may be a server is waited for. */
@@ -154,9 +154,9 @@ function failureOnProbation(
     : probationFailure(round, step, service, probation, verdict.progress);
   if (failure) return headed("has failed its probation", failure);
   if (isReady) return undefined;
-  const outage = outageCause(round, service, probation, verdict.progress);
-  if (outage)
-    return headed(probation.earlier.length > 0 ? "could not be updated" : "cannot converge", outage);
+  const unreachable = unreachableCause(round, service, probation, verdict.progress);
+  if (unreachable)
+    return headed(probation.earlier.length > 0 ? "could not be updated" : "cannot converge", unreachable);
   const waiting = probation.waiting && objectionCause(round.view, probation.waiting);
   if (waiting && round.now >= verdict.deadline) return headed("did not become ready in time", waiting);
   const cause = waiting ?? verdict.cause;

@@ -85,10 +85,10 @@ export function probationFailure(
 }
 
 /**
- * A new task to which its route has no way, or that listens on something else while visitors get nothing as the old tasks have had to
+ * A new task that its route cannot reach, or that listens on something else while visitors get nothing as the old tasks have had to
  * stop for it. It has as long as in a `service update`, unless the deployment has been given a time.
  */
-export function outageCause(
+export function unreachableCause(
   round: Round,
   service: Service,
   probation: Probation,
@@ -99,7 +99,7 @@ export function outageCause(
   const isDown = () => probation.earlier.length > 0 && servingTasks(view, service).length === 0;
   const task = slots.tasks.find(
     (each) =>
-      (each.errCode === TaskError.TASK_ERROR_NO_WAY || (isMisdirected(each) && isDown())) &&
+      (each.errCode === TaskError.TASK_ERROR_UNROUTABLE || (isMisdirected(each) && isDown())) &&
       now >= unreachableAt(service, each, service.spec?.update?.monitor ?? 0),
   );
   return (

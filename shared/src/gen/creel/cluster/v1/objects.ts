@@ -448,8 +448,8 @@ export const TaskError = {
   TASK_ERROR_INTERNAL: 12,
   /** TASK_ERROR_LISTENS_ELSEWHERE - like UNREACHABLE, but it does listen: on another port or address */
   TASK_ERROR_LISTENS_ELSEWHERE: 30,
-  /** TASK_ERROR_NO_WAY - like UNREACHABLE, but waiting cannot help: its route has no port or network by which to reach it */
-  TASK_ERROR_NO_WAY: 31,
+  /** TASK_ERROR_UNROUTABLE - like UNREACHABLE, but waiting cannot help: its route has no port or network by which to reach it */
+  TASK_ERROR_UNROUTABLE: 31,
   UNRECOGNIZED: -1,
 } as const;
 
@@ -470,7 +470,7 @@ export namespace TaskError {
   export type TASK_ERROR_CONTAINER_GONE = typeof TaskError.TASK_ERROR_CONTAINER_GONE;
   export type TASK_ERROR_INTERNAL = typeof TaskError.TASK_ERROR_INTERNAL;
   export type TASK_ERROR_LISTENS_ELSEWHERE = typeof TaskError.TASK_ERROR_LISTENS_ELSEWHERE;
-  export type TASK_ERROR_NO_WAY = typeof TaskError.TASK_ERROR_NO_WAY;
+  export type TASK_ERROR_UNROUTABLE = typeof TaskError.TASK_ERROR_UNROUTABLE;
   export type UNRECOGNIZED = typeof TaskError.UNRECOGNIZED;
 }
 
@@ -519,8 +519,8 @@ export function taskErrorFromJSON(object: any): TaskError {
     case "TASK_ERROR_LISTENS_ELSEWHERE":
       return TaskError.TASK_ERROR_LISTENS_ELSEWHERE;
     case 31:
-    case "TASK_ERROR_NO_WAY":
-      return TaskError.TASK_ERROR_NO_WAY;
+    case "TASK_ERROR_UNROUTABLE":
+      return TaskError.TASK_ERROR_UNROUTABLE;
     case -1:
     case "UNRECOGNIZED":
     default:
@@ -558,8 +558,8 @@ export function taskErrorToJSON(object: TaskError): string {
       return "TASK_ERROR_INTERNAL";
     case TaskError.TASK_ERROR_LISTENS_ELSEWHERE:
       return "TASK_ERROR_LISTENS_ELSEWHERE";
-    case TaskError.TASK_ERROR_NO_WAY:
-      return "TASK_ERROR_NO_WAY";
+    case TaskError.TASK_ERROR_UNROUTABLE:
+      return "TASK_ERROR_UNROUTABLE";
     case TaskError.UNRECOGNIZED:
     default:
       return "UNRECOGNIZED";
