@@ -1,10 +1,19 @@
 // Earlier releases, built from their commits, and a node's change from one release to another.
 import { execFileSync } from "node:child_process";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
 import { nodeState, type Program, pidOf } from "../src/faults.ts";
 import { until } from "../src/wait.ts";
+
+/** 0.1.0 always builds with the profile `release`. */
+const QUICK_BUILD = {
+  CARGO_INCREMENTAL: "0",
+  CARGO_PROFILE_DEV_DEBUG: "0",
+  CARGO_PROFILE_RELEASE_DEBUG: "0",
+  CARGO_PROFILE_RELEASE_OPT_LEVEL: "0",
+};
 
 /** Registers a hook that builds the commit, and returns its folder. `CREEL_TEST_RELEASE_<commit>` names a checkout that is built already. */
 export function useRelease(commit: string): string {
@@ -17,8 +26,9 @@ export function useRelease(commit: string): string {
     execFileSync("tar", ["-xC", dir], {
       input: execFileSync("git", ["archive", commit], { cwd: root, maxBuffer: 1 << 28 }),
     });
-    // a short stage of the tests builds the programs without optimization, which is several times quicker
-    execFileSync("npm", ["test", "rustfmt"], { cwd: dir, stdio: "inherit" });
+    // Only `npm test` builds without optimization. Its own scripts would install and start sshd, dockerd and other servers.
+    for (const script of ["test.ts", "test-packages.ts"]) writeFileSync(join(dir, "tools", script), "");
+    execFileSync("npm", ["test"], { cwd: dir, env: { ...process.env, ...QUICK_BUILD }, stdio: "inherit" });
   });
   return dir;
 }
