@@ -15,7 +15,11 @@ const long = process.argv.includes("--long");
 const THOROUGH = [
   ...["bad-input", "clouds", "isolation", "machines", "manual", "package"],
   ...["build/delivery", "containers/{drivers,many-containers}", "data/{database,recovery}"],
-  ...["faults/{addresses,database,partial,random}", "observe/failing-sites", "services/requests"],
+  ...[
+    "faults/{absent-manager,addresses,database,partial,random}",
+    "observe/failing-sites",
+    "services/requests",
+  ],
   "stacks/{data-random,keys,like-compose}",
 ];
 const bin = (name: string) => join(root, "node_modules/.bin", name);

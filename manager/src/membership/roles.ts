@@ -18,7 +18,8 @@ export function effectiveRole(node: Node): NodeRole {
  * Undefined: the node was removed.
  *
  * Only the leader can tell that. The store of another manager may lack a node because it is behind, so it refers the caller to the
- * leader. For the same reason, a manager that is catching up takes the log from any node with a manager's certificate.
+ * leader. For the same reason, a manager that is catching up takes the log from any node with a manager's certificate: the leader
+ * may have joined while it was down.
  */
 export function actingRole(
   { nodeId, role }: PeerIdentity,
@@ -29,7 +30,8 @@ export function actingRole(
   if (view.cluster().id === "") return role;
   if (method === RaftService.exchange.path) {
     const { id, leader, voters } = replica.status();
-    if (leader === 0 || !voters.includes(id)) return role;
+    const knowsLeader = leader !== 0 && view.nodes().some(({ manager }) => manager?.raftId === leader);
+    if (!knowsLeader || !voters.includes(id)) return role;
   }
   const node = view.node(nodeId);
   if (node) return effectiveRole(node) === NodeRole.NODE_ROLE_MANAGER ? role : NodeRole.NODE_ROLE_WORKER;

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { CreelError } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { RaftClient } from "@creel/shared/gen/cluster/v1/raft.ts";
+import { RaftClient, RaftService } from "@creel/shared/gen/cluster/v1/raft.ts";
 import { type AuthenticatedCall, connect, type NodeServer } from "@creel/shared/tls";
 import { type GrpcTransport, grpcTransport, openRaft, type RaftServer } from "node-raft-server";
 import type { Store } from "../store/mod.ts";
@@ -40,7 +40,7 @@ export async function openRaftServer(
 
 /** Raft messages of the member `from` are accepted only from the node which is that member. */
 function authorize(call: AuthenticatedCall, from: number, server: NodeServer, store: Store): void {
-  const { nodeId } = server.identityOf(call);
+  const { nodeId } = server.identityOf(call, RaftService.exchange.path);
   const owner = store
     .view()
     .nodes()

@@ -42,6 +42,21 @@ describe("an acknowledged change", () => {
     await until("the last change to arrive", () => follower!.manager.view().services().length === 61);
   });
 
+  for (const [way, snapshotInterval] of Object.entries({ log: 10_000, snapshot: 20 }))
+    it(`reaches a manager by ${way} from a leader that joined while it was down`, async () => {
+      cluster = await TestCluster.start(3, { snapshotInterval });
+      const [absent] = cluster.followers();
+      await absent!.stop();
+      for (const old of cluster.nodes.filter((node) => node.running)) {
+        await cluster.addManager();
+        await old.manager.leave();
+        await old.stop();
+      }
+      for (let i = 0; i < 40; i++) await create(`s${i}`);
+      await absent!.start();
+      assert.equal((await absent!.view()).services().length, 40);
+    });
+
   it("can be read on a manager that started without a majority, once there is one", async () => {
     cluster = await TestCluster.start(3);
     await create("kept");

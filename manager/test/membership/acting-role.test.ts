@@ -6,14 +6,16 @@ import { RaftService } from "@creel/shared/gen/cluster/v1/raft.ts";
 import type { RaftStatus } from "node-raft-server";
 import { actingRole } from "../../src/membership/roles.ts";
 import { Sim } from "../support/sim.ts";
+import { aNode, putNode } from "../support/specs.ts";
 
 const { NODE_ROLE_MANAGER: MANAGER, NODE_ROLE_WORKER: WORKER } = NodeRole;
 
-/** The role of a caller with a manager's certificate, on manager 1, whose store has only the worker `known`. */
+/** The role of a caller with a manager's certificate, on manager 1, whose store has only manager 2 and the worker `known`. */
 function roleOf(nodeId: string, method: string, leader: number, voters = [1, 2]) {
   const sim = new Sim();
   sim.cluster();
   sim.nodes("known");
+  sim.apply(putNode({ ...aNode("second"), manager: { raftId: 2, addr: "second:2377" } }));
   return actingRole({ nodeId, role: MANAGER, clusterId: "c" }, method, {
     view: () => sim.view,
     status: () => ({ id: 1, leader, voters }) as RaftStatus,
@@ -34,7 +36,9 @@ describe("the role of a caller", () => {
     for (const id of ["known", "other"]) {
       assert.equal(roleOf(id, path, 0), MANAGER);
       assert.equal(roleOf(id, path, 2, [2]), MANAGER);
+      assert.equal(roleOf(id, path, 3), MANAGER);
     }
+    assert.throws(() => roleOf("other", path, 2), { code: "no_leader" });
     assert.equal(roleOf("known", path, 2), WORKER);
     assert.equal(roleOf("known", ControlService.do.path, 0), WORKER);
   });

@@ -108,13 +108,14 @@ class Grpc implements Transport {
     const assembler = new MessageAssembler(MAX_MESSAGE_BYTES);
     let from = 0;
     if (this.#closed || !this.inbound) {
-      call.destroy(statusOf(new CreelError("stopped", { what: "the Raft server" })));
+      this.#fail(call, stopped());
       return;
     }
     this.#calls.add(call);
     // confirms the stream to the caller
     call.sendMetadata(new Metadata());
     call.on("data", (frame: RaftFrame) => {
+      if (call.writableEnded) return;
       try {
         if (from === 0) from = this.#checkFirstFrame(call, frame);
         if (frame.from !== from)
@@ -124,8 +125,7 @@ class Grpc implements Transport {
         const accepted = this.inbound!.deliver(from, message);
         if (frame.acknowledge) call.write({ message: frame.message, accepted });
       } catch (error) {
-        this.#calls.delete(call);
-        call.destroy(statusOf(error));
+        this.#fail(call, error);
       }
     });
     const remove = () => this.#calls.delete(call);
@@ -142,9 +142,13 @@ class Grpc implements Transport {
     this.#closed = true;
     this.inbound = undefined;
     for (const [id, link] of this.#links) this.#drop(id, link);
-    for (const call of this.#calls)
-      call.destroy(statusOf(new CreelError("stopped", { what: "the Raft server" })));
-    this.#calls.clear();
+    for (const call of this.#calls) this.#fail(call, stopped());
+  }
+
+  /** `destroy` would send no status, and the caller would go on writing to a stream that nobody reads. */
+  #fail(call: RaftCall, error: unknown): void {
+    this.#calls.delete(call);
+    call.emit("error", toGrpc(error));
   }
 
   /** Checks a stream's first frame. Since its sender is running, this node's streams to it stop waiting to reconnect. */
@@ -215,6 +219,4 @@ function resetClient(link: Link): void {
   link.client = undefined;
 }
 
-function statusOf(error: unknown): Error {
-  return Object.assign(new Error(), toGrpc(error));
-}
+const stopped = (): CreelError => new CreelError("stopped", { what: "the Raft server" });
