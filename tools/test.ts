@@ -124,10 +124,10 @@ const lanes: Stage[][] = [
       name: "end to end: clusters",
       command: mocha("e2e/test/{cluster,faults}/**/*.test.ts", "--ignore", FIFTY_NODES),
     },
-    {
-      name: "end to end: applications",
-      command: mocha(`e2e/test/{${APPLICATIONS}}/**/*.test.ts`, "--ignore", RELEASES),
-    },
+    ...APPLICATIONS.map((folder) => ({
+      name: `end to end: ${folder}`,
+      command: mocha(`e2e/test/${folder}/**/*.test.ts`, "--ignore", RELEASES),
+    })),
   ],
   [
     { name: "end to end: services", command: mocha("e2e/test/services/**/*.test.ts") },
