@@ -87,6 +87,28 @@ describe("logs that outlast their tasks", function () {
     }
   });
 
+  it("are those of a one-off task only if it is detached", async () => {
+    const { admin, project } = world;
+    const file = project("tool", { services: { web: { ...QUICK, command: ["sleep", "1000"] } } });
+    await admin.ok("up", ...file);
+    const since = String(Math.floor(Date.now() / 1000));
+    assert.equal(await admin.ok("stack", "run", ...file, "web", "echo", "a dump"), "a dump");
+    const end = String(Math.ceil(Date.now() / 1000));
+    const events = await admin.ok("events", "--since", since, "--until", end, "-f", "type=service");
+    const [attached] = /tool_web-run-\w+/.exec(events) ?? assert.fail(events);
+    const detached = await admin.ok("stack", "run", "-d", ...file, "web", "echo", "a report");
+    await shows(admin, ["service", "logs", detached], /a report/);
+    await admin.ok("service", "rm", detached);
+    await admin.ok("down", "-p", "tool");
+    for (const { name } of world.lab.nodes)
+      await until(
+        "no container is left",
+        async () => !(await creel(world.lab, name).ok("ps", "-aqf", "name=tool_")),
+      );
+    assert.deepEqual(await logs(detached), ["a report"]);
+    assert.match((await admin.fails("service", "logs", attached)).stderr, /not found/);
+  });
+
   it("outlast a stack, and are shown to a deployer only if they were written in one of theirs", async () => {
     const { admin, lab, dir, project } = world;
     await create("shop_web", "node1", "echo of an admin");

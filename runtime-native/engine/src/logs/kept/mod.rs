@@ -122,6 +122,10 @@ impl KeptLogs {
         let Some(log) = self.waiting_log(definition) else {
             return false;
         };
+        // its output was for the attached client alone, and may be a shell's session or a database's dump
+        if log.origin.one_off && definition.spec.open_stdin {
+            return false;
+        }
         let mut state = self.state();
         match fs::rename(dir, self.path(&log.id, "waiting")) {
             Ok(()) => {
