@@ -45,8 +45,8 @@ function processorUse(name: string, kind: "Reservations" | "Limits"): Load {
     resources: { [kind]: { NanoCPUs: CORES * 1e9 } },
     path: `/busy/${WORK_MS}`,
     calmMs: 16_000,
-    // with what the server needs around the work, that is just below the target
-    set: (callers, factor) => callers.setRate((factor * REPLICAS * 0.65 * CORES * 1000) / WORK_MS),
+    // what the server needs around the work stays within the tolerance of the rule
+    set: (callers, factor) => callers.setRate((factor * REPLICAS * 0.7 * CORES * 1000) / WORK_MS),
   };
 }
 
