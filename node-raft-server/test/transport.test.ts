@@ -13,7 +13,7 @@ describe("Raft's messages over a connection that stays open", function () {
 
   function member(id: number, authorize = () => {}) {
     const open = () => new RaftClient(address, credentials.createInsecure());
-    const grpc = grpcTransport({ id, address: "", clock: systemClock, open, authorize });
+    const grpc = grpcTransport({ id, address: "", clock: systemClock, open, guard: () => authorize });
     const got: Uint8Array[] = [];
     const deliver = (_: number, message: Uint8Array) => got.push(message) > 0;
     const transport = grpc.transport({ deliver, unreachable() {}, snapshotSent() {} });

@@ -2,7 +2,9 @@ import { DispatcherService } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RaftService } from "@creel/shared/gen/cluster/v1/raft.ts";
 import type { PeerIdentity } from "@creel/shared/tls";
+import type { RaftStatus } from "node-raft-server";
 import type { Replica } from "../replica/replica.ts";
+import type { StoreView } from "../store/mod.ts";
 
 /**
  * A node's current role, which may differ from the one in its spec: a promoted node is a manager at once, a demoted one
@@ -28,15 +30,25 @@ export function actingRole(
 ): NodeRole | undefined {
   const view = replica.view();
   if (view.cluster().id === "") return role;
-  if (method === RaftService.exchange.path) {
-    const { id, leader, voters } = replica.status();
-    const knowsLeader = leader !== 0 && view.nodes().some(({ manager }) => manager?.raftId === leader);
-    if (!knowsLeader || !voters.includes(id)) return role;
-  }
+  if (method === RaftService.exchange.path && isCatchingUp(view, replica.status())) return role;
   const node = view.node(nodeId);
   if (node) return effectiveRole(node) === NodeRole.NODE_ROLE_MANAGER ? role : NodeRole.NODE_ROLE_WORKER;
   // the dispatcher asks again once it knows that it leads, and names the leader otherwise
   if (method === DispatcherService.session.path) return role;
   replica.requireLeader();
   return undefined;
+}
+
+/** Whether a node with a manager's certificate may send Raft messages as the member `raftId`. */
+export function maySpeakFor(nodeId: string, raftId: number, view: StoreView, status: RaftStatus): boolean {
+  const owner = view.nodeOfMember(raftId);
+  if (owner) return owner.id === nodeId;
+  const node = view.node(nodeId);
+  return (
+    isCatchingUp(view, status) || (node !== undefined && effectiveRole(node) === NodeRole.NODE_ROLE_MANAGER)
+  );
+}
+
+function isCatchingUp(view: StoreView, { id, leader, voters }: RaftStatus): boolean {
+  return leader === 0 || !view.nodeOfMember(leader) || !voters.includes(id);
 }

@@ -66,7 +66,7 @@ export class PathController implements Controller {
   async #round(context: ControllerContext, at: Millis): Promise<void> {
     const asked = context.view();
     const { id } = this.#raft.status();
-    const leaderId = asked.nodes().find(({ manager }) => manager?.raftId === id)?.id ?? "";
+    const leaderId = asked.nodeOfMember(id)?.id ?? "";
     const onReport = (reports: Report[]) => void this.#passOnIfBetter(context, reports, leaderId);
     const survey =
       asked.nodes().length > 1

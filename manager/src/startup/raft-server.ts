@@ -2,8 +2,9 @@ import { join } from "node:path";
 import { CreelError } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RaftClient, RaftService } from "@creel/shared/gen/cluster/v1/raft.ts";
-import { type AuthenticatedCall, connect, type NodeServer } from "@creel/shared/tls";
+import { connect } from "@creel/shared/tls";
 import { type GrpcTransport, grpcTransport, openRaft, type RaftServer } from "node-raft-server";
+import { maySpeakFor } from "../membership/roles.ts";
 import type { Store } from "../store/mod.ts";
 import { dependenciesOf } from "./dependencies.ts";
 import type { ManagerOptions } from "./options.ts";
@@ -24,7 +25,17 @@ export async function openRaftServer(
     clock,
     random,
     open: (peer) => connect(RaftClient, peer.address, identity, { role: NodeRole.NODE_ROLE_MANAGER }),
-    authorize: (call, from) => authorize(call, from, server, store),
+    guard(call, from) {
+      // only once: a stream may outlast the certificate with which it began
+      const { nodeId } = server.identityOf(call, RaftService.exchange.path);
+      return () => {
+        if (maySpeakFor(nodeId, from, store.view(), raft.status())) return;
+        throw new CreelError("permission_denied", {
+          role: `node ${nodeId}`,
+          method: `Raft as member ${from}`,
+        });
+      };
+    },
   });
   const raft = await openRaft({
     promoteTimeoutMs: PROMOTE_TIMEOUT_MS,
@@ -36,16 +47,4 @@ export async function openRaftServer(
     clock,
   });
   return { raft, transport };
-}
-
-/** Raft messages of the member `from` are accepted only from the node which is that member. */
-function authorize(call: AuthenticatedCall, from: number, server: NodeServer, store: Store): void {
-  const { nodeId } = server.identityOf(call, RaftService.exchange.path);
-  const owner = store
-    .view()
-    .nodes()
-    .find((node) => node.manager?.raftId === from);
-  if (owner !== undefined && owner.id !== nodeId) {
-    throw new CreelError("permission_denied", { role: `node ${nodeId}`, method: `Raft as member ${from}` });
-  }
 }

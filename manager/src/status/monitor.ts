@@ -85,8 +85,7 @@ export class Monitor {
     const { replica } = this.#options;
     const view = replica.view();
     const { id, leader, progress } = replica.status();
-    const nodeIdOf = (raftId: number) =>
-      view.nodes().find(({ manager }) => manager?.raftId === raftId)?.id ?? "";
+    const nodeIdOf = (raftId: number) => view.nodeOfMember(raftId)?.id ?? "";
     return {
       selfId: nodeIdOf(id),
       leaderId: nodeIdOf(leader),

@@ -65,6 +65,9 @@ export class StoreView {
   node(id: string): Node | undefined {
     return this.parts.nodes.get(id);
   }
+  nodeOfMember(raftId: number): Node | undefined {
+    return this.nodes().find(({ manager }) => manager?.raftId === raftId);
+  }
 
   services(): Service[] {
     return this.parts.services.list();

@@ -15,6 +15,7 @@ const MAX_MESSAGES = 4096;
 const MAX_BYTES = 64 << 20;
 const MAX_MESSAGE_BYTES = 1 << 30;
 const ANNOUNCE_TIMEOUT_MS = 6_000;
+const RECHECK_MS = 1_000;
 
 /** A call of the Raft service, as the server sees it. */
 export type RaftCall = ServerDuplexStream<RaftFrame, RaftAck>;
@@ -28,8 +29,8 @@ export interface GrpcTransportOptions {
   clock: Clock;
   /** Opens a client for that peer; the transport closes it. */
   open: (peer: Peer) => RaftClient;
-  /** Throws if the caller's certificate does not belong to the node `from`. */
-  authorize?: (call: RaftCall, from: number) => void;
+  /** Returns a check that throws if the caller may not speak for the node `from`. It is repeated while the caller sends. */
+  guard?: (call: RaftCall, from: number) => () => void;
   random?: Random;
 }
 
@@ -106,7 +107,7 @@ class Grpc implements Transport {
   /** Receives a stream of messages from another node. */
   serve(call: RaftCall): void {
     const assembler = new MessageAssembler(MAX_MESSAGE_BYTES);
-    let from = 0;
+    let check: ((frame: RaftFrame) => void) | undefined;
     if (this.#closed || !this.inbound) {
       this.#fail(call, stopped());
       return;
@@ -117,12 +118,14 @@ class Grpc implements Transport {
     call.on("data", (frame: RaftFrame) => {
       if (call.writableEnded) return;
       try {
-        if (from === 0) from = this.#checkFirstFrame(call, frame);
-        if (frame.from !== from)
-          throw new CreelError("permission_denied", { role: "manager", method: "Raft" });
+        if (check) check(frame);
+        else {
+          check = this.#admit(call, frame);
+          this.#onSenderRunning(frame);
+        }
         const message = assembler.add(frame);
         if (!message) return;
-        const accepted = this.inbound!.deliver(from, message);
+        const accepted = this.inbound!.deliver(frame.from, message);
         if (frame.acknowledge) call.write({ message: frame.message, accepted });
       } catch (error) {
         this.#fail(call, error);
@@ -151,12 +154,23 @@ class Grpc implements Transport {
     call.emit("error", toGrpc(error));
   }
 
-  /** Checks a stream's first frame. Since its sender is running, this node's streams to it stop waiting to reconnect. */
-  #checkFirstFrame(call: RaftCall, frame: RaftFrame): number {
-    if (frame.to !== this.#options.id) {
-      throw invalid(`message for raft node ${frame.to} sent to raft node ${this.#options.id}`);
-    }
-    this.#options.authorize?.(call, frame.from);
+  /** Checks a stream's first frame, and returns the check of the others. */
+  #admit(call: RaftCall, { from, to }: RaftFrame): (frame: RaftFrame) => void {
+    const { id, guard, clock } = this.#options;
+    if (to !== id) throw invalid(`message for raft node ${to} sent to raft node ${id}`);
+    const authorize = guard?.(call, from);
+    authorize?.();
+    let authorizedAt = clock.now();
+    return (frame) => {
+      if (frame.from !== from) throw new CreelError("permission_denied", { role: "manager", method: "Raft" });
+      if (Math.abs(clock.now() - authorizedAt) < RECHECK_MS) return;
+      authorize?.();
+      authorizedAt = clock.now();
+    };
+  }
+
+  /** This node's streams to the sender of `frame` stop waiting to reconnect. */
+  #onSenderRunning(frame: RaftFrame): void {
     if (frame.address) this.#addresses.set(frame.from, frame.address);
     const link = this.#links.get(frame.from);
     if (link?.messages.isWaiting) {
@@ -164,7 +178,6 @@ class Grpc implements Transport {
       link.messages.wake();
       link.snapshots.wake();
     }
-    return frame.from;
   }
 
   #link(peer: Peer): Link {
