@@ -26,7 +26,6 @@ export async function openRaftServer(
     random,
     open: (peer) => connect(RaftClient, peer.address, identity, { role: NodeRole.NODE_ROLE_MANAGER }),
     guard(call, from) {
-      // only once: a stream may outlast the certificate with which it began
       const { nodeId } = server.identityOf(call, RaftService.exchange.path);
       return () => {
         if (maySpeakFor(nodeId, from, store.view(), raft.status())) return;

@@ -9,6 +9,8 @@ import {
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { connect, type Identity, LiveIdentity, oneWayTlsCredentials } from "@creel/shared/tls";
+import { issueCertificate, newCertificateRequest } from "../../src/ca/certificates.ts";
+import { signerOf } from "../../src/ca/root-rotation.ts";
 import { joinCluster, newCluster, renewalDelay, renewIdentity } from "../../src/mod.ts";
 import { TestAgent } from "../harness/agent.ts";
 import { TestCluster, until } from "../harness/cluster.ts";
@@ -133,6 +135,23 @@ describe("joining a cluster", () => {
     } finally {
       agent.stop();
     }
+  });
+
+  it("answers a client after the certificate with which it connected has expired and is renewed", async () => {
+    const renewed = await cluster.join("manager");
+    const { key, csr } = await newCertificateRequest();
+    const expiry = Date.now() + 4_000;
+    const { root } = signerOf(tokens());
+    const certificate = await issueCertificate(root, csr, renewed, 4_000, expiry - 4_000, systemRandom);
+    const live = new LiveIdentity({ ...renewed, key, certificate });
+    const { addr } = await cluster.leader();
+    using client = connect(ControlClient, addr, live);
+    const calls = createPromiseClient<ControlServer>(client, ControlService, addr, 5_000);
+    const remove = () => calls.do({ kind: { $case: "removeService", value: "none" } });
+    await assert.rejects(remove(), /none not found/);
+    live.replace(renewed);
+    await until("the certificate has expired", () => Date.now() > expiry + 500);
+    await assert.rejects(remove(), /none not found/);
   });
 
   it("schedules the renewal between 50 and 80 percent of a certificate's lifetime", () => {

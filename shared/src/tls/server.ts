@@ -140,7 +140,8 @@ export class ClusterServer {
       socket.on("error", () => socket.destroy());
       this.#handshakes.release(socket);
       if (socket.alpnProtocol === TRANSFER_PROTOCOL) return this.#acceptTransfer(socket);
-      if (!socket.authorized) this.#guestSockets.add(socket);
+      if (socket.authorized) this.#closeAtExpiry(socket);
+      else this.#guestSockets.add(socket);
       (socket.authorized ? members : guests).injectConnection(socket);
     });
     listener.on("connection", (socket: Socket) => this.#handshakes.add(socket));
@@ -187,6 +188,14 @@ export class ClusterServer {
         });
       });
     await Promise.all([shutDown(this.#members), shutDown(this.#guests)]);
+  }
+
+  /** A connection keeps the certificate of its handshake. Its client connects again, with the renewed one. */
+  #closeAtExpiry(socket: TLSSocket): void {
+    const { clock } = this.#options;
+    const expiry = Date.parse(socket.getPeerCertificate().valid_to);
+    const timer = clock.after(expiry - clock.now(), () => socket.destroy());
+    socket.once("close", () => timer.cancel());
   }
 
   #acceptTransfer(socket: TLSSocket): void {
