@@ -155,15 +155,17 @@ describe("a release", function () {
               : deploySecond(release, await deployFirst(release)),
         ]),
       ),
-      "is the first of a site and answers only 500 is no success, nor when it is deployed again":
+      "is the first of a site and answers only 500 is no success, nor after a change that does not mend it":
         async () => {
-          const file = composeFile(site("first", { environment: { FAULT: "errors" } }), 2);
-          const project = new Project(fixture.lab, "first").write({ "compose.yaml": file });
-          for (let i = 0; i < 2; i++)
+          const project = new Project(fixture.lab, "first");
+          const write = (environment: Record<string, string>) =>
+            project.write({ "compose.yaml": composeFile(site("first", { environment }), 2) });
+          for (const EDIT of ["a", "a", "b", "a"])
             assert.match(
-              await project.fails("up", "-q"),
-              /failed its probation: first_web\.1 answers GET \/ with 500/,
+              await write({ FAULT: "errors", EDIT }).fails("up", "-q", "--probation", "3s"),
+              /first_web\.1 answers GET \/ with 500/,
             );
+          await write({}).ok("up", "-q", "--probation", "3s");
         },
       "has no visitors is said to be tried by Creel alone, and the proxy logs the causes of its own errors":
         async () => {

@@ -30,6 +30,7 @@ export {
   probationOf,
   servingTasks,
   startsBeside,
+  wasUnproven,
 } from "./probation-state.ts";
 export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./published-ports.ts";
 export {

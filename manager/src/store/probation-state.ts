@@ -1,14 +1,30 @@
 import { levelOf, PROBATION } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Overlap, type Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
 import type { TaskRecord } from "./task-row.ts";
 import { acceptsTraffic } from "./task-state.ts";
 import type { StoreView } from "./view.ts";
 
 /** The probation of the service's current version, also one that it has just passed. A rollback ends it. */
-export function probationOf(view: StoreView, { id, updateStatus }: Service): Probation | undefined {
-  return updateStatus?.state.startsWith("rollback") ? undefined : view.of(PROBATIONS).get(id);
+export function probationOf(view: StoreView, { id, spec, updateStatus }: Service): Probation | undefined {
+  const probation = view.of(PROBATIONS).get(id);
+  if (!probation || !updateStatus?.state.startsWith("rollback")) return probation;
+  // a deployment that changes nothing tries the version to which the service has gone back
+  const steps = view.of(DEPLOYMENTS).get(probation.deployment)?.steps ?? [];
+  const isUnchanged = steps.some(({ service, changes }) => service === spec?.name && !changes);
+  return isUnchanged && updateStatus.state === "rollback_completed" ? probation : undefined;
+}
+
+/** Whether a deployment finds the service with a version that has not passed its probation. */
+export function wasUnproven(view: StoreView, { stack, number }: Deployment, serviceName: string): boolean {
+  const last = deploymentsOf(view, stack)
+    .filter((each) => each.number < number)
+    .flatMap(({ steps }) => steps)
+    .findLast(({ service, state }) => service === serviceName && state !== "skipped" && state !== "undone");
+  return last !== undefined && last.state !== "done" && last.wasOnProbation;
 }
 
 /** Whether new tasks start beside the old ones. */

@@ -8,7 +8,7 @@ import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.
 import { Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
 import { hostnameOf } from "@creel/shared/node-name";
 import { restartConditionOf } from "@creel/shared/stack";
@@ -21,6 +21,7 @@ import {
   type StoreView,
   servingTasks,
   taskPorts,
+  wasUnproven,
 } from "../../store/mod.ts";
 import { checksOfService } from "../probation/judgement.ts";
 import { overlapOf } from "./overlap.ts";
@@ -78,18 +79,7 @@ export function beginForNew(round: Round, serviceId: string, spec: ServiceSpec):
 
 /** A service that has kept the version with which it has failed has to prove itself again, though it does not change. */
 export function beginAfterFailure(round: Round, { id }: Service, spec: ServiceSpec): void {
-  const { stack, number } = round.deployment;
-  const before = deploymentsOf(round.view, stack)
-    .filter((each) => each.number < number)
-    .flatMap(({ steps }) =>
-      steps.filter(({ service, state }) => service === spec.name && state !== "skipped"),
-    );
-  if (
-    before.length > 0 &&
-    !["done", "undone"].includes(before.at(-1)?.state ?? "") &&
-    before.at(-1)?.wasOnProbation
-  )
-    begin(round, id, spec, {});
+  if (wasUnproven(round.view, round.deployment, spec.name)) begin(round, id, spec, {});
 }
 
 function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Probation>): void {

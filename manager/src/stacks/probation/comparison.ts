@@ -70,6 +70,13 @@ export async function compare(trial: Trial, count: number): Promise<Result> {
   return tally(old).errors > 0 ? shared : { kind: "good" };
 }
 
+/** A version that has never passed excuses no error: where both fail, the task is judged like that of a new service. */
+export async function compareWithUnproven(trial: Trial, count: number): Promise<Result> {
+  const result = await compare(trial, count);
+  if (result.kind !== "shared") return result;
+  return await compare({ ...trial, askOld: undefined, before: undefined }, count);
+}
+
 function worse({ check, isYoung, askOld }: Trial, all: Answer[], errors: Answer[], old: Visits): Result {
   const isStarting = ({ outcome, status }: Answer) =>
     outcome === Outcome.OUTCOME_ANSWERED

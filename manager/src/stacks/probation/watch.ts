@@ -20,8 +20,9 @@ import {
   type StoreView,
   servingTasks,
   type TaskRecord,
+  wasUnproven,
 } from "../../store/mod.ts";
-import { compare, type Result, SERIES, type Trial } from "./comparison.ts";
+import { compare, compareWithUnproven, type Result, SERIES, type Trial } from "./comparison.ts";
 import { checksOfService, isError, NO_VISITS, sum, VisitCounts } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
 
@@ -213,7 +214,8 @@ export class Watch {
         ? [{ ...trial, askNew, count: isHttp && isThorough ? SERIES : 1 }]
         : [];
     });
-    const results = await Promise.all(trials.map((trial) => compare(trial, trial.count)));
+    const judge = isLast && followsUnproven(scene) ? compareWithUnproven : compare;
+    const results = await Promise.all(trials.map((trial) => judge(trial, trial.count)));
     const result = SEVERITY.flatMap((kind) => results.filter((each) => each.kind === kind))[0] ?? {
       kind: "good",
     };
@@ -333,6 +335,11 @@ function worseTimeout({ view, service, probation, old }: Scene, task: TaskRecord
   return isAlone && probation.baseline && !probation.admitted.includes(task.id)
     ? FROM_THE_START_MS
     : LASTING_MS;
+}
+
+function followsUnproven({ view, service, probation }: Scene): boolean {
+  const deployment = view.of(DEPLOYMENTS).get(probation.deployment);
+  return deployment !== undefined && wasUnproven(view, deployment, service.spec?.name ?? "");
 }
 
 const isRunning = (task: TaskRecord | undefined): boolean => task !== undefined && acceptsTraffic(task);
