@@ -39,8 +39,9 @@ export interface VariableUse {
 /** The variables of a text, also those within the defaults of others. */
 export function variablesIn(text: string): VariableUse[] {
   const found: VariableUse[] = [];
-  const open: { use: VariableUse; operator: string; start: number }[] = [];
-  for (const match of text.matchAll(/\$\$|\$([_a-z]\w*)|\$\{([_a-z]\w*)(?::?([-?+]))?|\}/gi)) {
+  const open: ({ use: VariableUse; operator: string; start: number } | undefined)[] = [];
+  const pairs = pairsBraces(text);
+  for (const match of text.matchAll(/\$\$|\$([_a-z]\w*)|\$\{([_a-z]\w*)(?::?([-?+]))?|[{}]/gi)) {
     const [token, bare, braced, operator = ""] = match;
     const Name = bare ?? braced;
     if (Name !== undefined) {
@@ -48,6 +49,7 @@ export function variablesIn(text: string): VariableUse[] {
       found.push(use);
       if (braced) open.push({ use, operator, start: match.index + token.length });
     }
+    if (token === "{" && pairs) open.push(undefined);
     const closed = token === "}" ? open.pop() : undefined;
     if (closed?.operator === "-") closed.use.DefaultValue = text.slice(closed.start, match.index);
     if (closed?.operator === "+") closed.use.PresenceValue = text.slice(closed.start, match.index);
@@ -110,13 +112,23 @@ export function expand(
   onUnset: (name: string) => void,
 ): string | ExpansionFailure {
   try {
-    const { value } = new Expander(lookup, onUnset).run(text, 0, false, 0);
+    const { value } = new Expander(lookup, onUnset, pairsBraces(text)).run(text, 0, false, 0);
     if (value.length > MAX_LENGTH) return { why: `: longer than ${MAX_LENGTH} characters` };
     return value;
   } catch (error) {
     if (error instanceof ExpansionError) return error.failure;
     throw error;
   }
+}
+
+/** Whether each `{` within a variable has its `}`, as in a default that is JSON. If not, the first `}` ends a variable. */
+function pairsBraces(text: string): boolean {
+  let open = 0;
+  for (const [token] of text.matchAll(/\$\$|\$?\{|\}/g)) {
+    if (token === "${" || (open > 0 && token === "{")) open++;
+    else if (open > 0 && token === "}") open--;
+  }
+  return open === 0;
 }
 
 class ExpansionError extends Error {
@@ -130,7 +142,9 @@ class ExpansionError extends Error {
 class Expander {
   readonly #lookup: Lookup;
   readonly #onUnset: (name: string) => void;
-  constructor(lookup: Lookup, onUnset: (name: string) => void) {
+  readonly #pairsBraces: boolean;
+  constructor(lookup: Lookup, onUnset: (name: string) => void, pairs: boolean) {
+    this.#pairsBraces = pairs;
     this.#lookup = lookup;
     this.#onUnset = onUnset;
   }
@@ -140,8 +154,11 @@ class Expander {
     if (depth > MAX_DEPTH) throw new ExpansionError({ why: `: nested deeper than ${MAX_DEPTH} levels` });
     let value = "";
     let i = start;
-    while (i < text.length && !(inBraces && text[i] === "}")) {
+    let open = 0;
+    while (i < text.length && !(inBraces && open === 0 && text[i] === "}")) {
       if (text[i] !== "$") {
+        if (text[i] === "{" && this.#pairsBraces) open++;
+        else if (text[i] === "}") open--;
         value += text[i++];
         continue;
       }
@@ -181,6 +198,7 @@ class Expander {
       : new Expander(
           () => "",
           () => {},
+          this.#pairsBraces,
         ).run(text, rest + operator.length, true, depth + 1);
     if (operator.endsWith("?") && !isThere)
       throw new ExpansionError({ required: name, why: word === "" ? "" : `: ${word}` });
