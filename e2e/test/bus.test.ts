@@ -11,6 +11,7 @@ import { killProgram, leader } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { NatsServer } from "../src/nats.ts";
+import { Project } from "../src/project.ts";
 import { until } from "../src/wait.ts";
 
 /** Prints a number about ten times a second. */
@@ -124,6 +125,25 @@ describe("events, logs and stats on NATS", function () {
     for (const wantedSubject of ["events.service.update", "events.secret.create", "events.container.start"])
       assert.ok(subjects.has(wantedSubject), wantedSubject);
     await on().ok("service", "rm", "talk");
+  });
+
+  it("have the output of a one-off task only if it is detached", async () => {
+    const server = new NatsServer(fixture.lab, "node1", 4226);
+    await server.start();
+    await publishTo(`nats://${server.address}`);
+    const services = { db: { image: "busybox", init: true, command: "sleep 1000" } };
+    const project = new Project(fixture.lab, "tool").write({ "compose.yaml": JSON.stringify({ services }) });
+    await project.ok("up", "-q");
+    const connection = await connect({ servers: server.address });
+    let published = "";
+    connection.subscribe("creel.*.logs.>", { callback: (_, message) => (published += message.string()) });
+    await connection.flush();
+    assert.equal(await project.ok("stack", "run", "db", "sh", "-c", "echo a dump; sleep 1"), "a dump");
+    await project.ok("stack", "run", "-d", "db", "echo", "a report");
+    await until("the report is published", async () => published.includes("a report"));
+    await connection.close();
+    await project.ok("down");
+    assert.doesNotMatch(published, /a dump/);
   });
 
   it("are read over TLS from a server whose authority the system trusts, and from no other", async () => {

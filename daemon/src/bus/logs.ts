@@ -2,6 +2,7 @@ import { connect, type Socket } from "node:net";
 import { type DockerEvent, type LogEntry, LogEntryReader, nanosOf } from "@creel/api";
 import { subjects } from "@creel/bus";
 import { type Clock, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import type { EngineClient } from "@creel/worker";
 import type { Names } from "./names.ts";
 import type { Positions } from "./positions.ts";
@@ -118,6 +119,7 @@ export class Logs {
     const { signal } = this.#abort;
     while (!signal.aborted) {
       try {
+        if (await this.#isPrivate(log)) return;
         if (!(await this.#copy(log))) continue;
         // the end of the container, or of creel-engine
         const { state } = await containers.inspect({ id });
@@ -132,6 +134,13 @@ export class Logs {
       await sleep(clock, RETRY_MS, signal);
     }
     if (!signal.aborted) this.#reportMissed(log);
+  }
+
+  /** The output of a one-off task with an attached client may be a shell's session or a database's dump. */
+  async #isPrivate({ id, labels }: Log): Promise<boolean> {
+    if (labels[TASK_LABEL] === undefined) return false;
+    const { spec } = await this.#dependencies.containers.inspect({ id });
+    return Boolean(spec?.logOwner?.oneOff && spec.openStdin);
   }
 
   #subject({ name, labels }: Log): string {
