@@ -17,9 +17,7 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
     toStream(async ({ params: { id } }) => {
       const task = findTask(await cluster.view({ linearizable: true }), id);
       const state = task.status?.state;
-      const awaitsClient =
-        state === TaskState.TASK_STATE_STARTING && task.spec?.container?.runOptions?.startedByClient;
-      if (state !== TaskState.TASK_STATE_RUNNING && !awaitsClient)
+      if (state !== TaskState.TASK_STATE_RUNNING && state !== TaskState.TASK_STATE_STARTING)
         throw new CreelError("conflict", { message: `task ${id} is not running` });
       return { raw: true, open: async () => (await cluster.requireManager()).connectToTask(task.id) };
     }),

@@ -5,6 +5,7 @@ import { creel, docker } from "../../src/cli.ts";
 import { nodeState, prepare } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { takeOffline } from "../../src/offline.ts";
+import { Project } from "../../src/project.ts";
 import { until } from "../../src/wait.ts";
 
 interface Why {
@@ -46,6 +47,20 @@ describe("creel why", function () {
   /** The ERROR column, without docker's quotation marks. */
   const errors = async (name: string) =>
     (await on().ok("service", "ps", "--no-trunc", "--format", "{{.Error}}", name)).replaceAll('"', "");
+
+  it("takes a stack's name before the start of an id, and leads to a task that is not ready, in which commands run", async () => {
+    const name = (await on().ok("info", "--format", "{{.Swarm.NodeID}}")).slice(0, 2);
+    const healthcheck = { test: ["CMD", "ls", "/ready"], interval: "1s", retries: 1000 };
+    const services = { web: { image: "busybox", init: true, command: "sleep 1000", healthcheck } };
+    const project = new Project(fixture.lab, name).write({ "compose.yaml": JSON.stringify({ services }) });
+    await project.ok("up", "--detach");
+    await cause("service", `${name}_web`, "starting", /health check has not passed/);
+    assert.match(await project.ok("why", name), /deployment 1.* is under way/);
+    assert.equal(await until("it runs", () => project.ok("exec", `${name}_web.1`, "echo", "in")), "in");
+    await project.ok("stack", "exec", "web", "touch", "/ready");
+    await until("it is deployed", async () => /is complete/.test(await project.ok("why", name)));
+    await project.ok("down");
+  });
 
   it("explains with numbers why tasks fit on no node", async () => {
     await on().ok("node", "update", "--availability", "drain", "node3");

@@ -33,11 +33,12 @@ const RUNNING = TaskState.TASK_STATE_RUNNING;
 /** Explains a service: the state of its update, and the tasks that wait, failed, were restarted or moved. */
 export function whyService({ view, now, sources }: Facts, service: Service): Why {
   const tasks = view.recordsOfService(service.id);
-  const live = tasks.filter(isLive);
+  // a task that is rejected while it waits for its start stays until the restart delay has passed
+  const current = tasks.filter((task) => isLive(task) || (isWanted(task) && hasFailed(task)));
   const cache = new WhyCache(view);
   const verdict = verdictOf(view, service, now);
   const causes = mergeCauses(
-    live.flatMap((task) =>
+    current.flatMap((task) =>
       taskCauses(view, task, now, cache).map((cause) => ({ ...cause, tasks: [taskName(view, task)] })),
     ),
   );
@@ -64,7 +65,7 @@ export function whyService({ view, now, sources }: Facts, service: Service): Why
   };
 }
 
-/** Why a live task does not run, and whether it was restarted or moved. */
+/** Why a task does not run, and whether it was restarted or moved. */
 function taskCauses(view: StoreView, task: TaskRecord, now: Millis, cache: WhyCache): WhyCause[] {
   const present = task.state === RUNNING && task.err === "" ? [] : presentCauses(view, task, now, cache);
   const made = task.madeBy?.kind ?? CauseKind.CAUSE_UNKNOWN;

@@ -84,6 +84,17 @@ describe("why", () => {
     );
   });
 
+  it("there is no such image, at any moment between restarts", () => {
+    const sim = threeNodes();
+    sim.broken.set("none:1", TaskState.TASK_STATE_PREPARING);
+    const restart = { delaySet: true, delay: 5_000 };
+    sim.service("web", withTask("web", 1, { container: { image: "none:1" }, restart }));
+    for (let i = 0; i < 20; i++) {
+      sim.run(3_000);
+      assert.match(causeLines(explain(sim, "service", "web")).join("\n"), /No such image/);
+    }
+  });
+
   it("a task moved because its node is down", () => {
     const sim = threeNodes();
     sim.service("web", aServiceSpec("web", 1));

@@ -54,17 +54,25 @@ export async function refuseSleeper(client: Client, name: string): Promise<void>
     throw invalid(`service ${name} sleeps: wake it with a request, or with creel service restart ${name}`);
 }
 
+/** The first task that runs, or else the first that has started and is not ready yet. With `slot`, only one of that slot. */
+export function firstStarted(tasks: Task[], slot?: number): Task | undefined {
+  const sorted = tasks
+    .filter(
+      ({ Slot, Status }) => Status.ContainerStatus?.ContainerID && (slot === undefined || Slot === slot),
+    )
+    .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
+  const first = (state: string) => sorted.find(({ Status }) => Status.State === state);
+  return first("running") ?? first("starting");
+}
+
 async function findTask(client: Client, name: string): Promise<Task | undefined> {
-  const running = async (filters: Record<string, string[]>) => {
+  const find = async (filters: Record<string, string[]>, slot?: number) => {
     const query = { filters: JSON.stringify({ ...filters, "desired-state": ["running"] }) };
     // a node that is no manager knows no tasks
-    const tasks = await client.call("GET /tasks", { query }).catch(() => []);
-    return tasks.filter(({ Status }) => Status.State === "running");
+    return firstStarted(await client.call("GET /tasks", { query }).catch(() => []), slot);
   };
+  const ofService = await find({ service: [name] });
+  if (ofService) return ofService;
   const [, service, slot] = /^(.+)\.(\d+)$/.exec(name) ?? [];
-  const ofService = await running({ service: [name] });
-  if (ofService.length > 0) return ofService.sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0))[0];
-  if (service !== undefined)
-    return (await running({ service: [service] })).find((task) => task.Slot === Number(slot));
-  return (await running({ id: [name] }))[0];
+  return await (service === undefined ? find({ id: [name] }) : find({ service: [service] }, Number(slot)));
 }

@@ -6,7 +6,7 @@ import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
 import { didYouMean } from "../../compose/problems.ts";
 import type { Client } from "../../rest/client.ts";
-import { refuseSleeper } from "../container/locate.ts";
+import { firstStarted, refuseSleeper } from "../container/locate.ts";
 
 /** The API's filter for a stack's objects. */
 export const stackFilter = (name: string) => ({
@@ -85,9 +85,7 @@ export async function runningTask(
   // a job's task runs in order to complete
   const desired = oneOffs.length > 0 ? {} : { "desired-state": ["running"] };
   const filters = JSON.stringify({ service: services.map(({ ID }) => ID), ...desired });
-  const [task] = (await client.call("GET /tasks", { query: { filters } }))
-    .filter(({ Status, Slot }) => Status.State === "running" && (slot === undefined || Slot === slot))
-    .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
+  const task = firstStarted(await client.call("GET /tasks", { query: { filters } }), slot);
   if (!task) {
     const service = services[0]?.Spec.Name ?? key;
     await refuseSleeper(client, service);

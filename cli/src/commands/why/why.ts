@@ -1,3 +1,4 @@
+import type { Explanation } from "@creel/shared/api/why";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -26,7 +27,11 @@ function why(command: Command, bind: Bind, kind: string, lines: string[]): void 
   command
     .argument(`<${kind}>`)
     .option("--json", "print the causes as JSON")
-    .action(bind((context: Context, name: string, o: Options) => explain(context, kind, name, o)));
+    .action(
+      bind(async (context: Context, name: string, o: Options) =>
+        show(context, await ask(context, kind, name), o),
+      ),
+    );
   examples(command, ...lines);
 }
 
@@ -43,18 +48,40 @@ export function any(command: Command, bind: Bind): void {
           .filter((each) => each !== command.name());
         const advice = `use creel why ${kinds.join("|")} NAME`;
         if (more.length > 0) throw invalid(`there is no command creel why ${name}: ${advice}`);
-        const isMissing = (error: unknown) =>
-          (error instanceof DaemonError && error.status === 404) || Promise.reject(error);
-        for (const kind of ["service", "task", "node"])
-          if (!(await explain(context, kind, name, o).catch(isMissing))) return;
-        if (!(await explainStack(context, name, o)))
+        if (!(await explainAny(context, name, o)))
           throw invalid(`no service, task, node or stack is called ${name}: ${advice}`);
       }),
     );
 }
 
-async function explain(context: Context, kind: string, name: string, o: Options): Promise<void> {
-  const explanation = await context.client.call("GET /creel/why", { query: { [kind]: name } });
+/** A name of any kind counts before the start of an id. False if there is neither. */
+async function explainAny(context: Context, name: string, o: Options): Promise<boolean> {
+  let byId: Explanation | DaemonError | undefined;
+  for (const kind of ["service", "task", "node"]) {
+    const found = await ask(context, kind, name).catch((error: unknown) => {
+      if (error instanceof DaemonError && error.status === 404) return undefined;
+      // several ids begin so
+      if (error instanceof DaemonError && error.status === 400) return error;
+      throw error;
+    });
+    if (!found || found instanceof DaemonError || (found.Name !== name && found.ID.startsWith(name))) {
+      byId ??= found;
+      continue;
+    }
+    await show(context, found, o);
+    return true;
+  }
+  if (await explainStack(context, name, o)) return true;
+  if (byId instanceof DaemonError) throw byId;
+  if (byId) await show(context, byId, o);
+  return byId !== undefined;
+}
+
+function ask({ client }: Context, kind: string, name: string): Promise<Explanation> {
+  return client.call("GET /creel/why", { query: { [kind]: name } });
+}
+
+async function show(context: Context, explanation: Explanation, o: Options): Promise<void> {
   if (o.json) return context.print(JSON.stringify(explanation, undefined, 2));
   for (const line of whyLines(explanation)) context.print(line);
   const id = explanation.Causes.find(({ FailedTaskID }) => FailedTaskID)?.FailedTaskID;
