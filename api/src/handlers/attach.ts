@@ -1,7 +1,9 @@
 import { unless } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
+import { withEndMark } from "../http/end-mark.ts";
 import { headerRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
+import { ProcessSocket } from "../http/process-socket.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
 import { flag, type Query, text } from "../http/query.ts";
 import { notUpgraded, type RestTable } from "../http/rest-table.ts";
@@ -45,6 +47,6 @@ async function attach(context: ApiContext, id: string, query: Query): Promise<Hi
     stream: flag(query, "stream"),
     detachKeys: text(query, "detachKeys"),
   });
-  const engine = await connectStreamSocket(socket);
-  return { raw, open: async () => engine };
+  const engine = await connectStreamSocket(socket, new ProcessSocket());
+  return { raw, markEnd: () => withEndMark(context.engine), open: async () => engine };
 }

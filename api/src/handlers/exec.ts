@@ -4,8 +4,10 @@ import type { Static } from "@creel/shared/api/schema";
 import type { Exec } from "@creel/shared/gen/engine/v1/container.ts";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
+import { withEndMark } from "../http/end-mark.ts";
 import { headerRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
+import { ProcessSocket } from "../http/process-socket.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
 import { integer } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
@@ -32,7 +34,8 @@ async function prepareExec(context: ApiContext, id: string, body: unknown): Prom
   return {
     raw: start.Tty ?? false,
     engineRaw: exec.spec?.tty ?? false,
-    open: async () => connectStreamSocket((await containers.execStart(request)).socket),
+    markEnd: () => withEndMark(context.engine),
+    open: async () => connectStreamSocket((await containers.execStart(request)).socket, new ProcessSocket()),
   };
 }
 

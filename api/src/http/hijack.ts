@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
-import type { Duplex } from "node:stream";
+import type { Duplex, Transform } from "node:stream";
 import type { FastifyReply } from "fastify";
+import { END_MARK } from "./end-mark.ts";
 import { endWithMessage, proxy } from "./proxy.ts";
 import { errorText, toCreelError } from "./response.ts";
 import { frame, framed, unframed } from "./stdcopy.ts";
@@ -11,6 +12,8 @@ export interface Hijack {
   raw: boolean;
   /** Whether the engine sends it so; `raw` by default. */
   engineRaw?: boolean;
+  /** Marks the end of the output, for a client that asks for that and gets the engine's frames. */
+  markEnd?(): Transform;
   /** Connects to the engine's stream; called after the response's headers are sent. */
   open(): Promise<Duplex>;
 }
@@ -23,17 +26,19 @@ export async function serveHijack(
   client: Duplex,
   hijack: Hijack,
   read?: Promise<void>,
-  head?: Buffer,
+  { head, marksEnd = false }: { head?: Buffer; marksEnd?: boolean } = {},
 ): Promise<void> {
   let engine: Duplex;
   try {
     engine = await hijack.open().finally(() => read);
   } catch (error) {
     const text = Buffer.from(`${errorText(toCreelError(error))}\r\n`);
-    return endWithMessage(client, hijack.raw ? text : frame(1, text));
+    const frames = [frame(1, text), ...(marksEnd ? [END_MARK] : [])];
+    return endWithMessage(client, hijack.raw ? text : Buffer.concat(frames));
   }
   const { raw, engineRaw = raw } = hijack;
-  await proxy(client, engine, { head, output: raw === engineRaw ? undefined : raw ? unframed() : framed() });
+  const converted = raw === engineRaw ? undefined : raw ? unframed() : framed();
+  await proxy(client, engine, { head, output: marksEnd ? hijack.markEnd?.() : converted });
 }
 
 /**

@@ -1,4 +1,4 @@
-import { connect, type Socket } from "node:net";
+import { Socket } from "node:net";
 import type { Duplex, Readable, Transform } from "node:stream";
 import { CreelError } from "@creel/shared";
 
@@ -7,9 +7,12 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const LINGER_MS = 5_000;
 
 /** Connects to a one-time stream socket of the engine, whose path the engine returned. */
-export function connectStreamSocket(path: string): Promise<Socket> {
+export function connectStreamSocket(
+  path: string,
+  socket: Socket = new Socket({ allowHalfOpen: true }),
+): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ path, allowHalfOpen: true });
+    socket.connect({ path });
     const timer = setTimeout(
       () => socket.destroy(new CreelError("timeout", { what: path, ms: CONNECT_TIMEOUT_MS })),
       CONNECT_TIMEOUT_MS,

@@ -2,6 +2,7 @@ import { type IncomingMessage, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type CreelError, invalid } from "@creel/shared";
+import { END_MARK_HEADER } from "@creel/shared/api/system";
 import { createWebSocketStream, WebSocketServer } from "ws";
 import { type Call, checkCall, type Identify, type RestRoute } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -45,8 +46,12 @@ export function toStream<Params>(
   const prepare: Upgrade<Params>["prepare"] = async (request, version) => {
     const hijack = await open(request);
     const type = !hijack.raw && !isBefore(version, "1.42") ? MULTIPLEXED_STREAM : RAW_STREAM;
-    const serve: ServeConnection = (client, head, read) => serveHijack(client, hijack, read, head);
-    return { status: "101 UPGRADED", headers: { "content-type": type }, serve };
+    const marksEnd =
+      END_MARK_HEADER in request.headers && "markEnd" in hijack && !hijack.raw && !hijack.engineRaw;
+    const serve: ServeConnection = (client, head, read) =>
+      serveHijack(client, hijack, read, { head, marksEnd });
+    const headers = { "content-type": type, ...(marksEnd && { [END_MARK_HEADER]: "1" }) };
+    return { status: "101 UPGRADED", headers, serve };
   };
   return { protocol: "tcp", hasBody, prepare };
 }

@@ -2,7 +2,7 @@ import type { ClientRequest, IncomingMessage, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
 import type { LineOf, RestKey } from "@creel/shared/api/rest";
-import { API_VERSION } from "@creel/shared/api/system";
+import { API_VERSION, END_MARK_HEADER } from "@creel/shared/api/system";
 import type { Clock } from "@creel/shared/clock";
 import { readAll } from "@creel/shared/streams";
 import { clientClock } from "../clock.ts";
@@ -18,7 +18,8 @@ const builtin = process.getBuiltinModule;
 /** Query parameters; undefined values are left out. */
 export type Query = Record<string, string | string[] | number | boolean | undefined>;
 
-type Hijacked = { socket: Socket; raw: boolean; head: Buffer };
+/** A connection that has become a stream. `marksEnd`: a last frame tells that the output is whole. */
+export type Hijacked = { socket: Socket; raw: boolean; head: Buffer; marksEnd: boolean };
 
 /** A client of one daemon's REST API. Methods reject with {@link DaemonError}. */
 export class Client {
@@ -116,6 +117,7 @@ export class Client {
       const req = this.#request("POST", path, query, {
         connection: "Upgrade",
         upgrade: this.#headers.upgrade ?? "tcp",
+        [END_MARK_HEADER]: "1",
         ...(json !== undefined && { "content-type": "application/json" }),
         "content-length": json === undefined ? 0 : Buffer.byteLength(json),
       });
@@ -125,6 +127,7 @@ export class Client {
           socket,
           head,
           raw: res.headers["content-type"] !== "application/vnd.docker.multiplexed-stream",
+          marksEnd: END_MARK_HEADER in res.headers,
         });
       });
       req.on("response", (res) => refusalIn(res, this.host).then(reject, reject));

@@ -4,29 +4,39 @@ const HEADER = 8;
 
 /**
  * Splits a stream of Docker's frames into stdout and stderr; resolves at its end. A frame's header has 8 bytes: the
- * first is 1 for stdout or 2 for stderr, the last four are the payload's length.
+ * first is 1 for stdout or 2 for stderr, the last four are the payload's length. With `marksEnd`, it rejects unless
+ * the stream ends with a frame of stream 0.
  */
 export async function demultiplex(
   source: Readable,
   stdout: Writable,
   stderr: Writable,
-  head?: Buffer,
+  { head, marksEnd = false }: { head?: Buffer; marksEnd?: boolean } = {},
 ): Promise<void> {
   let rest: Buffer = head ?? Buffer.alloc(0);
-  const drain = async (): Promise<void> => {
+  /** Returns whether the end mark has come. */
+  const drain = async (): Promise<boolean> => {
     while (rest.length >= HEADER) {
       const length = rest.readUInt32BE(4);
-      if (rest.length < HEADER + length) return;
+      if (rest.length < HEADER + length) break;
+      if (marksEnd && rest[0] === 0) return true;
       const target = rest[0] === 2 ? stderr : stdout;
       await write(target, rest.subarray(HEADER, HEADER + length));
       rest = rest.subarray(HEADER + length);
     }
+    return false;
   };
-  await drain();
+  if (await drain()) return;
   for await (const chunk of source) {
     rest = rest.length === 0 ? (chunk as Buffer) : Buffer.concat([rest, chunk as Buffer]);
-    await drain();
+    if (await drain()) return;
   }
+  if (marksEnd) throw cutOff();
+}
+
+/** The error of a command whose output has ended before the command has. */
+export function cutOff(): Error {
+  return new Error("the connection to the command was lost: its output is incomplete, and it may still run");
 }
 
 /** Resolves when the data is written, so that a slow reader slows the sender down. */

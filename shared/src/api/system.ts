@@ -8,6 +8,12 @@ import type { Volume } from "./volumes.ts";
 /** The newest supported version of the Docker Engine API. */
 export const API_VERSION = "1.51";
 
+/**
+ * In Docker's protocol, a broken connection looks like the end of a container's output. If the request and the response of an
+ * attach or exec have this header, whole output ends with an empty frame of stream 0.
+ */
+export const END_MARK_HEADER = "x-creel-end-mark";
+
 /** A node's part in its cluster. */
 export interface SwarmInfo {
   NodeID: string;

@@ -84,7 +84,11 @@ function join(a: Duplex, b: Duplex): void {
     [b, a],
   ] as const) {
     from.on("error", () => to.destroy());
-    from.once("close", () => to.destroy());
+    from.once("close", () => {
+      // after a regular end, a slow reader still has to get what is buffered
+      if (from.readableEnded && from.writableEnded) return;
+      to.destroy();
+    });
     from.pipe(to);
   }
 }

@@ -7,6 +7,7 @@ import { environment } from "../../options/key-values.ts";
 import { linesOfFiles } from "../../options/text-files.ts";
 import { collect } from "../../options/values.ts";
 import type { Client } from "../../rest/client.ts";
+import { cutOff } from "../../rest/frames.ts";
 import { copyOutput, exitForFailure } from "./foreground.ts";
 import { locateContainer } from "./locate.ts";
 import { configuredDetachKeys, followSize, forwardInput, requireTerminal, resize } from "./terminal.ts";
@@ -92,7 +93,7 @@ export async function execIn(
     return;
   }
   const { rows, columns } = process.stdout;
-  const { socket, head } = await client
+  const stream = await client
     .upgrade("POST /exec/:id/start", {
       params: { id: Id },
       body: {
@@ -102,15 +103,15 @@ export async function execIn(
       },
     })
     .catch((error: unknown) => exitForFailure(context, error));
-  const input = o.interactive ? forwardInput(socket, tty, detachKeys) : undefined;
+  const input = o.interactive ? forwardInput(stream.socket, tty, detachKeys) : undefined;
   const stopResize = tty ? followSize(client, "exec", Id) : () => {};
   try {
     if (tty) await resize(client, "exec", Id);
-    await copyOutput(socket, head, tty);
+    await copyOutput(stream, tty);
   } finally {
     input?.restore();
     stopResize();
-    socket.destroy();
+    stream.socket.destroy();
   }
   if (input?.detached()) return;
   const status = await exitStatus(client, Id);
@@ -121,5 +122,7 @@ export async function execIn(
 async function exitStatus(client: Client, id: string): Promise<number> {
   const end = Date.now() + EXIT_WAIT_MS;
   const states = polled(() => client.call("GET /exec/:id/json", { params: { id } }), { everyMs: POLL_MS });
-  return (await until(states, ({ Running }) => !Running || Date.now() > end)).ExitCode ?? 0;
+  const state = await until(states, ({ Running }) => !Running || Date.now() > end);
+  if (state.Running) throw cutOff();
+  return state.ExitCode ?? 0;
 }

@@ -1,7 +1,7 @@
-import type { Socket } from "node:net";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { demultiplex, write } from "../../rest/frames.ts";
+import type { Hijacked } from "../../rest/client.ts";
+import { cutOff, demultiplex, write } from "../../rest/frames.ts";
 import { configuredDetachKeys, followSize, forwardInput, resize } from "./terminal.ts";
 
 interface AttachOptions {
@@ -24,7 +24,7 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
   const isShown = (name: string) => o.streams?.includes(name) ?? true;
   const [stdout, stderr] = [isShown("stdout"), isShown("stderr")];
   const query = { stream: true, stdin: o.stdin, stdout, stderr, detachKeys };
-  const { socket, head } = await client.upgrade("POST /containers/:id/attach", { params: { id }, query });
+  const stream = await client.upgrade("POST /containers/:id/attach", { params: { id }, query });
   const waiting = new AbortController();
   const condition = o.start ? (o.autoRemove ? "removed" : "next-exit") : "not-running";
   const ended = client.call("POST /containers/:id/wait", {
@@ -34,8 +34,8 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
   });
   // its error is thrown where it is awaited
   ended.catch(() => {});
-  const input = o.stdin ? forwardInput(socket, o.tty, detachKeys) : undefined;
-  const output = copyOutput(socket, head, o.tty);
+  const input = o.stdin ? forwardInput(stream.socket, o.tty, detachKeys) : undefined;
+  const output = copyOutput(stream, o.tty);
   // its error is thrown where it is awaited
   output.catch(() => {});
   const stopResize = o.tty ? followSize(client, "containers", id) : () => {};
@@ -56,7 +56,7 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
     input?.restore();
     stopResize();
     stopSignals();
-    socket.destroy();
+    stream.socket.destroy();
   }
 }
 
@@ -66,8 +66,11 @@ export function ignoreDisconnect(error: NodeJS.ErrnoException): void {
 }
 
 /** Copies the container's output until its end. */
-export async function copyOutput(socket: Socket, head: Buffer, raw: boolean): Promise<void> {
-  if (!raw) return await demultiplex(socket, process.stdout, process.stderr, head);
+export async function copyOutput({ socket, head, marksEnd }: Hijacked, raw: boolean): Promise<void> {
+  if (!raw)
+    return await demultiplex(socket, process.stdout, process.stderr, { head, marksEnd }).catch(
+      (error: unknown) => Promise.reject(marksEnd && error === socket.errored ? cutOff() : error),
+    );
   if (head.length > 0) await write(process.stdout, head);
   for await (const chunk of socket) await write(process.stdout, chunk as Buffer);
 }

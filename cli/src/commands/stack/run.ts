@@ -226,9 +226,9 @@ async function attachAndStart(context: Context, task: Task, tty: boolean): Promi
   const client = context.client.ofTask(task.ID);
   const params = { id: task.Status.ContainerStatus!.ContainerID };
   const query = { stream: true, stdin: true, stdout: true, stderr: true };
-  const { socket, head } = await client.upgrade("POST /containers/:id/attach", { params, query });
-  const input = forwardInput(socket, tty);
-  const output = copyOutput(socket, head, tty).catch(ignoreDisconnect);
+  const stream = await client.upgrade("POST /containers/:id/attach", { params, query });
+  const input = forwardInput(stream.socket, tty);
+  const output = copyOutput(stream, tty).catch(ignoreDisconnect);
   // its error is thrown where it is awaited
   output.catch(() => {});
   const stop = tty ? followSize(client, "containers", params.id) : forwardSignals(client, params.id);
@@ -241,6 +241,6 @@ async function attachAndStart(context: Context, task: Task, tty: boolean): Promi
   } finally {
     input.restore();
     stop();
-    socket.destroy();
+    stream.socket.destroy();
   }
 }
