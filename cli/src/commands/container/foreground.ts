@@ -69,7 +69,9 @@ export function ignoreDisconnect(error: NodeJS.ErrnoException): void {
 export async function copyOutput({ socket, head, marksEnd }: Hijacked, raw: boolean): Promise<void> {
   if (!raw)
     return await demultiplex(socket, process.stdout, process.stderr, { head, marksEnd }).catch(
-      (error: unknown) => Promise.reject(marksEnd && error === socket.errored ? cutOff() : error),
+      // a socket's own errors say little; that of an SSH connection names its cause
+      (error: Error) =>
+        Promise.reject(marksEnd && error === socket.errored && "syscall" in error ? cutOff() : error),
     );
   if (head.length > 0) await write(process.stdout, head);
   for await (const chunk of socket) await write(process.stdout, chunk as Buffer);
