@@ -6,6 +6,7 @@ import { fitsSpec } from "../scheduler/mod.ts";
 import {
   acceptsTasks,
   expectedReplicas,
+  isAwaited,
   isDown,
   isJob,
   isLive,
@@ -37,6 +38,8 @@ export class Progress {
   readonly outdated: TaskRecord[];
   /** Tasks that have been told to stop, on nodes that will report it. */
   readonly stopping: TaskRecord[];
+  /** A task that was ready when its node was last heard from. The node either returns or is soon taken for down. */
+  readonly unheard: TaskRecord | undefined;
   readonly #service: Service;
   readonly #now: Millis;
 
@@ -53,6 +56,10 @@ export class Progress {
     this.stopping = all.filter(
       (task) => !isWanted(task) && occupiesNode(task) && !isDown(view.node(task.nodeId)),
     );
+    this.unheard = this.tasks.find((task) => {
+      const node = view.node(task.nodeId);
+      return node !== undefined && isAwaited(node) && isTaskReady(task);
+    });
   }
 
   /** The number of slots whose task has been ready for so long, or has completed. */

@@ -77,8 +77,9 @@ export interface Verdict {
  */
 export function verdictOf(view: StoreView, service: Service, now: Millis, expected?: Expectation): Verdict {
   const progress = new Progress(view, service, now, expected?.only);
-  const { tasks } = progress;
-  const progressedAt = lastProgress(tasks, expected?.since ?? now);
+  const { tasks, unheard } = progress;
+  const unheardSince = (unheard && view.node(unheard.nodeId)?.status?.since) ?? 0;
+  const progressedAt = Math.max(lastProgress(tasks, expected?.since ?? now), unheardSince);
   const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
   // a sleeping service has no outdated task, and its new version is yet to be tried
   const isUntried = (view.of(SLEEPS).get(service.id) ?? service).specVersion !== service.specVersion;
@@ -145,6 +146,7 @@ function hasConverged(
 ): boolean {
   const { tasks, wanted, stopping } = progress;
   const { steadyMs = STEADY_MS, unchangedMs, completes, only } = expected ?? {};
+  if (progress.unheard) return false;
   if (only) return progress.readyFor(steadyMs) >= wanted;
   if (isJob(service) || completes) return progress.completed >= wanted;
   if (unchangedMs && now - (service.meta?.updatedAt ?? 0) < unchangedMs) return false;

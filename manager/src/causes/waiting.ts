@@ -20,10 +20,14 @@ import { awaitedPortText } from "./stuck.ts";
 
 /** What a service that is on its way waits for. A task with an error comes before one that only takes its time. */
 export function waitingCause(view: StoreView, service: Service, progress: Progress): VerdictCause {
-  const { tasks, outdated, stopping, wanted } = progress;
+  const { tasks, outdated, stopping, unheard, wanted } = progress;
   const waiting = tasks.filter((task) => isLive(task) && !isTaskReady(task));
   const task = waiting.findLast(errorCodeOf) ?? waiting.at(-1);
   if (task) return taskWaits(view, task);
+  if (unheard) {
+    const text = `${taskName(view, unheard)} is on ${nodeName(view, unheard.nodeId)}, which the leader does not hear from`;
+    return { code: "node-down", text, task: unheard };
+  }
   const port = awaitedPortText(view, service);
   if (port !== "") return { code: "port-taken", text: port };
   if (stopping.length > 0)

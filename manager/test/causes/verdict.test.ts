@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
-import { ServiceSpec, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  NodeState,
+  ServiceSpec,
+  TaskError,
+  TaskState,
+  type TaskStatus,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
 import { type Expectation, verdictOf } from "../../src/causes/verdict.ts";
 import { serviceVerdicts } from "../../src/status/verdicts.ts";
@@ -94,6 +100,24 @@ describe("the verdict on a service", () => {
     web.run(2_000);
     assert.equal(web.line().State, "converged");
   });
+
+  for (const state of [NodeState.NODE_STATE_DISCONNECTED, NodeState.NODE_STATE_UNKNOWN])
+    for (const $case of ["replicated", "global"] as const)
+      it(`waits while the node of a ${$case} task is not heard from (state ${state})`, () => {
+        const web = new Web();
+        web.deploy("web:1", 3, $case === "global" ? { mode: { $case, value: {} } } : {});
+        web.run(20_000);
+        const { nodeId } = web.view.recordsOfService("web")[0]!;
+        const set = (state: NodeState) => {
+          const status = { state, message: "", addr: "", since: web.now };
+          web.apply({ kind: { $case: "setNodeStatus", value: { nodeId, status, dataPathAddr: "" } } });
+        };
+        set(state);
+        // the time in which the tasks ran well does not count against the change
+        assert.equal(web.judged({ timeoutMs: 10_000 }), "converging node-down");
+        set(NodeState.NODE_STATE_READY);
+        assert.equal(web.judged({ timeoutMs: 10_000 }), "converged");
+      });
 
   it("never counts more tasks than replicas while old and new ones overlap", () => {
     const web = new Web();

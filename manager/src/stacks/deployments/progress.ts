@@ -80,7 +80,11 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
   if (progress.done)
     return planning ? DONE : { ...progress, note: probation && passedNote(view, service, probation) };
   const limit = Math.min(deployment.timeout > 0 ? deployment.timeout / 2 : Infinity, MAY_KEEP_RUNNING_MS);
-  if (serviceIn(round, step.service).mayKeepRunning && slots.readyFor(limit) >= slots.wanted)
+  if (
+    serviceIn(round, step.service).mayKeepRunning &&
+    !slots.unheard &&
+    slots.readyFor(limit) >= slots.wanted
+  )
     return {
       ...progress,
       done: true,
