@@ -110,7 +110,8 @@ describe("the verdict on a service", () => {
         const { nodeId } = web.view.recordsOfService("web")[0]!;
         const set = (state: NodeState) => {
           const status = { state, message: "", addr: "", since: web.now };
-          web.apply({ kind: { $case: "setNodeStatus", value: { nodeId, status, dataPathAddr: "" } } });
+          const value = { nodeId, status, description: undefined, dataPathAddr: "" };
+          web.apply({ kind: { $case: "setNodeStatus", value } });
         };
         set(state);
         // the time in which the tasks ran well does not count against the change
