@@ -1,5 +1,5 @@
-import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, globSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { CreelError, sleep, systemClock } from "@creel/shared";
 import { connectEngine } from "@creel/worker";
 import type { DaemonConfig } from "./config.ts";
@@ -10,6 +10,13 @@ import { killProxies } from "./proxy/supervisor.ts";
 const TIMEOUT_MS = 24 * 3_600_000;
 /** How long creel-engine may take to end after its containers. */
 const END_TIMEOUT_MS = 20_000;
+
+/** Whether a shim has a socket and no exit record (runtime-native/shim/src/protocol.rs). */
+function hasRunningContainers(execRoot: string): boolean {
+  return globSync("containers/*/shim-*/shim.sock", { cwd: execRoot }).some(
+    (socket) => !existsSync(join(execRoot, dirname(socket), "exit.json")),
+  );
+}
 
 /**
  * Ends the proxy, all containers, each with its stop signal and grace period, and then creel-engine: before a shutdown of the machine.
@@ -23,14 +30,27 @@ export async function stopContainers(config: DaemonConfig): Promise<void> {
       message: `creeld is running (PID ${pid}) and would start containers again: stop it first`,
     });
   killProxies(config);
-  if (!existsSync(engineSocket)) return;
+  if (!existsSync(engineSocket)) {
+    if (!hasRunningContainers(execRoot)) return;
+    // No engine is started here: it would lack the flags of creeld's unit, and kill the containers of another data root.
+    throw new CreelError("conflict", {
+      message:
+        "creel-engine is not running, and containers may still run: start creeld, stop it, and try again",
+    });
+  }
   const client = connectEngine(engineSocket);
   try {
     await client.engine.shutdown({ stopContainers: true }, { timeoutMs: TIMEOUT_MS });
     // Then it removes its networks from the machine.
     const end = systemClock.now() + END_TIMEOUT_MS;
-    while (livePid(join(execRoot, "engine.pid"), /creel-engine/) !== undefined && systemClock.now() < end)
+    while (livePid(join(execRoot, "engine.pid"), /creel-engine/) !== undefined) {
+      if (systemClock.now() > end)
+        throw new CreelError("timeout", {
+          what: "creel-engine, which was asked to end,",
+          ms: END_TIMEOUT_MS,
+        });
       await sleep(systemClock, 50);
+    }
   } finally {
     client.close();
   }
