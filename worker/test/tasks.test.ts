@@ -9,6 +9,7 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate, TASK_LABEL } from "@creel/shared/task-template";
+import { hasCostlyTemplates } from "../src/tasks/secret-files.ts";
 import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
 import { containerSpec, GATEWAY_BRIDGE } from "../src/tasks/spec.ts";
 import { Tasks } from "../src/tasks/tasks.ts";
@@ -31,13 +32,13 @@ function task(fields: DeepPartial<Task> = {}): Task {
   });
 }
 
-function setUp(engine = new SimulatedEngine(), values = new SecretsAndConfigs()) {
+function setUp(engine = new SimulatedEngine(), values = new SecretsAndConfigs(), on = node) {
   const reports: TaskStatus[] = [];
   const tasks = new Tasks({
     engine,
     clock: systemClock,
     logger: createLogger("fatal"),
-    context: (each) => ({ task: each, nodeId: "n1", node }),
+    context: (each) => ({ task: each, nodeId: "n1", node: on }),
     networks: NETWORKS,
     secretsAndConfigs: values,
     describeNode: async () => {},
@@ -51,6 +52,27 @@ function setUp(engine = new SimulatedEngine(), values = new SecretsAndConfigs())
 }
 
 describe("tasks", () => {
+  it("starts with a template of plain fields, however slow the node is", async () => {
+    const slow = {
+      ...node,
+      get hostname() {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
+        return "node1";
+      },
+    };
+    const { tasks, reached } = setUp(undefined, undefined, slow);
+    tasks.set(task({ spec: { container: { image: "app:1", env: ["NODE={{.Node.Hostname}}"] } } }));
+    assert.equal((await reached(TaskState.TASK_STATE_RUNNING)).pid, 100);
+  });
+
+  it("limits the time of all other templates", () => {
+    const endless = "{{.Task.ID}}{{range 9999}}{{range 999999}}{{end}}{{end}}";
+    for (const text of [endless, "{{.Service.Labels}}", "{{.Task.ID}}".repeat(1000)]) {
+      const { container } = task({ spec: { container: { env: [`A=${text}`] } } }).spec;
+      assert.ok(hasCostlyTemplates(container, new SecretsAndConfigs()), text.slice(0, 60));
+    }
+  });
+
   it("reaches Docker's states up to running, and fails with its process", async () => {
     const { engine, reports, tasks, reached } = setUp();
     tasks.set(task());

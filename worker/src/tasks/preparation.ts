@@ -7,7 +7,7 @@ import { withHostPaths } from "./host-paths.ts";
 import { checkLimits } from "./limits.ts";
 import { neighboursOf, withNeighbours } from "./neighbours.ts";
 import {
-  hasTemplates,
+  hasCostlyTemplates,
   secretAndConfigFiles,
   valueKeys,
   withDriverSecrets,
@@ -61,7 +61,7 @@ export class Preparation {
     const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
     const container = this.#run.task().spec.container;
     const convert = () => containerSpec(context, networks, secretAndConfigFiles(context, values));
-    const own = hasTemplates(container, values)
+    const own = hasCostlyTemplates(container, values)
       ? await inOneSlice("a template of the task", convert)
       : convert();
     await calls.retry(() => checkLimits(engine, this.#run.task(), own));

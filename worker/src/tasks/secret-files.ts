@@ -70,11 +70,20 @@ export async function withDriverSecrets(
   };
 }
 
-/** Whether a task has templates that can take long to expand. */
-export function hasTemplates({ env, mounts, secrets, configs }: ContainerSpec, values: Values): boolean {
+/** Such as `{{.Node.Hostname}}`. Labels can be of any size. */
+const PLAIN_FIELD = /\{\{ ?\.(?!Service\.Labels)\w+(\.\w+)+ ?\}\}/g;
+const MAX_PLAIN_LENGTH = 2_000;
+
+/** Whether a task has templates that can take long to expand. Only those get a time limit, which a busy node may miss. */
+export function hasCostlyTemplates(
+  { env, mounts, secrets, configs }: ContainerSpec,
+  values: Values,
+): boolean {
   const texts = [...env, ...mounts.map(({ target }) => target)];
+  const templates = texts.filter((text) => text.includes("{{")).join("\n");
   return (
-    texts.some((text) => text.includes("{{")) ||
+    templates.length > MAX_PLAIN_LENGTH ||
+    templates.replaceAll(PLAIN_FIELD, "").includes("{{") ||
     [...secrets, ...configs].some((ref) => values.get(ref)?.template)
   );
 }
