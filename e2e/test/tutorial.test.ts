@@ -60,6 +60,8 @@ long("the tutorial", function () {
     const reader = newReader();
     reader.replacements
       .set("cluster up demo", `cluster up demo --dir ${join(dir, "lab")}`)
+      // CI may reach another manager than the one that has loaded the images
+      .set("user add", "user add --address $(creel node inspect --format '{{.Status.Addr}}' node2)")
       .set("docker pull python:3-slim && docker pull redis:7", "")
       .set("docker save python:3-slim redis:7 | creel --context demo load", await loading(dir));
     for (const [i, step] of stepsOf("lab").entries()) {
