@@ -30,6 +30,8 @@ export class AssignmentTracker {
   readonly nodeId: string;
   /** Nodes of older releases need all backends of a balancer whenever one changes. */
   takesBackendChanges = false;
+  /** Whether the node is not to learn yet that the task has to stop. */
+  keepsRunning: (task: TaskRecord) => boolean = () => false;
   #full = true;
   #sequence = 0;
   readonly #changed = new Set<string>();
@@ -63,6 +65,7 @@ export class AssignmentTracker {
 
   /** Whether the node has applied this version of a network's endpoint table, or does not have the network. */
   hasApplied(networkId: string, version: number): boolean {
+    if (this.#full) return false;
     return !this.#networks.has(networkId) || (this.#applied.get(networkId) ?? -1) >= version;
   }
 
@@ -130,7 +133,7 @@ export class AssignmentTracker {
       return;
     }
     const now: SentTask = {
-      desired: task.desiredState,
+      desired: this.keepsRunning(task) ? TaskState.TASK_STATE_RUNNING : task.desiredState,
       spec: task.spec,
       taskNetworks: isFinished(task) ? NO_NETWORKS : task.taskNetworks,
       live: isLive(task),
@@ -138,7 +141,7 @@ export class AssignmentTracker {
     this.#count(now, 1);
     if (sent) this.#count(sent, -1);
     this.#tasks.set(id, now);
-    if (sent?.desired !== now.desired) addTask(message, task, view);
+    if (sent?.desired !== now.desired) addTask(message, task, now.desired, view);
   }
 
   #count({ taskNetworks, live, spec }: SentTask, sign: 1 | -1): void {
@@ -182,10 +185,16 @@ export class AssignmentTracker {
 }
 
 /** Adds a task. Its spec is sent separately, once for all tasks that share it. */
-function addTask({ setTasks, specs, specOf }: Assignments, task: TaskRecord, view: StoreView): void {
+function addTask(
+  { setTasks, specs, specOf }: Assignments,
+  task: TaskRecord,
+  desired: TaskState,
+  view: StoreView,
+): void {
   const known = specs.lastIndexOf(task.spec);
   specOf.push(known === -1 ? specs.push(task.spec) - 1 : known);
   const sent = task.toTask();
+  sent.desiredState = desired;
   (sent as { spec?: unknown }).spec = undefined;
   const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
   if (limits) sent.limits = { volumes: limits.volumes, onlyRead: limits.onlyRead };

@@ -121,6 +121,7 @@ export class Dispatcher implements SessionHandler {
     this.#endpoints = new Endpoints();
     this.#endpoints.apply(fullChange(view.index, view.time), view);
     this.#routing.apply(fullChange(view.index, view.time), view);
+    this.#draining.resume(view, this.#endpoints);
     this.#presence.start(view, afterOutage);
   }
 
@@ -161,21 +162,22 @@ export class Dispatcher implements SessionHandler {
       else this.#onNodeRemoved(id);
       if (before?.manager?.addr !== after?.manager?.addr) all = true;
     }
-    this.#onTasksChanged(changes.tasks);
+    this.#onTasksChanged(changes.tasks, view);
     if (all || tables.size > 0) {
       for (const session of this.#sessions.values()) {
         if (all || [...tables].some((id) => session.tracker.hasNetwork(id))) this.#pending.add(session);
       }
     }
-    if (this.#pending.size > 0) this.#schedule();
+    // draining tasks may have waited for a node that is now down
+    if (this.#pending.size > 0 || changes.nodes.size > 0) this.#schedule();
   }
 
-  #onTasksChanged(tasks: ChangeSet["tasks"]): void {
+  #onTasksChanged(tasks: ChangeSet["tasks"], view: StoreView): void {
     const drained = new Set<TaskRecord>();
     for (const { before, after } of tasks.values())
       if (before && after && isDrained(before, after)) drained.add(after);
     if (drained.size > 0) {
-      this.#draining.add([...drained], this.#endpoints, this.#sessions.size);
+      this.#draining.add([...drained], view, this.#endpoints, this.#sessions.size);
       this.#schedule();
     }
     for (const [id, { before, after }] of tasks) {
@@ -189,6 +191,9 @@ export class Dispatcher implements SessionHandler {
   // ---- called by sessions
 
   async register(session: Session, hello: Hello): Promise<void> {
+    const running = new Set(hello.tasks?.running);
+    // a stop that the node has begun is not taken back
+    session.tracker.keepsRunning = (task) => running.has(task.id) && this.#draining.keepsRunning(task);
     await this.#presence.arrived(session.nodeId, session.addr, hello);
     if (!this.#serving) return;
     session.begin(this.#heartbeatPeriod(), this.#replica.view().cluster().id);
@@ -287,7 +292,7 @@ export class Dispatcher implements SessionHandler {
     if (this.#flushTimer || !this.#serving) return;
     const pause = Math.min(this.#pauseUntil - this.#clock.now(), MAX_PAUSE_MS);
     this.#flushTimer = this.#clock.after(Math.max(pause, FLUSH_DELAY_MS), () => {
-      const drained = this.#draining.release(this.#sessions.values(), (nodes) =>
+      const drained = this.#draining.release(this.#replica.view(), this.#sessions, (nodes) =>
         this.#log.warn({ nodes }, "stopping tasks although these nodes may still send them connections"),
       );
       for (const { nodeId, id } of drained) this.#markChanged(nodeId, id);

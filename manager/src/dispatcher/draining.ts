@@ -1,34 +1,52 @@
 import type { Clock, Millis, Timer } from "@creel/shared";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
-import type { TaskRecord } from "../store/mod.ts";
+import { SlotFinder } from "../loops/slots.ts";
+import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 
-/** A node that has not removed the endpoints by then is not waited for: it may be lost. The slowest of many nodes takes longer. */
+/** Short, as the next task may have to wait for this one's end. The slowest of many nodes takes longer. */
 const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nodes), 10_000);
+/** A task whose replacement runs holds nothing up, so it also waits for nodes that are slow or reconnect. */
+const MAX_REPLACED_DELAY_MS = 30_000;
+
+type Tables = Pick<Endpoints, "table">;
 
 interface Group {
   tasks: TaskRecord[];
   /** The versions of the networks' endpoint tables from which the tasks are missing. */
   versions: Map<string, number>;
   until: Millis;
+  isReplaced: boolean;
 }
 
 /** What matters of a node's session. */
 interface NodeSession {
   open: boolean;
-  tracker: Pick<AssignmentTracker, "hasApplied" | "nodeId">;
+  tracker: Pick<AssignmentTracker, "hasApplied">;
 }
 
 /** Whether the change stops a task that has got connections until now. */
 export function isDrained(before: TaskRecord, after: TaskRecord): boolean {
+  return before.desiredState === TaskState.TASK_STATE_RUNNING && isLeaving(after);
+}
+
+function isLeaving({ state, desiredState, taskNetworks }: TaskRecord): boolean {
   return (
-    after.state === TaskState.TASK_STATE_RUNNING &&
-    after.taskNetworks.length > 0 &&
-    before.desiredState === TaskState.TASK_STATE_RUNNING &&
-    after.desiredState > TaskState.TASK_STATE_RUNNING
+    state === TaskState.TASK_STATE_RUNNING &&
+    taskNetworks.length > 0 &&
+    desiredState > TaskState.TASK_STATE_RUNNING
   );
+}
+
+/** The tasks on ready nodes in whose slots another task serves. */
+function replacedOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
+  const finder = new SlotFinder(view);
+  return tasks.filter((task) => {
+    const service = view.service(task.serviceId);
+    return service && isReady(view.node(task.nodeId)) && finder.slotOf(service, task).some(acceptsTraffic);
+  });
 }
 
 /**
@@ -39,6 +57,7 @@ export class DrainingTasks {
   readonly #clock: Clock;
   readonly #onTimeout: () => void;
   readonly #timers = new Set<Timer>();
+  readonly #replaced = new Map<string, TaskRecord>();
   #groups: Group[] = [];
   #successors: TaskRecord[] = [];
 
@@ -49,14 +68,36 @@ export class DrainingTasks {
   }
 
   /** Adds tasks that are missing from the current endpoint tables. `nodes`: how many are connected. */
-  add(tasks: TaskRecord[], endpoints: Pick<Endpoints, "table">, nodes: number): void {
+  add(tasks: TaskRecord[], view: StoreView, endpoints: Tables, nodes: number): void {
+    this.#addReplaced(replacedOf(view, tasks), endpoints);
+    const others = tasks.filter((task) => !this.keepsRunning(task));
+    this.#addGroup(others, endpoints, maxDelayMs(nodes), false);
+  }
+
+  /** Goes on holding the replaced tasks that the leader before this one may have held. */
+  resume(view: StoreView, endpoints: Tables): void {
+    this.#addReplaced(replacedOf(view, [...view.records()].filter(isLeaving)), endpoints);
+  }
+
+  /** Whether the task goes on even if its node begins a new session, and so gets all its tasks anew. */
+  keepsRunning({ id, desiredState }: TaskRecord): boolean {
+    return this.#replaced.get(id)?.desiredState === desiredState;
+  }
+
+  #addReplaced(tasks: TaskRecord[], endpoints: Tables): void {
+    for (const task of tasks) this.#replaced.set(task.id, task);
+    this.#addGroup(tasks, endpoints, MAX_REPLACED_DELAY_MS, true);
+  }
+
+  #addGroup(tasks: TaskRecord[], endpoints: Tables, delay: Millis, isReplaced: boolean): void {
+    if (tasks.length === 0) return;
     const versions = new Map<string, number>();
     for (const { taskNetworks } of tasks) {
       for (const { networkId } of taskNetworks)
         versions.set(networkId, endpoints.table(networkId)?.version ?? 0);
     }
-    this.#groups.push({ tasks, versions, until: this.#clock.now() + maxDelayMs(nodes) });
-    const timer = this.#clock.after(maxDelayMs(nodes), () => {
+    this.#groups.push({ tasks, versions, until: this.#clock.now() + delay, isReplaced });
+    const timer = this.#clock.after(delay, () => {
       this.#timers.delete(timer);
       this.#onTimeout();
     });
@@ -85,26 +126,35 @@ export class DrainingTasks {
    * Removes and returns the tasks that all nodes have removed from their load balancers, or that have waited long enough.
    * `onLate` gets the nodes that may still send them connections.
    */
-  release(sessions: Iterable<NodeSession>, onLate?: (nodeIds: string[]) => void): TaskRecord[] {
+  release(
+    view: StoreView,
+    sessions: ReadonlyMap<string, NodeSession>,
+    onLate?: (nodeIds: string[]) => void,
+  ): TaskRecord[] {
     if (this.#groups.length === 0) return [];
-    const trackers = [...sessions].filter(({ open }) => open).map(({ tracker }) => tracker);
-    const now = this.#clock.now();
-    const lacks = (tracker: NodeSession["tracker"], { versions }: Group) =>
-      [...versions].some(([id, version]) => !tracker.hasApplied(id, version));
+    const [now, nodes] = [this.#clock.now(), view.nodes()];
+    const lacks = (node: Node, { versions, isReplaced }: Group): boolean => {
+      const session = sessions.get(node.id);
+      if (!session?.open) return isReplaced && isReady(node);
+      return [...versions].some(([id, version]) => !session.tracker.hasApplied(id, version));
+    };
     const released = this.#groups.filter(
-      (group) => group.until <= now || !trackers.some((tracker) => lacks(tracker, group)),
+      (group) => group.until <= now || !nodes.some((node) => lacks(node, group)),
     );
-    const late = trackers.filter((tracker) => released.some((group) => lacks(tracker, group)));
-    if (late.length > 0) onLate?.(late.map(({ nodeId }) => nodeId));
+    const late = nodes.filter((node) => released.some((group) => lacks(node, group)));
+    if (late.length > 0) onLate?.(late.map(({ id }) => id));
+    const tasks = released.flatMap((group) => group.tasks);
+    for (const { id } of tasks) this.#replaced.delete(id);
     if (released.length > 0) this.#groups = this.#groups.filter((group) => !released.includes(group));
     const successors = this.#successors;
     this.#successors = [];
-    return [...released.flatMap(({ tasks }) => tasks), ...successors.filter((t) => !this.holdSuccessor(t))];
+    return [...tasks, ...successors.filter((t) => !this.holdSuccessor(t))];
   }
 
   clear(): void {
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
+    this.#replaced.clear();
     this.#groups = [];
     this.#successors = [];
   }

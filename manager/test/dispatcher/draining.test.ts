@@ -1,23 +1,72 @@
 import assert from "node:assert/strict";
+import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DrainingTasks } from "../../src/dispatcher/draining.ts";
 import type { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import type { TaskRecord } from "../../src/store/mod.ts";
+import type { StoreView, TaskRecord } from "../../src/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
 describe("dispatcher/draining", () => {
-  const task = { id: "t", nodeId: "n", taskNetworks: [{ networkId: "app" }] } as unknown as TaskRecord;
+  const task = {
+    id: "t",
+    nodeId: "n",
+    slot: 1,
+    err: "",
+    state: TaskState.TASK_STATE_RUNNING,
+    desiredState: TaskState.TASK_STATE_SHUTDOWN,
+    taskNetworks: [{ networkId: "app" }],
+  } as unknown as TaskRecord;
   const endpoints = { table: () => ({ version: 7 }) } as unknown as Endpoints;
-  const node = (applied: number, open = true) => ({
+  const node = (applied: number, open = true, state: NodeState = NodeState.NODE_STATE_READY) => ({
+    id: `at-${applied}`,
+    status: { state },
     open,
-    tracker: { nodeId: `at-${applied}`, hasApplied: (_: string, version: number) => applied >= version },
+    tracker: { hasApplied: (_: string, version: number) => applied >= version },
+  });
+  const viewOf = (tasks: TaskRecord[]) =>
+    ({
+      service: () => ({ spec: {} }),
+      node: () => node(0),
+      records: () => tasks,
+      recordsOfService: () => tasks,
+    }) as unknown as StoreView;
+  const release = (
+    draining: DrainingTasks,
+    nodes: ReturnType<typeof node>[],
+    onLate?: (ids: string[]) => void,
+  ) =>
+    draining.release(
+      { nodes: () => nodes } as unknown as StoreView,
+      new Map(nodes.map((each) => [each.id, each])),
+      onLate,
+    );
+  const replacement = { ...task, id: "new", desiredState: TaskState.TASK_STATE_RUNNING } as TaskRecord;
+
+  it("a replaced task waits for a node without a session until that is down", () => {
+    const draining = new DrainingTasks(new HandClock(), () => {});
+    draining.add([task], viewOf([task, replacement]), endpoints, 2);
+    assert.deepEqual(release(draining, [node(7), node(0, false)]), []);
+    assert.ok(draining.keepsRunning(task));
+    assert.ok(!draining.keepsRunning({ ...task, desiredState: TaskState.TASK_STATE_REMOVE } as TaskRecord));
+    assert.deepEqual(release(draining, [node(7), node(0, false, NodeState.NODE_STATE_DOWN)]), [task]);
+    assert.ok(!draining.keepsRunning(task));
+  });
+
+  it("a new leader holds only replaced tasks, for at most 30 s", () => {
+    const clock = new HandClock();
+    const draining = new DrainingTasks(clock, () => {});
+    draining.resume(viewOf([task, replacement, { ...task, id: "alone", slot: 2 } as TaskRecord]), endpoints);
+    clock.advance(29_900);
+    assert.deepEqual(release(draining, [node(6)]), []);
+    clock.advance(200);
+    assert.deepEqual(release(draining, [node(6)]), [task]);
   });
 
   it("a task waits until all connected nodes have removed its endpoint", () => {
     const draining = new DrainingTasks(new HandClock(), () => {});
-    draining.add([task], endpoints, 2);
-    assert.deepEqual(draining.release([node(7), node(6)]), []);
-    assert.deepEqual(draining.release([node(8), node(7), node(0, false)]), [task]);
-    assert.deepEqual(draining.release([node(8)]), []);
+    draining.add([task], viewOf([]), endpoints, 2);
+    assert.deepEqual(release(draining, [node(7), node(6)]), []);
+    assert.deepEqual(release(draining, [node(8), node(7), node(0, false)]), [task]);
+    assert.deepEqual(release(draining, [node(8)]), []);
     draining.clear();
   });
 
@@ -26,13 +75,13 @@ describe("dispatcher/draining", () => {
       ({ ...task, id, nodeId, spec: { container: { mounts: [{ type: "volume", source }] } } }) as TaskRecord;
     const [old, next] = [using("old", "data"), using("next", "data")];
     const draining = new DrainingTasks(new HandClock(), () => {});
-    draining.add([old], endpoints, 1);
+    draining.add([old], viewOf([]), endpoints, 1);
     const held = [next, using("a", "other"), using("b", "data", "m")].map((each) =>
       draining.holdSuccessor(each),
     );
     assert.deepEqual(held, [true, false, false]);
-    assert.deepEqual(draining.release([node(6)]), []);
-    assert.deepEqual(draining.release([node(7)]), [old, next]);
+    assert.deepEqual(release(draining, [node(6)]), []);
+    assert.deepEqual(release(draining, [node(7)]), [old, next]);
     draining.clear();
   });
 
@@ -46,9 +95,9 @@ describe("dispatcher/draining", () => {
       let released: TaskRecord[] = [];
       const late: string[] = [];
       const draining = new DrainingTasks(clock, () => {
-        released = draining.release([node(6), node(7)], (ids) => late.push(...ids));
+        released = release(draining, [node(6), node(7)], (ids) => late.push(...ids));
       });
-      draining.add([task], endpoints, nodes);
+      draining.add([task], viewOf([]), endpoints, nodes);
       clock.advance(ms - 100);
       assert.deepEqual(released, []);
       clock.advance(200);
