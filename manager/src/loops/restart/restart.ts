@@ -36,8 +36,11 @@ export const restart: Loop = (view, changed, context) => {
   const finder = new SlotFinder(view);
   const actions = endedTasks(view, changed).flatMap((task) => replace(view, finder, task, context));
   const waiting = waitingTasks(view, finder, context.now);
+  const overtaken = new Set(waiting.ready.flatMap((task) => overtakenBy(view, finder, task)));
+  const starting = waiting.ready.map(({ id }) => id).filter((id) => !overtaken.has(id));
   actions.push(
-    ...setDesiredState(waiting.ready, TaskState.TASK_STATE_RUNNING),
+    ...setDesiredState([...overtaken], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
+    ...setDesiredState(starting, TaskState.TASK_STATE_RUNNING),
     ...setDesiredState(waiting.surplus, TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_SURPLUS)),
   );
   return waiting.next === undefined ? { actions } : { actions, wakeAt: waiting.next };
@@ -92,16 +95,33 @@ function restartCause(service: Service, ended: TaskRecord): Cause {
 
 /** Waiting tasks that may start now, those that are no longer needed, and when the next one may start. */
 function waitingTasks(view: StoreView, finder: SlotFinder, now: Millis) {
-  const ready: string[] = [];
+  const ready: TaskRecord[] = [];
   const surplus: string[] = [];
   let next: Millis | undefined;
   for (const task of view.recordsWaiting()) {
     const at = startTimeOf(view, finder, task);
-    if (at <= now) ready.push(task.id);
+    if (at <= now) ready.push(task);
     else if (isSurplus(view, finder, task)) surplus.push(task.id);
     else if (at !== Number.POSITIVE_INFINITY) next = Math.min(next ?? at, at);
   }
   return { ready, surplus, next };
+}
+
+/**
+ * The ids of the tasks that a task has not waited for, as they have no node that could run them. Unless versions may overlap,
+ * they must not start later: a node lets tasks that are both wanted share a volume.
+ */
+function overtakenBy(view: StoreView, finder: SlotFinder, task: TaskRecord): string[] {
+  const service = view.service(task.serviceId)!;
+  if (isFinished(task) || updateSettings(service, probationOf(view, service)).startFirst) return [];
+  return aheadOf(finder, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
+}
+
+/** The tasks that have their turn before a waiting one. Age alone does not tell: time stands still under a leader whose clock is behind. */
+function aheadOf(finder: SlotFinder, service: Service, task: TaskRecord): TaskRecord[] {
+  return finder
+    .slotOf(service, task)
+    .filter((other) => byAge(other, task) < 0 || other.desiredState > TaskState.TASK_STATE_READY);
 }
 
 /**
@@ -116,19 +136,19 @@ function isSurplus(view: StoreView, finder: SlotFinder, task: TaskRecord): boole
     other.specVersion === task.specVersion &&
     !isUnavailable(view.node(other.nodeId)) &&
     fitsSpec(other.spec, view.node(other.nodeId)!);
-  return finder.slotOf(service, task).some((t) => byAge(t, task) < 0 && isActive(t));
+  return aheadOf(finder, service, task).some(isActive);
 }
 
 /** When a waiting task may start; infinite while another task of its slot has to run instead. */
 export function startTimeOf(view: StoreView, finder: SlotFinder, task: TaskRecord): Millis {
   const service = view.service(task.serviceId);
   if (!service) return Number.POSITIVE_INFINITY;
-  const older = finder.slotOf(service, task).filter((t) => byAge(t, task) < 0);
   let at = task.createdAt + restartDelay(service, task);
   if (isFinished(task)) return at;
   const { startFirst } = updateSettings(service, probationOf(view, service));
-  for (const other of older) {
-    if (isLive(other) && other.specVersion === task.specVersion) return Number.POSITIVE_INFINITY;
+  for (const other of aheadOf(finder, service, task)) {
+    if (isLive(other) && [task.specVersion, service.specVersion].includes(other.specVersion))
+      return Number.POSITIVE_INFINITY;
     if (isFinished(other) || other.state < TaskState.TASK_STATE_ASSIGNED || isDown(view.node(other.nodeId)))
       continue;
     if (isWanted(other)) {
