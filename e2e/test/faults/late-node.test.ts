@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { creel } from "../../src/cli.ts";
-import { anotherLeader, killProgram, leader, pidOf, Traffic } from "../../src/faults.ts";
+import { anotherLeader, killProgram, leader, Traffic } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
+import { suspend } from "../../src/partial-faults.ts";
 import { until } from "../../src/wait.ts";
 
 const PORT = 8080;
@@ -13,9 +14,7 @@ const LATE_MS = 4_000;
 describe("an update that starts first, while a node learns of it late", function () {
   this.timeout(180_000);
   const fixture = useLab({ nodes: 5, managers: 3 });
-  const run = (line: string, via = "node1") => creel(fixture.lab, via).ok(...line.split(" "));
-  const signal = (name: string, node: string) =>
-    assert.equal(fixture.lab.exec(node, ["kill", name, `${pidOf(fixture.lab, node, "creeld")}`]).code, 0);
+  const run = (line: string) => creel(fixture.lab, "node1").ok(...line.split(" "));
   const containers = async () => (await fixture.lab.rest("node4").get<unknown[]>("/containers/json")).length;
 
   before(async () => {
@@ -31,16 +30,16 @@ describe("an update that starts first, while a node learns of it late", function
     const old = (await run("service ps -q --no-trunc -f desired-state=running web")).trim();
     const task = () => fixture.lab.rest("node1").get<{ DesiredState: string }>(`/tasks/${old}`);
     const traffic = new Traffic([fixture.lab.node("node5")], PORT);
-    signal("-STOP", "node5");
+    const resume = suspend(fixture.lab, "node5", "creeld");
     try {
       await run("service update -d --force web");
       await until("the replacement", async () => (await task()).DesiredState === "shutdown");
       await meanwhile();
       await sleep(LATE_MS);
-      signal("-CONT", "node5");
+      await resume();
       await until("the old task's end", async () => (await containers()) === 1);
     } finally {
-      signal("-CONT", "node5");
+      await resume();
       await traffic.stop();
     }
     assert.deepEqual(traffic.failures.slice(0, 3), []);

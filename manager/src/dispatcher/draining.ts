@@ -40,10 +40,11 @@ function isLeaving({ state, desiredState, taskNetworks }: TaskRecord): boolean {
   );
 }
 
-/** The tasks on ready nodes in whose slots another task serves. */
+/** The tasks on ready nodes in whose slots another task serves. Not those that write to a volume, whose next user may be waiting. */
 function replacedOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
   const finder = new SlotFinder(view);
   return tasks.filter((task) => {
+    if (writtenVolumes(task.spec.container?.mounts).length > 0) return false;
     const service = view.service(task.serviceId);
     return service && isReady(view.node(task.nodeId)) && finder.slotOf(service, task).some(acceptsTraffic);
   });

@@ -10,6 +10,7 @@ describe("dispatcher/draining", () => {
     id: "t",
     nodeId: "n",
     slot: 1,
+    spec: {},
     err: "",
     state: TaskState.TASK_STATE_RUNNING,
     desiredState: TaskState.TASK_STATE_SHUTDOWN,
@@ -68,6 +69,16 @@ describe("dispatcher/draining", () => {
     assert.deepEqual(release(draining, [node(8), node(7), node(0, false)]), [task]);
     assert.deepEqual(release(draining, [node(8)]), []);
     draining.clear();
+  });
+
+  it("a node that reconnects is not told that a replaced task with a volume is wanted", () => {
+    const old = {
+      ...task,
+      spec: { container: { mounts: [{ type: "volume", source: "data" }] } },
+    } as TaskRecord;
+    const draining = new DrainingTasks(new HandClock(), () => {});
+    draining.add([old], viewOf([old, replacement]), endpoints, 2);
+    assert.ok(!draining.keepsRunning(old));
   });
 
   it("the next user of its volume on that node is held back with it", () => {
