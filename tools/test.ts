@@ -16,7 +16,7 @@ const THOROUGH = [
   ...["bad-input", "clouds", "isolation", "machines", "manual", "package"],
   ...["build/delivery", "containers/{drivers,many-containers}", "data/{database,recovery}"],
   ...[
-    "faults/{absent-manager,addresses,database,late-node,partial,random,unheard}",
+    "faults/{absent-manager,addresses,database,late-node,partial,random,unheard,unseen-crash}",
     "observe/failing-sites",
     "services/requests",
   ],

@@ -310,7 +310,7 @@ export class Member {
     const meter = new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger });
     meter.serve(this.#server, this.#stopping.signal);
     serveTaskLoads(this.#server, { engine, containerOf: (id) => worker.containerOf(id), clock, logger });
-    serveProxy(this.#server, proxy);
+    serveProxy(this.#server, proxy, engine);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock, () => this.connected);
     serveAnnouncements(this.#server, (addrs) => worker.addManagers(addrs));
   }

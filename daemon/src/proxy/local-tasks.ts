@@ -40,6 +40,16 @@ export async function findTask(
   return undefined;
 }
 
+/** Those of the tasks whose containers run; none if the engine does not answer. */
+export async function whichRun(ids: string[], engine: EngineClient): Promise<string[]> {
+  // the leader asks again, and the engine's supervisor logs the cause
+  const listed = await engine.containers
+    .list({ all: false, labels: { [TASK_LABEL]: "" } }, { timeoutMs: TIMEOUT_MS })
+    .catch(() => undefined);
+  const running = new Set(listed?.containers.map(({ spec }) => spec?.labels[TASK_LABEL]));
+  return ids.filter((id) => running.has(id));
+}
+
 function toLocalTask(
   id: string,
   { id: containerId, spec, state, endpoints, mergedExposedPorts }: Container,

@@ -4,10 +4,12 @@ import { type NodeChecksServer, NodeChecksService } from "@creel/shared/gen/clus
 import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { type NodeActivityServer, NodeActivityService } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { NodeServer } from "@creel/shared/tls";
+import type { EngineClient } from "@creel/worker";
+import { whichRun } from "./local-tasks.ts";
 import type { ProxySupervisor } from "./supervisor.ts";
 
 /** Lets managers ask about this node's proxy, and try its tasks. */
-export function serveProxy(server: NodeServer, proxy: ProxySupervisor): void {
+export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: EngineClient): void {
   const service: NodeProxyServer = {
     report: (_, done) =>
       proxy.report().then(
@@ -33,13 +35,19 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor): void {
         (obstacle) => done(null, { obstacle }),
         (error: unknown) => done(toGrpc(error)),
       ),
+    whichRun: ({ request }, done) => whichRun(request.ids, engine).then((ids) => done(null, { ids })),
     countVisits: (_, done) =>
       proxy.visits().then(
         (tasks) => done(null, { tasks }),
         (error: unknown) => done(toGrpc(error)),
       ),
   };
-  server.add(NodeChecksService, checks, { ask: managers, reach: managers, countVisits: managers });
+  server.add(NodeChecksService, checks, {
+    ask: managers,
+    reach: managers,
+    whichRun: managers,
+    countVisits: managers,
+  });
   const activity: NodeActivityServer = {
     report: ({ request }, done) =>
       proxy.activity.report(request.serviceIds).then(

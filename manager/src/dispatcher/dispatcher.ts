@@ -35,13 +35,13 @@ import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, isDrained } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
 import { withHiddenValues } from "./hidden-values.ts";
+import { heartbeatPeriodOf } from "./liveness.ts";
 import { changesNeeds, Needs } from "./needs.ts";
 import { MAX_PAUSE_MS, pauseAfter } from "./pause.ts";
 import { Presence } from "./presence.ts";
 import type { Routing } from "./routing.ts";
 import { type AgentStream, Session, type SessionHandler } from "./session.ts";
 
-const DEFAULT_HEARTBEAT_MS = 5_000;
 /** Changes within this time are sent in one message. */
 const FLUSH_DELAY_MS = 5;
 /** Sessions served before other work gets its turn on the thread. */
@@ -271,7 +271,7 @@ export class Dispatcher implements SessionHandler {
   }
 
   #heartbeatPeriod(): number {
-    return this.#replica.view().cluster().spec?.heartbeatPeriod || DEFAULT_HEARTBEAT_MS;
+    return heartbeatPeriodOf(this.#replica.view());
   }
 
   #onNodeRemoved(nodeId: string): void {

@@ -1,7 +1,13 @@
 import type { Clock, Millis, Timer } from "@creel/shared";
+import type { StoreView } from "../store/mod.ts";
 
 /** A node is down after this many missed heartbeats. */
 export const GRACE_PERIODS = 3;
+const DEFAULT_HEARTBEAT_MS = 5_000;
+
+export function heartbeatPeriodOf(view: StoreView): Millis {
+  return view.cluster().spec?.heartbeatPeriod || DEFAULT_HEARTBEAT_MS;
+}
 
 interface NodeTimeout {
   lastSeen: Millis;

@@ -16,7 +16,11 @@ const web = (version: number) =>
   });
 
 /** Deploys a second version that answers by the time since its start. Resolves with the outcome, and for how long it had run by then. */
-async function release(statusAt: (ms: number) => number, withDatabase = false): Promise<[string, number]> {
+async function release(
+  statusAt: (ms: number) => number,
+  withDatabase = false,
+  runAt = (ids: string[], _ms: number): string[] | undefined => ids,
+): Promise<[string, number]> {
   const sim = new Cluster();
   const stack = (version: number) => [
     web(version),
@@ -36,16 +40,17 @@ async function release(statusAt: (ms: number) => number, withDatabase = false): 
       const status = isNew ? statusAt(sim.now - since) : 200;
       return Array.from({ length: count }, () => ({ outcome: Outcome.OUTCOME_ANSWERED, status }));
     },
+    whichRun: async (_node, ids) => runAt(ids, sim.now - since),
     countVisits: async () => undefined,
   };
   sim.settle();
-  const probation = sim.view.of(PROBATIONS).get(sim.view.serviceByName("s_web")!.id)!;
   const { signal } = new AbortController();
-  void new Watch(
-    probation,
-    { view: () => sim.view, propose: async (actions) => void sim.apply(...actions), clock, signal },
-    nodes,
-  ).run();
+  for (const probation of sim.view.of(PROBATIONS).list())
+    void new Watch(
+      probation,
+      { view: () => sim.view, propose: async (actions) => void sim.apply(...actions), clock, signal },
+      nodes,
+    ).run();
   for (let steps = 0; !sim.history.every(hasEnded); steps++) {
     assert.ok(steps < 400, "the deployment ends");
     sim.run(STEP_MS);
@@ -65,5 +70,25 @@ describe("the errors of a version that cannot run beside the old one", () => {
   it("are forgiven for a while if its database starts too, or was away later", async () => {
     assert.equal((await release((ms) => (ms < 6_000 ? 500 : 200), true))[0], "completed");
     assert.equal((await release((ms) => (ms > 5_000 && ms < 11_000 ? 500 : 200)))[0], "completed");
+  });
+});
+
+describe("the end of a probation", () => {
+  const withNode = (runAt: Parameters<typeof release>[2]) => release(() => 200, false, runAt);
+
+  it("waits until the node confirms that the new task runs", async () => {
+    const [state, ms] = await withNode((ids, at) => (at < 50_000 ? [] : ids));
+    assert.equal(state, "completed");
+    assert.ok(ms >= 50_000 && ms < 55_000, `${ms} ms`);
+  });
+
+  it("is a failure if it never does", async () => {
+    assert.equal((await withNode(() => []))[0], "failed");
+  });
+
+  it("waits for a node that cannot be called until its loss would have shown", async () => {
+    const [state, ms] = await withNode(() => undefined);
+    assert.equal(state, "completed");
+    assert.ok(ms >= 40_000 && ms < 45_000, `${ms} ms`);
   });
 });

@@ -137,7 +137,6 @@ export function passProbations(round: Round): void {
   if (until === 0) return;
   // Missing numbers are no good numbers.
   const isUnseen = ({ service, probation }: (typeof open)[number]) =>
-    probation.hasChecks &&
     probation.lookedAt < until &&
     servingTasks(view, service).some(({ nodeId }) => canAskTasks(view.node(nodeId)));
   if (now < until) round.wakeAt = Math.min(round.wakeAt, until);

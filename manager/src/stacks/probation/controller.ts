@@ -9,7 +9,7 @@ import { Watch } from "./watch.ts";
 /** After a watch has failed. */
 const RETRY_MS = 1_000;
 
-/** Keeps a {@link Watch} for each service on probation that has a route or a published port. */
+/** Keeps a {@link Watch} for each service on probation. */
 export function probations(peers: NodeConnector): Controller {
   /** By the ids of their services. */
   const watches = new Map<string, Watch>();
@@ -25,7 +25,7 @@ export function probations(peers: NodeConnector): Controller {
       for (const { id } of view.of(PROBATIONS).list()) {
         const service = view.service(id);
         const probation = service && probationOf(view, service);
-        if (!probation?.hasChecks || probation.passed || probation.fault || watches.has(id)) continue;
+        if (!probation || probation.passed || probation.fault || watches.has(id)) continue;
         const nodes = new NodeConnections(peers, logger);
         const watch = new Watch(probation, context, nodes);
         watches.set(id, watch);

@@ -1,4 +1,4 @@
-import { type Logger, messageOf } from "@creel/shared";
+import { isCreelError, type Logger, messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Answer,
@@ -19,6 +19,7 @@ const COUNT_TIMEOUT_MS = 3_000;
 export interface Nodes {
   ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
+  whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
 }
 
 /** Keeps a connection to each node that it has asked, until it is closed. */
@@ -38,6 +39,13 @@ export class NodeConnections implements Nodes {
 
   async countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined> {
     return (await this.#call(node, (calls) => calls.countVisits({}, { timeoutMs: COUNT_TIMEOUT_MS })))?.tasks;
+  }
+
+  /** An older release cannot tell. That it answers has to do. */
+  async whichRun(node: Node | undefined, ids: string[]): Promise<string[] | undefined> {
+    const ifOutdated = (error: unknown) =>
+      isCreelError(error, "peer_outdated") ? { ids } : Promise.reject(error);
+    return (await this.#call(node, (calls) => calls.whichRun({ ids }).catch(ifOutdated)))?.ids;
   }
 
   close(): void {

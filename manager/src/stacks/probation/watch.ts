@@ -25,6 +25,7 @@ import {
 import { compare, compareWithUnproven, type Result, SERIES, type Trial } from "./comparison.ts";
 import { checksOfService, isError, NO_VISITS, sum, VisitCounts } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
+import { RollCall } from "./roll-call.ts";
 
 /** How often the visitors' requests are counted, and how often Creel sends its own. */
 const COUNT_MS = 250;
@@ -68,6 +69,8 @@ export class Watch {
   readonly #unaskedSince = new Map<string, Millis>();
   /** The new tasks that have had a whole series. */
   readonly #tried = new Set<string>();
+  /** By the end of the probation, which begins anew when a task is replaced. */
+  readonly #rollCalls = new Map<Millis, RollCall>();
   #pause = new AbortController();
   #counting: Promise<void> | undefined;
   #askAt = 0;
@@ -155,7 +158,9 @@ export class Watch {
     const { view, probation, fresh, withheld } = scene;
     const now = this.#context.clock.now();
     const until = view.of(DEPLOYMENTS).get(this.#deployment)?.probationUntil ?? 0;
-    const isLast = until > 0 && now >= until && probation.lookedAt < until;
+    const isOver = until > 0 && now >= until && probation.lookedAt < until;
+    const isLast = isOver && (await this.#stillRun(fresh, until));
+    if (!probation.hasChecks) return isLast ? await this.#store(() => ({ lookedAt: now })) : undefined;
     const isUntried = ({ id }: TaskRecord) => !this.#tried.has(id);
     const due = isLast || now >= this.#askAt ? [...withheld, ...fresh] : withheld.filter(isUntried);
     if (due.length === 0) return;
@@ -192,6 +197,16 @@ export class Watch {
           !isOpen && { lookedAt: now, visits: this.#visits.mine.requests, shared: objection("shared") }),
       };
     });
+  }
+
+  async #stillRun(tasks: TaskRecord[], until: Millis): Promise<boolean> {
+    const rollCall = this.#rollCalls.getOrInsertComputed(
+      until,
+      () => new RollCall(this.#context, this.#nodes),
+    );
+    const result = await rollCall.take(tasks);
+    if (typeof result === "object") await this.#store(() => ({ fault: result }));
+    return result === "complete";
   }
 
   async #judge(scene: Scene, task: TaskRecord, isLast: boolean): Promise<Finding> {

@@ -191,6 +191,10 @@ export interface Objection {
   text: string;
 }
 
+export interface CheckedTasks {
+  ids: string[];
+}
+
 export interface AskRequest {
   taskId: string;
   check:
@@ -916,6 +920,73 @@ export const Objection: MessageFns<Objection> = {
     const message = createBaseObjection();
     message.taskId = object.taskId ?? "";
     message.text = object.text ?? "";
+    return message;
+  },
+};
+
+function createBaseCheckedTasks(): CheckedTasks {
+  return { ids: [] };
+}
+
+export const CheckedTasks: MessageFns<CheckedTasks> = {
+  encode(message: CheckedTasks, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ids) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckedTasks {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckedTasks();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ids.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): CheckedTasks {
+    return { ids: globalThis.Array.isArray(object?.ids) ? object.ids.map((e: any) => globalThis.String(e)) : [] };
+  },
+
+  toJSON(message: CheckedTasks): unknown {
+    const obj: any = {};
+    if (message.ids?.length) {
+      obj.ids = message.ids;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<CheckedTasks>): CheckedTasks {
+    return CheckedTasks.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckedTasks>): CheckedTasks {
+    const message = createBaseCheckedTasks();
+    message.ids = object.ids?.map((e) => e) || [];
     return message;
   },
 };
@@ -1876,6 +1947,16 @@ export const NodeChecksService = {
     responseSerialize: (value: VisitsByTask): Buffer => Buffer.from(VisitsByTask.encode(value).finish()),
     responseDeserialize: (value: Buffer): VisitsByTask => VisitsByTask.decode(value),
   },
+  /** Those of the tasks whose containers run now; none if the engine does not answer. */
+  whichRun: {
+    path: "/creel.cluster.v1.NodeChecks/WhichRun" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CheckedTasks): Buffer => Buffer.from(CheckedTasks.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CheckedTasks => CheckedTasks.decode(value),
+    responseSerialize: (value: CheckedTasks): Buffer => Buffer.from(CheckedTasks.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CheckedTasks => CheckedTasks.decode(value),
+  },
 } as const;
 
 export interface NodeChecksServer extends UntypedServiceImplementation {
@@ -1885,6 +1966,8 @@ export interface NodeChecksServer extends UntypedServiceImplementation {
   reach: handleUnaryCall<ReachRequest, ReachReply>;
   /** The requests that the node's proxy has sent to the tasks of services on probation. */
   countVisits: handleUnaryCall<CountVisitsRequest, VisitsByTask>;
+  /** Those of the tasks whose containers run now; none if the engine does not answer. */
+  whichRun: handleUnaryCall<CheckedTasks, CheckedTasks>;
 }
 
 export interface NodeChecksClient extends Client {
@@ -1929,6 +2012,22 @@ export interface NodeChecksClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: VisitsByTask) => void,
+  ): ClientUnaryCall;
+  /** Those of the tasks whose containers run now; none if the engine does not answer. */
+  whichRun(
+    request: CheckedTasks,
+    callback: (error: ServiceError | null, response: CheckedTasks) => void,
+  ): ClientUnaryCall;
+  whichRun(
+    request: CheckedTasks,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CheckedTasks) => void,
+  ): ClientUnaryCall;
+  whichRun(
+    request: CheckedTasks,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CheckedTasks) => void,
   ): ClientUnaryCall;
 }
 
