@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { type Clock, type Logger, messageOf, sleep } from "@creel/shared";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { type EngineClient, GATEWAY_BRIDGE, TASK_LABEL } from "@creel/worker";
@@ -46,7 +47,9 @@ export async function whichRun(ids: string[], engine: EngineClient): Promise<str
   const listed = await engine.containers
     .list({ all: false, labels: { [TASK_LABEL]: "" } }, { timeoutMs: TIMEOUT_MS })
     .catch(() => undefined);
-  const running = new Set(listed?.containers.map(({ spec }) => spec?.labels[TASK_LABEL]));
+  // an engine that has hung may answer before it has caught up with the exits
+  const alive = listed?.containers.filter(({ state }) => existsSync(`/proc/${state?.pid}`));
+  const running = new Set(alive?.map(({ spec }) => spec?.labels[TASK_LABEL]));
   return ids.filter((id) => running.has(id));
 }
 

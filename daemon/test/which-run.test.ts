@@ -1,0 +1,16 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { type EngineClient, TASK_LABEL } from "@creel/worker";
+import { whichRun } from "../src/proxy/local-tasks.ts";
+
+describe("the tasks that a node confirms as running", () => {
+  it("lack one whose exit the engine has not noticed yet", async () => {
+    const pids = { alive: process.pid, ended: spawnSync("true").pid };
+    const containers = Object.entries(pids).map(([id, pid]) => ({
+      spec: { labels: { [TASK_LABEL]: id } },
+      state: { pid },
+    }));
+    const engine = { containers: { list: async () => ({ containers }) } } as unknown as EngineClient;
+    assert.deepEqual(await whichRun(["alive", "ended", "unknown"], engine), ["alive"]);
+  });
+});
