@@ -117,7 +117,7 @@ function overtakenBy(view: StoreView, finder: SlotFinder, task: TaskRecord): str
   return aheadOf(finder, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
 }
 
-/** The tasks that have their turn before a waiting one. Age alone does not tell: time stands still under a leader whose clock is behind. */
+/** The tasks that have their turn before a waiting one. Age is not enough: creation times tie while the leader's clock is behind. */
 function aheadOf(finder: SlotFinder, service: Service, task: TaskRecord): TaskRecord[] {
   return finder
     .slotOf(service, task)

@@ -41,7 +41,7 @@ export class NodeConnections implements Nodes {
     return (await this.#call(node, (calls) => calls.countVisits({}, { timeoutMs: COUNT_TIMEOUT_MS })))?.tasks;
   }
 
-  /** An older release cannot tell. That it answers has to do. */
+  /** A node of an older release lacks this call: if it is reachable, its tasks count as running. */
   async whichRun(node: Node | undefined, ids: string[]): Promise<string[] | undefined> {
     const ifOutdated = (error: unknown) =>
       isCreelError(error, "peer_outdated") ? { ids } : Promise.reject(error);

@@ -31,7 +31,7 @@ export class RollCall {
   async take(tasks: TaskRecord[]): Promise<"complete" | "open" | Objection> {
     const isMissing = ({ id }: TaskRecord) => !this.#confirmed.has(id);
     const byNode = Map.groupBy(tasks.filter(isMissing), ({ nodeId }) => nodeId);
-    const isLate = this.#hasLasted(Math.max(TIMEOUT_MS, this.#lossShowsAfter));
+    const isLate = this.#hasLasted(Math.max(TIMEOUT_MS, this.#nodeDownAfter));
     await Promise.all([...byNode].map(([nodeId, here]) => this.#ask(nodeId, here)));
     const missing = tasks.find(isMissing);
     if (!missing) return "complete";
@@ -45,13 +45,13 @@ export class RollCall {
     const ids = tasks.map(({ id }) => id);
     const running = canAskTasks(node()) ? await this.#nodes.whichRun(node(), ids) : ids;
     if (running) this.#reachedNodes.add(nodeId);
-    // a node that the leader cannot call, as behind a firewall, vouches by its heartbeats
-    const hasVouched =
-      !this.#reachedNodes.has(nodeId) && isReady(node()) && this.#hasLasted(this.#lossShowsAfter);
-    for (const id of running ?? (hasVouched ? ids : [])) this.#confirmed.add(id);
+    // a node that the leader cannot call, as behind a firewall, is trusted if its heartbeats go on
+    const isTrusted =
+      !this.#reachedNodes.has(nodeId) && isReady(node()) && this.#hasLasted(this.#nodeDownAfter);
+    for (const id of running ?? (isTrusted ? ids : [])) this.#confirmed.add(id);
   }
 
-  get #lossShowsAfter(): Millis {
+  get #nodeDownAfter(): Millis {
     return (GRACE_PERIODS + 1) * heartbeatPeriodOf(this.#context.view());
   }
 

@@ -69,7 +69,7 @@ export class Watch {
   readonly #unaskedSince = new Map<string, Millis>();
   /** The new tasks that have had a whole series. */
   readonly #tried = new Set<string>();
-  /** By the end of the probation, which begins anew when a task is replaced. */
+  /** Keyed by `probationUntil`, which moves when a task is replaced. */
   readonly #rollCalls = new Map<Millis, RollCall>();
   #pause = new AbortController();
   #counting: Promise<void> | undefined;
