@@ -176,10 +176,11 @@ async function buildAddon() {
   const isFresh = (dir) => fresh(`raft-${dir}`, value, [library(dir)]);
   const { name, dir } = profile(isFresh);
   if (!isFresh(dir)) {
+    // With a lower priority, so that it takes the cores that are idle while the engine's last crate compiles.
     await step(
       "building the Raft server (first time: minutes)",
-      "cargo",
-      ["build", "--locked", "--profile", name],
+      "nice",
+      ["cargo", "build", "--locked", "--profile", name],
       {
         cwd: join(root, "node-raft-server"),
         env: cargoEnvironment(),

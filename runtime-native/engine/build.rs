@@ -49,6 +49,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     )?;
     let mut builder = tonic_prost_build::configure()
         .build_transport(false)
+        .build_client(false)
         // creeld compares a container's encoding with the one that it has decoded last.
         .btree_map(".creel.engine.v1.Container.merged_labels")
         // Secrets must not be saved with the container's record.
@@ -60,8 +61,18 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             .type_attribute(&path, "#[derive(serde::Serialize, serde::Deserialize)]")
             .type_attribute(&path, "#[serde(default)]");
     }
-    builder.compile_fds(files)?;
-    build_init(&PathBuf::from(env::var("OUT_DIR")?).join("creel-init"))
+    builder.compile_fds(files.clone())?;
+    let out_dir = PathBuf::from(env::var("OUT_DIR")?);
+    // The clients are slow to compile, and only tests and examples include them.
+    let clients = out_dir.join("clients");
+    std::fs::create_dir_all(&clients)?;
+    tonic_prost_build::configure()
+        .build_transport(false)
+        .build_server(false)
+        .extern_path(".creel.engine.v1", "::creel_engine::proto")
+        .out_dir(clients)
+        .compile_fds(files)?;
+    build_init(&out_dir.join("creel-init"))
 }
 
 /// Builds the init program, which is embedded in the engine. It is linked with no library.

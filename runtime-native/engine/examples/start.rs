@@ -3,12 +3,17 @@
 
 use std::io::BufRead;
 
-use creel_engine::proto::containers_client::ContainersClient;
+use clients::containers_client::ContainersClient;
 use creel_engine::proto::{ContainerRef, ContainerSpec, CreateContainerRequest, NetworkAttachment};
 use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
+
+#[allow(clippy::all)]
+mod clients {
+    tonic::include_proto!("clients/creel.engine.v1");
+}
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

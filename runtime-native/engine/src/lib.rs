@@ -1,6 +1,6 @@
 //! The engine of one node: containers, images, networks and volumes behind a gRPC socket.
 //!
-//! [`server::run`] is the entry point of the program; [`proto`] is for clients.
+//! [`server::run`] is the entry point of the program; [`proto`] has the messages for clients.
 
 mod apparmor;
 mod blocking;
@@ -35,6 +35,7 @@ pub mod relay;
 mod runtimes;
 pub mod server;
 mod shutdown;
+mod spawn;
 mod start_limiter;
 mod stream_socket;
 mod user_namespaces;

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use crate::blocking::blocking;
 use crate::error::{EngineError, Result};
 use crate::proto::{Progress, ProgressDone, ProgressLine, progress::Kind};
+use crate::spawn::spawn;
 use crate::stream_socket::StreamSockets;
 
 /// Where a caller reads the progress from.
@@ -42,7 +43,7 @@ impl StreamSockets {
         let socket = self.create()?;
         let first = message(Kind::Socket(socket.path()));
         let owner = owner.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             if sender.send(first).await.is_err() {
                 return;
             }

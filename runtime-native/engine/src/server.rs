@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::engine::Engine;
 use crate::error::{EngineError, Result};
 use crate::grpc;
+use crate::spawn::spawn;
 
 /// How long calls in progress may take once the engine shuts down.
 const GRACE: Duration = Duration::from_secs(2);
@@ -46,7 +47,7 @@ pub async fn run(config: Config) -> Result<()> {
             // A sender that is dropped ends the server too.
             let _ = asked.await;
         });
-    let serve = tokio::spawn(serve);
+    let serve = spawn(serve);
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}

@@ -9,6 +9,7 @@ use super::mounts::Held;
 use crate::container::Container;
 use crate::error::Result;
 use crate::proto::ContainerSpec;
+use crate::spawn::spawn;
 
 /// A step's container. It is killed and removed on drop.
 pub(super) struct StepContainer {
@@ -22,7 +23,7 @@ impl Drop for StepContainer {
     fn drop(&mut self) {
         let (builds, container) = (self.builds.clone(), self.container.clone());
         let held = std::mem::take(&mut self.held);
-        tokio::spawn(async move {
+        spawn(async move {
             if let Err(error) = builds.containers.remove_one(&container, true, false).await {
                 tracing::warn!(container = container.id, %error, "the container of a build step could not be removed; the next start of the engine does it");
             }

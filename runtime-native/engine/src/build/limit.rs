@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use crate::blocking::blocking;
 use crate::build::Builds;
 use crate::proto::PruneBuildsRequest;
+use crate::spawn::spawn;
 
 /// The time for a build that has ended to release what it used.
 const RELEASE: Duration = Duration::from_secs(2);
@@ -20,7 +21,7 @@ impl Builds {
             return;
         };
         let builds = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::select! {
                 () = builds.prune_after_builds(i64::try_from(limit).unwrap_or(i64::MAX)) => {}
                 () = builds.shutdown.requested() => {}

@@ -39,6 +39,7 @@ use crate::ids::random_hex;
 use crate::images::Images;
 use crate::proto::BuildRef;
 use crate::shutdown::Shutdown;
+use crate::spawn::spawn;
 use crate::stream_socket::StreamSockets;
 use directories::CacheDirectories;
 use handle::Build;
@@ -171,7 +172,7 @@ impl Builds {
         let build = self.create()?;
         let (sender, receiver) = mpsc::channel(1);
         let builds = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let id = build.id.clone();
             let _ = sender.send(Ok(BuildRef { id })).await;
             let mut save = tokio::time::interval(SAVE_INTERVAL);

@@ -22,6 +22,7 @@ use crate::build::Builds;
 use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::proto::{FilesRef, ReceiveArchiveRequest, ReceiveFilesRequest, build_reply::Kind};
+use crate::spawn::spawn;
 
 /// The type of contexts in `docker buildx du`.
 const CONTEXT_KIND: &str = "source.local";
@@ -34,7 +35,7 @@ struct Receiving(Option<CacheDirectory>);
 impl Drop for Receiving {
     fn drop(&mut self) {
         if let Some(directory) = self.0.take() {
-            tokio::spawn(async move {
+            spawn(async move {
                 tokio::time::sleep(SETTLE).await;
                 drop(directory);
             });

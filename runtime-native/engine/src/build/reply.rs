@@ -9,6 +9,7 @@ use super::handle::Build;
 use crate::build::Builds;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{BuildOutput, BuildReply, BuildTransfer, build_reply::Kind};
+use crate::spawn::spawn;
 
 /// Where a caller reads output, progress and the result from.
 pub type BuildReplies = mpsc::Receiver<std::result::Result<BuildReply, Status>>;
@@ -92,7 +93,7 @@ impl Builds {
         let build = self.find(build)?;
         let (sender, receiver) = mpsc::channel(QUEUE);
         let builds = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let working = work(builds, build.clone(), Replies(sender.clone()));
             let result = tokio::select! {
                 result = working => result,

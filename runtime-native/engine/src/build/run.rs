@@ -20,6 +20,7 @@ use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::images::image_error;
 use crate::proto::{BuildOutput, RunStepRequest, StepRecord, StepResult, build_reply::Kind};
+use crate::spawn::spawn;
 
 /// The size of the header before each piece of output.
 const FRAME_HEADER: usize = 8;
@@ -83,7 +84,7 @@ impl Builds {
         });
         // A start is always completed, even if the build ends meanwhile: then the container is killed.
         let (builds, starting) = (self.clone(), container.clone());
-        let started = tokio::spawn(async move {
+        let started = spawn(async move {
             let _operation = starting.operation.lock().await;
             builds.containers.start_if_stopped(&starting).await
         });

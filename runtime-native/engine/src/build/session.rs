@@ -15,6 +15,7 @@ use crate::proto::{
     CheckPolicyReply, CheckPolicyRequest, CredentialsRequest, OpenSessionReply, OpenSessionRequest,
     RegistryAuth,
 };
+use crate::spawn::spawn;
 use crate::{client_socket, stream_socket};
 
 /// How long an operation waits for a session whose connection is being made.
@@ -120,7 +121,7 @@ impl Builds {
         known.insert(request.id.clone(), entry.clone());
         drop(known);
         let builds = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             if let Some(stream) = socket.accept().await {
                 match connect(stream, client, request.methods).await {
                     Ok((session, caller)) => {

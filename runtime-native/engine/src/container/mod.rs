@@ -33,6 +33,7 @@ use crate::logs::kept::KeptLogs;
 use crate::network::Networks;
 use crate::plugin::PluginAccess;
 use crate::shutdown::Shutdown;
+use crate::spawn::spawn;
 use crate::start_limiter::StartLimiter;
 use crate::stream_socket::StreamSockets;
 use crate::user_namespaces::Remap;
@@ -124,7 +125,7 @@ impl Containers {
             config,
         });
         let supervised = containers.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::select! {
                 () = supervised.zygote.keep() => {}
                 () = supervised.shutdown.requested() => {}

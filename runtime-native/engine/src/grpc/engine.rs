@@ -13,6 +13,7 @@ use crate::events::Reader;
 use crate::info;
 use crate::log_level;
 use crate::proto::{self, engine_server};
+use crate::spawn::spawn;
 
 /// Events that follow within this time are sent together.
 const BATCH_DELAY: Duration = Duration::from_millis(10);
@@ -48,7 +49,7 @@ impl engine_server::Engine for Service<Engine> {
         let engine = self.0.clone();
         let mut reader = engine.events.reader(request.into_inner().since_seq);
         let (sender, receiver) = mpsc::channel(64);
-        tokio::spawn(async move {
+        spawn(async move {
             loop {
                 let batch = tokio::select! {
                     batch = next(&engine, &mut reader) => batch,

@@ -16,6 +16,7 @@ use tonic::{Response, Status};
 
 use crate::engine::Engine;
 use crate::proto;
+use crate::spawn::spawn;
 
 /// A stream of replies.
 type Answers<T> = ReceiverStream<Result<T, Status>>;
@@ -68,7 +69,7 @@ fn empty() -> Reply<proto::Empty> {
 async fn run<T: Send + 'static>(
     work: impl Future<Output = crate::error::Result<T>> + Send + 'static,
 ) -> Result<T, Status> {
-    match tokio::spawn(work).await {
+    match spawn(work).await {
         Ok(result) => Ok(result?),
         Err(error) => Err(crate::error::EngineError::internal(format!(
             "an operation ended unexpectedly: {error}"

@@ -11,6 +11,7 @@ use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::images::Images;
 use crate::proto;
+use crate::spawn::spawn;
 
 /// The timeout for a client that does not read a blob's data.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -73,7 +74,7 @@ impl Images {
             raw: true,
         };
         let images = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let Some(stream) = socket.accept().await else {
                 return;
             };

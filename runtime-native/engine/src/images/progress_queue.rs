@@ -9,6 +9,7 @@ use tokio::sync::{Notify, mpsc};
 use crate::error::Result;
 use crate::progress::{ProgressSender, ProgressStream, message};
 use crate::proto::{ProgressLine, PushedImage, progress::Kind};
+use crate::spawn::spawn;
 
 /// The maximum number of messages that wait to be sent.
 const QUEUE: usize = 32;
@@ -19,7 +20,7 @@ where
     F: Future<Output = Result<Kind>> + Send + 'static,
 {
     let (sender, receiver) = mpsc::channel(QUEUE);
-    tokio::spawn(async move {
+    spawn(async move {
         let lines = Arc::new(ProgressQueue::default());
         let working = async {
             let result = work(Arc::clone(&lines)).await;

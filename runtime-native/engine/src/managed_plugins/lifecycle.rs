@@ -13,6 +13,7 @@ use crate::error::{EngineError, ErrorCode, Result};
 use crate::plugin::Timeouts;
 use crate::plugin::store::Record;
 use crate::proto::{EnablePluginRequest, EndPluginRequest, Plugin};
+use crate::spawn::spawn;
 
 /// The lines of a plugin's output that the error of a failed start has.
 const LAST_LINES: usize = 5;
@@ -36,7 +37,7 @@ impl Plugins {
                 None if record.process.is_some() => {
                     let plugins = self.clone();
                     let changing = self.changing.lock(&record.plugin.id).await;
-                    tokio::spawn(async move {
+                    spawn(async move {
                         if let Err(error) = plugins.start(&record).await {
                             tracing::error!(%error, "cannot start a plugin");
                         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use creel_net::Host;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::spawn::spawn;
 use crate::start_limiter::StartLimiter;
 
 const BATCH: usize = 64;
@@ -41,7 +42,7 @@ impl Reaper {
     /// Starts the reaper. The queue is bounded by the number of containers on the node and of waiting callers.
     pub fn start(host: Arc<Host>, starts: Arc<StartLimiter>) -> Self {
         let (commands, mut queue) = mpsc::unbounded_channel();
-        tokio::spawn(async move {
+        spawn(async move {
             let mut batch = Vec::with_capacity(BATCH);
             while queue.recv_many(&mut batch, BATCH).await > 0 {
                 let mut batch_complete = pin!(async {

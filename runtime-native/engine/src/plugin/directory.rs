@@ -10,6 +10,7 @@ use super::legacy::{self, Found};
 use super::{Client, PluginStore, Timeouts};
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::AvailablePlugin;
+use crate::spawn::spawn;
 
 /// How often a plugin that does not say what it implements is asked without need.
 const ASK_AGAIN: Duration = Duration::from_secs(20);
@@ -132,7 +133,7 @@ impl Directory {
             if legacy.client.kinds.get().is_none() && legacy.asked.is_none_or(|at| at.elapsed() > ASK_AGAIN) {
                 legacy.asked = Some(Instant::now());
                 let client = legacy.client.clone();
-                tokio::spawn(async move { client.activate(Timeouts::USUAL).await.map(drop) });
+                spawn(async move { client.activate(Timeouts::USUAL).await.map(drop) });
             }
         }
         let describe = |client: Arc<Client>| {

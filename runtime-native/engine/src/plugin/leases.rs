@@ -17,6 +17,7 @@ use super::client::Outcome;
 use super::{Answer, CallError, Client, Directory, Timeouts};
 use crate::clock::now_nanos;
 use crate::error::{EngineError, Result};
+use crate::spawn::spawn;
 use crate::write_file::write_file;
 
 /// How long others wait for leases to end. After that they end in the background.
@@ -172,7 +173,7 @@ impl Leases {
         }
         for (waiters, ids) in by_plugin.into_values() {
             let leases = self.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 let mut waiters = Some(waiters);
                 for id in ids {
                     leases.undo(id, &mut waiters).await;
@@ -281,7 +282,7 @@ impl Held {
         }
         let (sender, receiver) = oneshot::channel();
         let client = plugin.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let total = limits.total.max(Timeouts::BACKGROUND.total);
             let outcome = client.try_call(method, body, Timeouts { total, ..limits }).await;
             if outcome

@@ -17,6 +17,7 @@ use crate::ids;
 use crate::name_locks::NameLocks;
 use crate::plugin::PluginAccess;
 use crate::proto::{LabelVolumeRequest, Volume};
+use crate::spawn::spawn;
 
 use local::Local;
 use records::Records;
@@ -143,7 +144,7 @@ impl Volumes {
     /// The same while the engine starts, which does not wait for plugins.
     pub async fn discard_at_start(&self, name: String) {
         let (driver, is_local) = (self.driver_of(&name), self.records.get(&name).is_none());
-        let removal = tokio::spawn(async move { driver.remove(&name).await });
+        let removal = spawn(async move { driver.remove(&name).await });
         if is_local {
             // The engine may have been killed before it made the volume.
             let _ = removal.await;

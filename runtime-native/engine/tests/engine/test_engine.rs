@@ -5,18 +5,23 @@ use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use creel_engine::proto::builds_client::BuildsClient;
-use creel_engine::proto::containers_client::ContainersClient;
-use creel_engine::proto::engine_client::EngineClient;
-use creel_engine::proto::images_client::ImagesClient;
-use creel_engine::proto::networks_client::NetworksClient;
-use creel_engine::proto::volumes_client::VolumesClient;
+use clients::builds_client::BuildsClient;
+use clients::containers_client::ContainersClient;
+use clients::engine_client::EngineClient;
+use clients::images_client::ImagesClient;
+use clients::networks_client::NetworksClient;
+use clients::volumes_client::VolumesClient;
 use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::host::{drop_capability, join_namespaces, keeper};
 use crate::image;
+
+#[allow(clippy::all)]
+mod clients {
+    tonic::include_proto!("clients/creel.engine.v1");
+}
 
 /// The timeout for everything that tests wait for.
 pub const LIMIT: Duration = Duration::from_secs(30);

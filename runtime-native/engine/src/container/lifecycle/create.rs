@@ -22,6 +22,7 @@ use crate::logs::driver;
 use crate::logs::options;
 use crate::network::{DEFAULT_BRIDGE, GATEWAY_BRIDGE};
 use crate::proto::{ContainerSpec, CreateContainerRequest, ImageConfig, NetworkAttachment};
+use crate::spawn::spawn;
 
 impl Containers {
     /// Creates a container. Returns its id and warnings.
@@ -77,7 +78,7 @@ impl Containers {
     /// policy waits for it.
     fn sync_later(self: &Arc<Self>, container: Arc<Container>) {
         let containers = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             containers.starts.wait_while_busy().await;
             if let Err(error) = container.sync_definition().await
                 && container.dir.path().exists()

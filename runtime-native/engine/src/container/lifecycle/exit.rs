@@ -21,12 +21,13 @@ use crate::container::spec::bundle::RuntimePaths;
 use crate::error::Result;
 use crate::error::storage_error;
 use crate::network::addresses_of;
+use crate::spawn::spawn;
 
 impl Containers {
     /// Waits for a container's exit in the background.
     pub(crate) fn watch_exit(self: &Arc<Self>, container: Arc<Container>, shim: Arc<Shim>) {
         let containers = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let (exit, shim_lock) = tokio::select! {
                 ended = containers.wait_for_exit(&container, &shim) => ended,
                 never = containers.report_out_of_memory(&container) => match never {},

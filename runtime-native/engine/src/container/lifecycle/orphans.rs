@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::blocking::blocking;
 use crate::error::EngineError;
 use crate::shutdown::Shutdown;
+use crate::spawn::spawn;
 
 /// After this time no process of a killed shim is left.
 const CLEANUP_DELAY: Duration = Duration::from_secs(1);
@@ -28,7 +29,7 @@ impl RunFiles {
             return self.remove_dirs();
         }
         let shutdown = shutdown.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::select! {
                 () = tokio::time::sleep(CLEANUP_DELAY) => {}
                 // the next engine does it

@@ -13,6 +13,7 @@ use crate::container::mounts::{images, secrets};
 use crate::container::record::Status;
 use crate::error::storage_error;
 use crate::error::{EngineError, Result};
+use crate::spawn::spawn;
 
 impl Containers {
     /// Removes a container; a running one only with `force`. `volumes` also removes its anonymous volumes.
@@ -125,7 +126,7 @@ impl Containers {
     /// Removes, in the background, an exited container that was started with `--rm`.
     pub(crate) fn remove_later(self: &Arc<Self>, container: Arc<Container>) {
         let containers = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             match containers.remove_one(&container, true, true).await {
                 Ok(()) => {}
                 // Somebody else is removing it.

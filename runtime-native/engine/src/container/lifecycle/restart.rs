@@ -11,6 +11,7 @@ use crate::container::Containers;
 use crate::container::record::{State, Status};
 use crate::error::{ErrorCode, Result};
 use crate::proto::{RestartPolicy, StopRequest};
+use crate::spawn::spawn;
 
 /// A container that ran for this long is restarted after the first delay again.
 const STABLE_NANOS: i64 = 10_000_000_000;
@@ -50,7 +51,7 @@ impl Containers {
     /// Restarts a container after a delay, unless it is stopped or removed before.
     pub(crate) fn restart_after(self: &Arc<Self>, container: Arc<Container>, delay: Duration) {
         let containers = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let mut watched = container.watch();
             tokio::select! {
                 () = tokio::time::sleep(delay) => {}

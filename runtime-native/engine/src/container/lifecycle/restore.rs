@@ -24,6 +24,7 @@ use crate::container::record::{ContainerDir, Definition, Loaded, State, Status, 
 use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::proto::RestartPolicy;
+use crate::spawn::spawn;
 
 impl Containers {
     /// Reads all records, and brings every container to its current state. Returns those of plugins.
@@ -52,7 +53,7 @@ impl Containers {
             .into_iter()
             .map(|container| {
                 let containers = self.clone();
-                tokio::spawn(async move { containers.restore_one(container).await })
+                spawn(async move { containers.restore_one(container).await })
             })
             .collect();
         let mut again = Vec::new();

@@ -5,6 +5,7 @@ use tokio::sync::mpsc;
 use crate::container::Containers;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{WaitReply, WaitResult, wait_reply::Kind};
+use crate::spawn::spawn;
 
 /// What a caller waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +39,7 @@ impl Containers {
         let (sender, receiver) = mpsc::channel(2);
         let mut watched = container.watch();
         let exits = watched.borrow().exits;
-        tokio::spawn(async move {
+        spawn(async move {
             if sender
                 .send(Ok(WaitReply {
                     kind: Some(Kind::Armed(true)),

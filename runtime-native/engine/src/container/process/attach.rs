@@ -16,6 +16,7 @@ use crate::error::{EngineError, Result};
 use crate::logs::options;
 use crate::logs::{CopyUntil, Selection, copy_log};
 use crate::proto::{AttachRequest, StreamReply};
+use crate::spawn::spawn;
 use crate::stream_socket::{closed, join};
 
 impl Container {
@@ -67,7 +68,7 @@ impl Containers {
             raw,
         };
         let containers = self.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             let Some(mut client) = socket.accept().await else {
                 return;
             };

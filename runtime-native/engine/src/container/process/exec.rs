@@ -20,6 +20,7 @@ use crate::container::spec::runtime_spec::with_home;
 use crate::error::{EngineError, Result};
 use crate::ids;
 use crate::proto::{Exec, ExecCreateRequest, ExecStartRequest, StreamReply};
+use crate::spawn::spawn;
 use crate::stream_socket::join;
 
 /// How long an exec can be inspected after its exit.
@@ -122,7 +123,7 @@ impl Containers {
             socket: socket.path(),
             raw: spec.tty,
         };
-        tokio::spawn(async move {
+        spawn(async move {
             if let Some(client) = socket.accept().await {
                 join(client, stream, async { ended.await.unwrap_or_default() }).await;
             }
@@ -185,7 +186,7 @@ impl Containers {
     ) -> oneshot::Receiver<()> {
         let (containers, container) = (self.clone(), container.clone());
         let (notify, ended) = oneshot::channel();
-        tokio::spawn(async move {
+        spawn(async move {
             let code = match shim.wait_exec(&id).await {
                 Ok(exit) => exit.code,
                 // The container exited.
@@ -253,7 +254,7 @@ impl Containers {
             attach: Some(attach),
         };
         let (_, stream) = shim.exec(exec).await.map_err(exec_error)?;
-        let printed = tokio::spawn(async move {
+        let printed = spawn(async move {
             let Some(stream) = stream else { return Vec::new() };
             read_frames(stream, most).await
         });

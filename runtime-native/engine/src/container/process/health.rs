@@ -11,6 +11,7 @@ use crate::container::Containers;
 use crate::container::handle::HealthState;
 use crate::container::record::Status;
 use crate::proto::{HealthResult, Healthcheck};
+use crate::spawn::spawn;
 use crate::write_file::write_file;
 
 const MAX_RESULTS: usize = 5;
@@ -50,7 +51,7 @@ impl Containers {
             save(container, &state);
         }
         health.state = state;
-        let task = tokio::spawn(async move { containers.run_checks(&checked, &check).await });
+        let task = spawn(async move { containers.run_checks(&checked, &check).await });
         health.task = Some(task.abort_handle());
     }
 

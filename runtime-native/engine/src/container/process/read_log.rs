@@ -10,6 +10,7 @@ use crate::error::{EngineError, Result};
 use crate::logs::search::Search;
 use crate::logs::{CopyUntil, Selection, copy_log, options};
 use crate::proto;
+use crate::spawn::spawn;
 
 impl Containers {
     /// Returns the socket from which the selected part of a container's log can be read.
@@ -44,7 +45,7 @@ impl Containers {
             CopyUntil::Now
         };
         drop(container);
-        tokio::spawn(async move {
+        spawn(async move {
             let Some(mut stream) = socket.accept().await else {
                 return;
             };
@@ -81,7 +82,7 @@ impl Containers {
             socket: socket.path(),
             raw: false,
         };
-        tokio::spawn(async move {
+        spawn(async move {
             if let Some(stream) = socket.accept().await {
                 let started = stream.into_std().and_then(|stream| search.start(stream));
                 started.or_warn("search logs");

@@ -20,6 +20,7 @@ use crate::logs::entry::Entry;
 use crate::logs::files::{Cursor, Position};
 use crate::logs::watch::LogWatch;
 use crate::plugin::PluginAccess;
+use crate::spawn::spawn;
 
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// How long the rest of a removed container's output may take.
@@ -66,7 +67,7 @@ impl Forwarder {
         };
         Self {
             command,
-            task: tokio::spawn(work),
+            task: spawn(work),
         }
     }
 
