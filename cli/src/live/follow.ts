@@ -43,7 +43,8 @@ export async function until<State>(
   throw new DaemonError(0, "the manager has ended the connection");
 }
 
-interface Polling {
+/** How often `polled` asks, and when it gives up. */
+export interface Polling {
   signal?: AbortSignal;
   everyMs?: number;
   outageMs?: number;

@@ -33,6 +33,18 @@ describe("the output of a command on another node", function () {
     assert.deepEqual([status, stderr], [3, ""]);
   });
 
+  it("of stack run, and its status, reach a reader who waits until the task is removed", async () => {
+    const { stdout, ended } = start("run", "head -c 700000 /dev/zero; exit 3");
+    await once(stdout, "readable");
+    await delay(10_000);
+    const name = await project.ok("service", "ls", "-q", "--filter", "name=dump_db-run");
+    await project.ok("service", "rm", name.trim());
+    await delay(2_000);
+    const { length } = await text(stdout);
+    const [[status], stderr] = await ended;
+    assert.deepEqual([length, status, stderr], [700_000, 3, ""]);
+  });
+
   for (const command of ["exec", "run"]) {
     it(`of stack ${command} reaches a slow reader whole`, async () => {
       const { stdout, ended } = start(command, "head -c 6000000 /dev/zero");

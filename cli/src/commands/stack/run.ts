@@ -14,7 +14,7 @@ import type { LoadedStack } from "../../compose/load.ts";
 import { Problems } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { polled } from "../../live/follow.ts";
+import { type Polling, polled } from "../../live/follow.ts";
 import { environment } from "../../options/key-values.ts";
 import { collectPorts, type PublishedPort } from "../../options/ports.ts";
 import { shellWords } from "../../options/shell-words.ts";
@@ -31,6 +31,7 @@ import { filesInUse, type RunSpecOptions, specToRun } from "./run-spec.ts";
 import { openedPorts } from "./summary.ts";
 
 const POLL_MS = 50;
+const READING_POLL_MS = 3_000;
 /** How long a task may be without a node, and how long its end may take to reach the managers. */
 const UNPLACED_MS = 5_000;
 const END_MS = 60_000;
@@ -109,8 +110,8 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
   let staysRunning = false;
   try {
     process.once("SIGINT", stop);
-    const task = await waitForTask(context, ID, ["starting", ...ENDED], interrupt.signal).finally(() =>
-      process.off("SIGINT", stop),
+    const task = await waitForTask(context, ID, ["starting", ...ENDED], { signal: interrupt.signal }).finally(
+      () => process.off("SIGINT", stop),
     );
     if (task.Status.State !== "starting")
       exitForFailure(context, new Error(task.Status.Err ?? task.Status.Message));
@@ -120,12 +121,11 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
         .ofTask(task.ID)
         .call("POST /containers/:id/start", { params })
         .catch((error: unknown) => exitForFailure(context, error));
-      await waitForTask(context, ID, ["running", ...ENDED], AbortSignal.timeout(END_MS));
+      await waitForTask(context, ID, ["running", ...ENDED], { signal: AbortSignal.timeout(END_MS) });
       staysRunning = true;
       return context.print(spec.Name);
     }
-    await attachAndStart(context, task, hasTerminal(o));
-    const { Status } = await waitForTask(context, ID, ENDED, AbortSignal.timeout(END_MS));
+    const { Status } = await endedTask(context, ID, attachAndStart(context, task, hasTerminal(o)));
     const status = Status.ContainerStatus?.ExitCode ?? 0;
     // nodes of 0.3.0 tell only by their text
     const hasOnlyExited = status > 0 && (Status.Exited ?? !Status.Err?.includes("): "));
@@ -204,21 +204,33 @@ function oneOff(
   };
 }
 
+/** Looks for the task's end also while its output is read: a reader such as a pager may wait until the task is removed. */
+async function endedTask(context: Context, service: string, output: Promise<void>): Promise<Task> {
+  const reading = new AbortController();
+  const polling = { signal: reading.signal, everyMs: READING_POLL_MS, outageMs: END_MS };
+  // after an error, it is asked for again below
+  const seen = waitForTask(context, service, ENDED, polling).catch(() => undefined);
+  await output.finally(() => reading.abort());
+  return (
+    (await seen) ?? (await waitForTask(context, service, ENDED, { signal: AbortSignal.timeout(END_MS) }))
+  );
+}
+
 async function waitForTask(
   { client }: Context,
   service: string,
   states: string[],
-  signal: AbortSignal,
+  polling: Polling,
 ): Promise<Task> {
   const start = Date.now();
   const ask = () => client.call("GET /tasks", { query: { filters: JSON.stringify({ service: [service] }) } });
-  for await (const tasks of polled(ask, { signal, everyMs: POLL_MS })) {
+  for await (const tasks of polled(ask, { everyMs: POLL_MS, ...polling })) {
     const task = tasks.find(({ Status }) => states.includes(Status.State));
     if (task) return task;
     const unplaced = tasks.find(({ Status }) => Status.State === "pending" && Status.Err);
     if (unplaced && Date.now() - start > UNPLACED_MS) throw invalid(unplaced.Status.Err!);
   }
-  throw signal.reason;
+  throw polling.signal?.reason;
 }
 
 /** Resolves at the end of the container's output. */
