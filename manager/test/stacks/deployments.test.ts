@@ -61,6 +61,16 @@ describe("deployments", () => {
     assert.match(waiting.warnings.join(), /s_agent has no task yet: .*node.labels.gpu==yes/);
   });
 
+  it("say which updates stay if only a service that they do not change fails", () => {
+    const sim = new Cluster();
+    const db = service("db", "db:1", { task: { placement: { constraints: ["node.id==c"] } } });
+    sim.up([db, service("web", "web:1")]);
+    sim.kill("c");
+    const { state, warnings } = sim.up([db, service("web", "web:2")]);
+    assert.deepEqual([state, sim.images("web")], ["failed", "web:2"]);
+    assert.match(warnings.join(), /keep their new version: s_web$/);
+  });
+
   it("record nothing if nothing changes, or only lines of the file have moved", () => {
     const sim = new Cluster();
     sim.up(shop(1));

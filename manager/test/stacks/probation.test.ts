@@ -63,6 +63,36 @@ class Site extends Cluster {
 }
 
 describe("a probation", () => {
+  const agent = (version: number) => [
+    service("agent", `agent:${version}`, { mode: { $case: "global", value: {} } }),
+  ];
+
+  for (const [lost, state, image] of [
+    ["ab", "completed", "agent:2"],
+    ["abc", "failed", "agent:1"],
+  ] as const)
+    it(`of a global service has ${state} if ${lost.length} of its 3 nodes are lost`, () => {
+      const sim = new Site();
+      sim.up(agent(1));
+      sim.onProbation(agent(2));
+      for (const node of lost) sim.kill(node);
+      sim.finish();
+      assert.equal(sim.last.state, state);
+      for (const node of lost) sim.revive(node);
+      sim.run(30_000);
+      assert.equal(sim.images("agent"), `${image} ${image} ${image}`);
+    });
+
+  it("says that it had no task to try, and takes place when a deployment starts the first", () => {
+    const sim = new Site();
+    assert.match(sim.up([web(1, replicas(0))]).steps[0]!.note, /untried/);
+    sim.onProbation([web(1)]);
+    sim.run(10_000);
+    sim.failNew("web", "web:1");
+    sim.finish();
+    assert.equal(sim.last.state, "failed");
+  });
+
   it("lasts 20 s once for a whole deployment, beside the old tasks, and dependents do not wait for it", () => {
     const sim = new Site();
     const stack = (version: number) => [

@@ -54,8 +54,25 @@ export function advance(round: Round): void {
   const errors = errorsOf(round);
   append(round.warnings, keptWarnings(round));
   if (mustStop(round)) undo(round);
-  else spreadValues(round);
+  else {
+    spreadValues(round);
+    if (errors.length > 0) warnOfKeptUpdates(round);
+  }
   end(round, errors);
+}
+
+/** Users expect a deployment that has failed to have gone back. */
+function warnOfKeptUpdates({ deployment, warnings }: Round): void {
+  const done = new Set(
+    deployment.steps.filter(({ state }) => state === "done").map(({ service }) => service),
+  );
+  const updated = deployment.changes.filter(
+    ({ kind, action, name }) => kind === "service" && action === "update" && done.has(name),
+  );
+  if (updated.length > 0)
+    warnings.push(
+      `although the deployment fails, these services keep their new version: ${updated.map(({ name }) => name).join(", ")}`,
+    );
 }
 
 /** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. */

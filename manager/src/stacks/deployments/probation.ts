@@ -60,7 +60,8 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
   const whatRuns = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
   if (!current) return;
   if (isDeepStrictEqual(whatRuns(current), whatRuns(next)) && !changesChecks(current, next)) {
-    beginAfterFailure(round, service, next);
+    if (hasNoReplicas(current) && !hasNoReplicas(next)) beginForNew(round, service.id, next);
+    else beginAfterFailure(round, service, next);
     return;
   }
   const earlier = round.view.recordsOfService(service.id).filter(isLive);
@@ -72,7 +73,10 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
   });
 }
 
-/** Puts a service on probation that has just been created. */
+const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
+  mode?.$case === "replicated" && mode.value.replicas === 0;
+
+/** Puts a service on probation that gets its first tasks. */
 export function beginForNew(round: Round, serviceId: string, spec: ServiceSpec): void {
   begin(round, serviceId, spec, {});
 }

@@ -21,6 +21,7 @@ import {
   isInTrouble,
   isNeedless,
   lackingSlots,
+  lostNodesCause,
   objectionCause,
   passedNote,
   probationFailure,
@@ -75,10 +76,12 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
     completed: slots.completed >= slots.wanted,
     done: verdict.state === "converged",
   };
+  const lost = probation && !probation.passed && lostNodesCause(view, service, slots);
+  if (lost) return { ...progress, done: false, failure: headed("has failed its probation", lost) };
   if (probation && !probation.passed && !(progress.done && isNeedless(service, probation, slots)))
     return onProbation(round, step, { service, probation, verdict, deferred }, progress.completed);
   if (progress.done)
-    return planning ? DONE : { ...progress, note: probation && passedNote(view, service, probation) };
+    return planning ? DONE : { ...progress, note: probation && passedNote(view, service, probation, slots) };
   const limit = Math.min(deployment.timeout > 0 ? deployment.timeout / 2 : Infinity, MAY_KEEP_RUNNING_MS);
   if (
     serviceIn(round, step.service).mayKeepRunning &&

@@ -6,7 +6,7 @@ import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { restartConditionOf } from "@creel/shared/stack";
 import { endCause, type VerdictCause } from "../../causes/cause.ts";
-import { taskName } from "../../causes/format.ts";
+import { nodeName, taskName } from "../../causes/format.ts";
 import { type Progress, STARTED_MS } from "../../causes/progress.ts";
 import { endedWithin } from "../../loops/restart-policy.ts";
 import { isBadEnd, unreachableAt } from "../../loops/updater/failures.ts";
@@ -14,8 +14,10 @@ import {
   couldNotStart,
   errorCodeOf,
   hasFailed,
+  isDown,
   isLive,
   isMisdirected,
+  isPerNode,
   type StoreView,
   servingTasks,
   startsBeside,
@@ -37,6 +39,15 @@ export function isNeedless(service: Service, { earlier }: Probation, slots: Prog
     slots.readyFor(0) >= slots.wanted &&
     slots.tasks.every(({ id }) => known.has(id));
   return staysAsItIs && !changesChecks(service.previousSpec, service.spec);
+}
+
+/** A global service wants no task once its nodes are down. That does not prove the tasks that were lost with them. */
+export function lostNodesCause(view: StoreView, service: Service, slots: Progress): VerdictCause | undefined {
+  if (!isPerNode(service) || slots.wanted > 0 || slots.completed > 0 || slots.unheard) return undefined;
+  const task = slots.tasks.findLast(({ nodeId }) => isDown(view.node(nodeId)));
+  return (
+    task && { code: "node-down", text: `no task is known to run: ${nodeName(view, task.nodeId)} is down` }
+  );
 }
 
 /** How many slots lack a new task that gets traffic, or has completed. Those that wait for room do not count. */
@@ -96,10 +107,10 @@ export function unreachableCause(
 ): VerdictCause | undefined {
   const { view, now, deployment } = round;
   if (deployment.timeout !== 0) return undefined;
-  const isDown = () => probation.earlier.length > 0 && servingTasks(view, service).length === 0;
+  const servesNothing = () => probation.earlier.length > 0 && servingTasks(view, service).length === 0;
   const task = slots.tasks.find(
     (each) =>
-      (each.errCode === TaskError.TASK_ERROR_UNROUTABLE || (isMisdirected(each) && isDown())) &&
+      (each.errCode === TaskError.TASK_ERROR_UNROUTABLE || (isMisdirected(each) && servesNothing())) &&
       now >= unreachableAt(service, each, service.spec?.update?.monitor ?? 0),
   );
   return (
@@ -143,8 +154,10 @@ export function servingNote(
 export function passedNote(
   view: StoreView,
   service: Service,
-  { visits, wasAsked, silentNodes, shared }: Probation,
+  { passed, visits, wasAsked, silentNodes, shared }: Probation,
+  slots: Progress,
 ): string {
+  if (!passed && slots.wanted === 0) return "the new version is untried, as no task is to run";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
   return [
