@@ -129,8 +129,10 @@ export const followsItsLoad: Scenario = {
 
     const period = world.randomInt(20_000, 50_000);
     load.need = (now) => 6 + 4 * Math.sin((2 * Math.PI * now) / period);
-    const isBelowMiddle = (change: ScaleChange): boolean => isDown(change) && change.to <= 6;
-    await site.never("waves", isBelowMiddle, async () => {
+    // Peaks are medians of 20 s. Of a wave about that short, that is only its middle.
+    const fewest = period < 25_000 ? 6 : 7;
+    const isTooFew = (change: ScaleChange): boolean => isDown(change) && change.to < fewest;
+    await site.never("waves", isTooFew, async () => {
       await world.advance(world.randomInt(0, DOWN_AFTER_MS));
       await site.changeLeader();
       await world.advance(2 * DOWN_AFTER_MS);
