@@ -83,6 +83,19 @@ describe("a probation", () => {
       assert.equal(sim.images("agent"), `${image} ${image} ${image}`);
     });
 
+  for (const when of ["before", "during"])
+    it(`of a global service says that it is untried on a node that was lost ${when} it`, () => {
+      const sim = new Site();
+      assert.equal(sim.up(agent(1)).steps[0]!.note, "");
+      if (when === "during") sim.onProbation(agent(2));
+      sim.kill("b");
+      sim.run(30_000);
+      if (when === "before") sim.start(agent(2));
+      sim.finish();
+      assert.equal(sim.last.state, "completed");
+      assert.match(sim.last.steps[0]!.note, /^the new version is untried on \S*b, which is down$/);
+    });
+
   it("says that it had no task to try, and takes place when a deployment starts the first", () => {
     const sim = new Site();
     assert.match(sim.up([web(1, replicas(0))]).steps[0]!.note, /untried/);

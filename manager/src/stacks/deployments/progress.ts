@@ -23,9 +23,9 @@ import {
   lackingSlots,
   lostNodesCause,
   objectionCause,
-  passedNote,
   probationFailure,
   servingNote,
+  unprovenNote,
   unreachableCause,
 } from "./standing.ts";
 
@@ -81,7 +81,9 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
   if (probation && !probation.passed && !(progress.done && isNeedless(service, probation, slots)))
     return onProbation(round, step, { service, probation, verdict, deferred }, progress.completed);
   if (progress.done)
-    return planning ? DONE : { ...progress, note: probation && passedNote(view, service, probation, slots) };
+    return planning
+      ? DONE
+      : { ...progress, note: probation && unprovenNote(view, service, probation, slots) };
   const limit = Math.min(deployment.timeout > 0 ? deployment.timeout / 2 : Infinity, MAY_KEEP_RUNNING_MS);
   if (
     serviceIn(round, step.service).mayKeepRunning &&

@@ -10,11 +10,14 @@ import { nodeName, taskName } from "../../causes/format.ts";
 import { type Progress, STARTED_MS } from "../../causes/progress.ts";
 import { endedWithin } from "../../loops/restart-policy.ts";
 import { isBadEnd, unreachableAt } from "../../loops/updater/failures.ts";
+import { fitsSpec } from "../../scheduler/mod.ts";
 import {
   couldNotStart,
   errorCodeOf,
   hasFailed,
+  hasLeft,
   isDown,
+  isDrained,
   isLive,
   isMisdirected,
   isPerNode,
@@ -150,8 +153,19 @@ export function servingNote(
   ].join("; ");
 }
 
-/** What a probation that has passed could not show; empty if nothing. */
-export function passedNote(
+/** The nodes on which a global service gets its new version only when they are back. */
+function absentNodes(view: StoreView, service: Service): string[] {
+  const task = service.spec?.task;
+  if (!task || !isPerNode(service)) return [];
+  return view
+    .nodes()
+    .filter((node) => isDown(node) && !hasLeft(node) && !isDrained(node) && fitsSpec(task, node))
+    .map(hostnameOf)
+    .sort();
+}
+
+/** What a probation that has ended well could not show; empty if nothing. */
+export function unprovenNote(
   view: StoreView,
   service: Service,
   { passed, visits, wasAsked, silentNodes, shared }: Probation,
@@ -160,7 +174,11 @@ export function passedNote(
   if (!passed && slots.wanted === 0) return "the new version is untried, as no task is to run";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
+  const absent = absentNodes(view, service);
   return [
+    ...(absent.length > 0
+      ? [`the new version is untried on ${absent.join(", ")}, which ${absent.length > 1 ? "are" : "is"} down`]
+      : []),
     ...(wasAsked && visits === 0
       ? [
           `only Creel's own request has tried the new version, as ${hasRoute ? "no visitor has come" : "Creel does not see what goes through a published port"}`,
