@@ -126,10 +126,23 @@ describe("a search of the nodes' logs", () => {
       throw new Error("lost");
     };
     const lines = await search({ a: slow, b: having("y", 2) }, { follow: true, tail: 5 });
-    assert.deepEqual(lines, ["1", "2", "[creel: node a could not be asked for its logs: lost]", "9"]);
+    assert.deepEqual(lines, ["1", "2", "9"]);
     assert.deepEqual(
       asked.map(({ sinceNanos, tail }) => `${sinceNanos} ${tail}`),
       ["0 5", "8 undefined"],
     );
+  });
+
+  it("names a node once that stays away while it is followed", async () => {
+    let calls = 0;
+    const leaving: Answer = async function* () {
+      if (calls++ > 0) throw new Error("refused");
+      yield* [FOUND, ...linesOf("x", 1), record(LogRecord.LOG_RECORD_CAUGHT_UP, "", 7)];
+      throw new Error("lost");
+    };
+    assert.deepEqual(await search({ a: leaving }, { follow: true }), [
+      "1",
+      "[creel: node a could not be asked for its logs: refused]",
+    ]);
   });
 });

@@ -33,6 +33,8 @@ export class NodeSearch {
   /** The time up to which lines have been read. */
   #reached = "";
   #isMissing = false;
+  /** Whether the current request has had all earlier lines. */
+  #hasCaughtUp = false;
   #problems = 0;
 
   constructor(options: NodeSearchOptions) {
@@ -61,8 +63,8 @@ export class NodeSearch {
       } catch (error) {
         if (stop.aborted) continue;
         this.#answer.resolve({ found: 0, error });
-        if (!this.#isMissing) this.#options.notice(`could not be asked for its logs: ${messageOf(error)}`);
-        this.#isMissing = true;
+        // A connection also ends with its certificate. No line is lost unless the next request fails too.
+        if (!(follow && this.#hasCaughtUp)) this.#noteMissing(error);
       }
       if (!follow) break;
       source.catchUp(false);
@@ -71,6 +73,11 @@ export class NodeSearch {
     }
     this.#answer.resolve({ found: 0 });
     source.end();
+  }
+
+  #noteMissing(error: unknown): void {
+    if (!this.#isMissing) this.#options.notice(`could not be asked for its logs: ${messageOf(error)}`);
+    this.#isMissing = true;
   }
 
   #since(): string {
@@ -83,7 +90,8 @@ export class NodeSearch {
     const { clock, source, open, notice } = this.#options;
     const records = new LogEntryReader();
     let task = { taskId: "", details: "" };
-    let [isCounted, isComplete, hasCaughtUp] = [false, false, false];
+    let [isCounted, isComplete] = [false, false];
+    this.#hasCaughtUp = false;
     for await (const { data } of await open(request, signal)) {
       const lines: LogLine[] = [];
       for (const { time, stream, text } of records.push(data)) {
@@ -110,7 +118,7 @@ export class NodeSearch {
             if (this.#problems++ < MAX_PROBLEMS) notice(`says that ${text}`);
             break;
           case LogRecord.LOG_RECORD_CAUGHT_UP:
-            [isCounted, hasCaughtUp] = [false, true];
+            [isCounted, this.#hasCaughtUp] = [false, true];
             if (time > this.#reached) this.#reached = time;
             break;
           case LogRecord.LOG_RECORD_END:
@@ -118,7 +126,7 @@ export class NodeSearch {
         }
       }
       await source.push(lines, clock.now());
-      if (hasCaughtUp) source.catchUp(false);
+      if (this.#hasCaughtUp) source.catchUp(false);
     }
     if (!isComplete)
       throw new CreelError("internal", { message: "its engine has stopped while it answered" });

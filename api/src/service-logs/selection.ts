@@ -35,19 +35,20 @@ export function selectLogs(view: ClusterView, stack: string, names: string[]): L
     const [name = ""] = names;
     if (name === "" || names.length > 1) throw invalid("name one service or task, or a stack");
     const service = orNone(() => findService(view, name));
-    if (service) return ofServices([{ name: service.spec.name, service }], undefined);
+    if (service) return ofServices(view, [{ name: service.spec.name, service }], undefined);
     const task = orNone(() => findTask(view, name));
-    return task ? ofTask(task) : ofServices([partOf(view, name)], undefined);
+    return task ? ofTask(task) : ofServices(view, [partOf(view, name)], undefined);
   }
   if (names.length > MAX_NAMES) throw invalid(`name at most ${MAX_NAMES} services`);
   const isOfStack = (service: Service) => service.spec.labels[STACK_LABEL] === stack;
   if (names.length > 0) {
     const parts = names.map((name) => partOf(view, name));
     for (const part of parts) if (part.service && !isOfStack(part.service)) part.service = undefined;
-    return ofServices(parts, stack);
+    return ofServices(view, parts, stack);
   }
   const deployed = view.services().filter((each) => isOfStack(each) && !factsIn(each.spec.labels).runOf);
   const selection = ofServices(
+    view,
     deployed.map((service) => ({ name: service.spec.name, service })),
     stack,
   );
@@ -69,25 +70,37 @@ function partOf(view: ClusterView, text: string): Part {
   return { name, slot: slot === undefined ? undefined : Number(slot), service: view.serviceByName(name) };
 }
 
-function ofServices(parts: Part[], stack: string | undefined): LogSelection {
-  const tasks = (view: ClusterView) =>
+/** A slot exists from the moment at which the service is scaled, and for as long as one of its tasks is listed. */
+function exists(view: ClusterView, { service, slot }: Part): boolean {
+  if (!service || slot === undefined) return service !== undefined;
+  const { mode } = service.spec;
+  const isWanted = mode?.$case === "replicated" && slot >= 1 && slot <= mode.value.replicas;
+  return isWanted || view.tasksOfService(service.id).some((task) => task.slot === slot);
+}
+
+function missingError(part: Part | undefined, stack: string | undefined): CreelError {
+  return part?.service
+    ? invalid(`service ${part.name} has no task ${part.slot}, and no log of one is kept`)
+    : new CreelError("no_such_service", { id: part?.name ?? `${stack}_*` });
+}
+
+function ofServices(view: ClusterView, parts: Part[], stack: string | undefined): LogSelection {
+  const tasks = (latest: ClusterView) =>
     parts.flatMap(({ service, slot }) =>
-      service ? view.tasksOfService(service.id).filter((task) => (slot ?? task.slot) === task.slot) : [],
+      service ? latest.tasksOfService(service.id).filter((task) => (slot ?? task.slot) === task.slot) : [],
     );
-  const isReady = (view: ClusterView, { nodeId }: Task) =>
-    view.node(nodeId)?.status?.state === NodeState.NODE_STATE_READY;
+  const isReady = (latest: ClusterView, { nodeId }: Task) =>
+    latest.node(nodeId)?.status?.state === NodeState.NODE_STATE_READY;
   return {
     selectors: parts.flatMap(({ name, slot, service }) => [
       ...(service ? [{ serviceId: service.id, slot }] : []),
       { serviceName: name, slot, stack },
     ]),
-    missing: parts.some(({ service }) => service)
-      ? undefined
-      : new CreelError("no_such_service", { id: parts[0]?.name ?? `${stack}_*` }),
+    missing: parts.some((part) => exists(view, part)) ? undefined : missingError(parts[0], stack),
     tasks,
-    isOver: (view) =>
-      !parts.some(({ service }) => service && view.service(service.id)) &&
-      !tasks(view).some((task) => writesLog(task) && isReady(view, task)),
+    isOver: (latest) =>
+      !parts.some(({ service }) => service && latest.service(service.id)) &&
+      !tasks(latest).some((task) => writesLog(task) && isReady(latest, task)),
   };
 }
 

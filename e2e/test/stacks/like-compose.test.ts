@@ -150,6 +150,17 @@ secrets: {unset: {environment: UNSET}}`,
     await stack.ok("up", "-q", "web");
     const logged = await until("a line", async () => (await stack.ok("stack", "logs", "web.2")) || undefined);
     assert.match(logged, /^web\.2 +\| up$/);
+    for (const args of [
+      ["stack", "logs", "web.9"],
+      ["stack", "logs", "db", "web.9"],
+      ["service", "logs", "single_web.9"],
+    ]) {
+      const { code, stderr } = await stack.run(args);
+      assert.deepEqual([code, /single_web has no task 9/.test(stderr)], [1, true], stderr);
+    }
+    assert.match(await stack.ok("stack", "ps", "-p", "single"), /single_web\.2/);
+    assert.match(await stack.ok("stack", "services", "--project", "single"), /single_web/);
+    assert.match((await stack.run(["stack", "ps", "-p", "single", "other"])).stderr, /single or other/);
     const web = await running("single_web");
     await stack.ok("stack", "restart", "-q", "db");
     assert.equal((await running("single_web")).filter((id) => !web.includes(id)).length, 2);

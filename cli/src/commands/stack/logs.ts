@@ -49,16 +49,18 @@ async function run(context: Context, names: string[], o: FileOptions & LogOption
       ? { key: text, slot: undefined }
       : splitSlot(text);
     const isFullName = !deployed.includes(clusterName(stack, key)) && deployed.includes(key);
-    return { key, slot, name: isFullName ? key : clusterName(stack, key) };
+    const name = isFullName ? key : clusterName(stack, key);
+    return { key, slot, name, selector: slot === undefined ? name : `${name}.${slot}` };
   });
   const query = { ...logQuery({ ...o, details: true, timestamps: true }), grep: o.grep };
   // A name that is neither deployed nor in a kept log is a mistake, also beside others.
-  for (const { key, name } of wanted.filter(({ name }) => wanted.length > 1 && !deployed.includes(name))) {
-    const kept = await searchLogs(client, { stdout: true, tail: "0", stack, service: [name] });
+  const doubtful = wanted.length > 1 ? wanted.filter(({ selector }) => !deployed.includes(selector)) : [];
+  for (const { key, selector } of doubtful) {
+    const kept = await searchLogs(client, { stdout: true, tail: "0", stack, service: [selector] });
     if (kept) kept.destroy();
     else await findServices(client, stack, [key]);
   }
-  const service = wanted.map(({ name, slot }) => (slot === undefined ? name : `${name}.${slot}`));
+  const service = wanted.map(({ selector }) => selector);
   const shown = wanted.length > 0 ? wanted.map(({ name }) => name) : deployed;
   const format = lineFormat(stack, shown, o);
   const stream = await searchLogs(client, { ...query, stack, service });

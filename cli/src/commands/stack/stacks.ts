@@ -1,3 +1,4 @@
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
@@ -10,7 +11,25 @@ import { serviceView } from "../service/list.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
 import { projectOf } from "./files.ts";
 
-const STACK_HELP = "default: that of the compose file in this folder";
+interface StackChoice {
+  project?: string;
+}
+
+/** Docker's client takes the stack as an argument, and docker compose as an option. */
+function stackChoice(command: Command): Command {
+  return environmentOption(command)
+    .argument("[stack]", "default: that of the compose file in this folder")
+    .option("-p, --project <name>", "the stack, in place of the argument");
+}
+
+function chosenStack(
+  context: Context,
+  stack: string | undefined,
+  { project = stack }: StackChoice,
+): Promise<string> {
+  if (stack !== undefined && stack !== project) throw invalid(`name one stack: ${project} or ${stack}`);
+  return projectOf(context, { project });
+}
 
 export function ls(command: Command, bind: Bind): void {
   command.option("--format <format>", "table, table TEMPLATE, json, or a Go template for each").action(
@@ -40,19 +59,23 @@ export function ls(command: Command, bind: Bind): void {
 }
 
 export function services(command: Command, bind: Bind): void {
-  listOptions(
-    filterOption(environmentOption(command).argument("[stack]", STACK_HELP), "id, label, mode, name"),
-  ).action(
-    bind(async (context: Context, project: string | undefined, o: ListOptions & { filter?: string[] }) => {
-      const { client, print, warn } = context;
-      const name = await projectOf(context, { project });
-      const found = await client.call("GET /services", {
-        query: { status: true, ...filterQuery(inStack(name, o.filter)) },
-      });
-      if (found.length === 0) return warn(`Nothing found in stack: ${name}`);
-      found.sort((a, b) => compareNatural(a.Spec.Name, b.Spec.Name));
-      for (const line of await formatList(found, serviceView(o), o)) print(line);
-    }),
+  listOptions(filterOption(stackChoice(command), "id, label, mode, name")).action(
+    bind(
+      async (
+        context: Context,
+        stack: string | undefined,
+        o: ListOptions & StackChoice & { filter?: string[] },
+      ) => {
+        const { client, print, warn } = context;
+        const name = await chosenStack(context, stack, o);
+        const found = await client.call("GET /services", {
+          query: { status: true, ...filterQuery(inStack(name, o.filter)) },
+        });
+        if (found.length === 0) return warn(`Nothing found in stack: ${name}`);
+        found.sort((a, b) => compareNatural(a.Spec.Name, b.Spec.Name));
+        for (const line of await formatList(found, serviceView(o), o)) print(line);
+      },
+    ),
   );
   examples(
     command,
@@ -62,9 +85,9 @@ export function services(command: Command, bind: Bind): void {
 }
 
 export function ps(command: Command, bind: Bind): void {
-  taskListOptions(environmentOption(command).argument("[stack]", STACK_HELP)).action(
-    bind(async (context: Context, project: string | undefined, o: TaskListOptions) => {
-      const filter = inStack(await projectOf(context, { project }), o.filter);
+  taskListOptions(stackChoice(command)).action(
+    bind(async (context: Context, stack: string | undefined, o: TaskListOptions & StackChoice) => {
+      const filter = inStack(await chosenStack(context, stack, o), o.filter);
       await printTasks(context, {}, { ...o, filter });
     }),
   );
