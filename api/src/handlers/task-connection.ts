@@ -1,13 +1,18 @@
-import { CreelError } from "@creel/shared";
+import { once } from "node:events";
+import type { Duplex } from "node:stream";
+import { CreelError, messageOf } from "@creel/shared";
 import { type Feature, requireFeatures } from "@creel/shared/features";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { ApiContext } from "../context.ts";
+import type { Hijack } from "../http/hijack.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { toStream } from "../http/upgrade.ts";
 import { findNode, findTask } from "../map/find.ts";
 
 const VOLUME_COPIES: Feature = { what: "copying files of a volume", level: 3, everywhere: true };
+const CONNECT_TIMEOUT_MS = 10_000;
 
 /** The REST routes that make the connection one to the REST API of the node of a task, or of a volume. */
 export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext): void {
@@ -15,11 +20,13 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
     "POST /creel/tasks/:id/connect",
     "deploy:task",
     toStream(async ({ params: { id } }) => {
-      const task = findTask(await cluster.view({ linearizable: true }), id);
+      const view = await cluster.view({ linearizable: true });
+      const task = findTask(view, id);
       const state = task.status?.state;
       if (state !== TaskState.TASK_STATE_RUNNING && state !== TaskState.TASK_STATE_STARTING)
         throw new CreelError("conflict", { message: `task ${id} is not running` });
-      return { raw: true, open: async () => (await cluster.requireManager()).connectToTask(task.id) };
+      const node = view.node(task.nodeId) ?? { id: task.nodeId };
+      return await whenConnected((await cluster.requireManager()).connectToTask(task.id), hostnameOf(node));
     }),
   );
 
@@ -33,7 +40,27 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
         cluster.local().id,
       );
       requireFeatures([VOLUME_COPIES], [node]);
-      return { raw: true, open: async () => (await cluster.requireManager()).connectToVolume(node.id, name) };
+      return await whenConnected(
+        (await cluster.requireManager()).connectToVolume(node.id, name),
+        hostnameOf(node),
+      );
     }),
   );
+}
+
+/** Waits for the node before the upgrade: afterwards no error could reach the client. */
+async function whenConnected(connection: Duplex, node: string): Promise<Hijack> {
+  const signal = AbortSignal.timeout(CONNECT_TIMEOUT_MS);
+  // `once` reports an error, and later the proxy, which closes the client's connection
+  connection.on("error", () => {});
+  try {
+    await once(connection, "connect", { signal });
+  } catch (cause) {
+    connection.destroy();
+    const message = signal.aborted
+      ? `no answer within ${CONNECT_TIMEOUT_MS / 1000} seconds`
+      : messageOf(cause);
+    throw new CreelError("remote_unreachable", { addr: node, message }, { cause });
+  }
+  return { raw: true, open: async () => connection };
 }

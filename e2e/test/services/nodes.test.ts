@@ -141,6 +141,23 @@ describe("services and the resources of their nodes", function () {
     await cli().ok("service", "rm", "far");
   });
 
+  it("info says how long the certificates of nodes last", async () => {
+    assert.match(await creel(fixture.lab).ok("info"), /^ Node Certificates Last: 3 months$/m);
+  });
+
+  it("exec names the task's node if that does not answer", async () => {
+    await create("cut", "--constraint", "node.hostname==node2", "--init", "busybox", "sleep", "1234");
+    await running("cut");
+    fixture.lab.cut("node2");
+    try {
+      const { stderr } = await creel(fixture.lab).fails("exec", "cut", "true");
+      assert.match(stderr, /cannot reach node2: /);
+    } finally {
+      fixture.lab.heal("node2");
+    }
+    await until("it answers", async () => (await creel(fixture.lab).run(["exec", "cut", "true"])).code === 0);
+  });
+
   it("host names of tasks resolve on every node", async () => {
     await cli().ok("network", "create", "-d", "overlay", "names");
     await create(

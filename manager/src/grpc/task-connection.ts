@@ -13,7 +13,10 @@ export function connectToTask(taskId: string, view: StoreView, identity: Identit
   return connectToApi(task.nodeId, { taskId, volume: "" }, view, identity);
 }
 
-/** Connects to the REST API of a node, limited to the container of a task, or to one that has only a volume. */
+/**
+ * Connects to the REST API of a node, limited to the container of a task, or to one that has only a volume. Like a socket, the
+ * connection emits `connect` once the node has answered.
+ */
 export function connectToApi(
   nodeId: string,
   subject: { taskId: string; volume: string },
@@ -28,5 +31,6 @@ export function connectToApi(
   call.write({ ...subject, data: Buffer.alloc(0) });
   const connection = byteStream(call);
   connection.once("close", () => client.close());
+  client.waitForReady(Infinity, (error) => error ?? connection.emit("connect"));
   return connection;
 }

@@ -1,4 +1,5 @@
 import type { Info } from "@creel/shared/api/system";
+import { humanDuration } from "@creel/shared/duration";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -74,6 +75,8 @@ function swarmRows(swarm: Info["Swarm"]): [number, string, string | number][] {
   if (swarm.ControlAvailable) {
     found.push([1, "ClusterID", swarm.Cluster?.ID ?? ""]);
     found.push([1, "Managers", swarm.Managers ?? 0], [1, "Nodes", swarm.Nodes ?? 0]);
+    const validity = swarm.Cluster?.Spec.CAConfig?.NodeCertExpiry;
+    if (validity) found.push([1, "Node Certificates Last", humanDuration(validity / 1e6)]);
   }
   found.push([1, "Node Address", swarm.NodeAddr]);
   found.push([1, "Manager Addresses", ""]);
