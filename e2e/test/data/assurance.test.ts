@@ -120,6 +120,24 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await read(), "new\nold");
   });
 
+  long("what a repeated restore has replaced the first time can be brought back", async () => {
+    await service("twice");
+    const write = (text: string) => ok("exec", "twice", "sh", "-c", `echo ${text} > /data/file`);
+    const read = () => ok("exec", "twice", "cat", "/data/file");
+    await write("old");
+    await ok("backup", "run", "twice");
+    await write("new");
+    const [, first = ""] = /is in volume (\S+)/.exec(await ok("backup", "restore", "twice")) ?? [];
+    await ok("backup", "restore", "twice");
+    const undone = await ok("backup", "undo", "twice");
+    assert.equal(await read(), "old");
+    assert.ok(undone.includes(`creel backup undo ${first}`), undone);
+    assert.ok(!(await ok("backup", "undo", first)).includes(`creel backup undo ${first}`));
+    assert.equal(await read(), "new");
+    assert.match(await fails("backup", "undo", first), /has been brought back already/);
+    assert.equal(await read(), "new");
+  });
+
   long(
     "a folder that is a mount point is restored in it, and one with a mount point in it is left alone",
     async () => {

@@ -194,6 +194,13 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     assert.equal(readFileSync(join(dataOf("node2", "again"), "read"), "utf8"), "of dumped\n");
   });
 
+  it("the backups of a global service's volumes name their nodes", async () => {
+    const each = ["--name", "each", "--mode", "global", "--mount", "source=each,target=/data"];
+    await ok("service", "create", "-q", ...each, "busybox", "sh", "-c", `echo a > /data/file; ${stopping}`);
+    const lines = (await ok("backup", "run", "each")).match(/^each on node\d: backed up/gm);
+    assert.deepEqual(lines?.sort(), ["each on node1: backed up", "each on node2: backed up"]);
+  });
+
   it("a wrong password, or a repository that is gone, is an error with its cause", async () => {
     const wrong = join(fixture.lab.dir, "wrong");
     writeFileSync(wrong, "battery\n");

@@ -234,7 +234,7 @@ export class VolumeAdmin {
     return await this.#start((view) => [restoreOf(view, request, snapshots, clock.now(), logs)]);
   }
 
-  /** Gives a volume back what its last restore has replaced. */
+  /** Gives a volume back what a restore has replaced. */
   undo(name: string): Promise<OperationsStarted> {
     return this.#start((view) => [undoOf(view, name)]);
   }

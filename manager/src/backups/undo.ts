@@ -7,13 +7,20 @@ import { holdingsNamed } from "./inventory.ts";
 import { requireMoments } from "./moments.ts";
 import { refusal, requireIdle } from "./requests.ts";
 
-/** The operation that gives the volumes of the last restore of this one back what they had before it. */
+/**
+ * The operation that gives the volumes of a restore back what they had before it. `name` is one of them, which means its last
+ * restore, or the place where a certain restore has kept what it replaced.
+ */
 export function undoOf(view: StoreView, name: string): Operation {
   requireIdle(view, name);
-  const last = operationsIn(view).findLast(
-    (each) => each.kind === "restore" && concerns(each, name) && each.volumes.some(isInstalled),
+  const restores = operationsIn(view).filter(
+    (each) => each.kind === "restore" && each.volumes.some(isInstalled),
   );
+  const last =
+    restores.findLast((each) => concerns(each, name)) ??
+    restores.findLast(({ volumes }) => volumes.some(({ kept }) => kept === name));
   if (!last) throw refusal(`there is no restore of ${holdingText(name)} to undo`);
+  if (takenIn(restores).has(name)) throw refusal(`${holdingText(name)} has been brought back already`);
   const { toNodeId, fromNodeId } = last;
   const kept = last.volumes.filter((volume) => volume.kept !== "");
   if (kept.length === 0) {
@@ -24,6 +31,23 @@ export function undoOf(view: StoreView, name: string): Operation {
   }
   const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
   return Operation.fromPartial({ kind: "restore", volumes, fromNodeId: toNodeId, toNodeId });
+}
+
+/** Where the restore before the one that `undo` undoes has kept the volume's data, unless that has been brought back. */
+export function keptEarlier(view: StoreView, undo: Operation): string | undefined {
+  const [{ name = "", take = "" } = {}] = undo.volumes;
+  const operations = operationsIn(view).filter(({ toNodeId }) => toNodeId === undo.toNodeId);
+  const kept = operations.flatMap(({ kind, volumes }) =>
+    volumes.flatMap((each) => (kind === "restore" && each.name === name && each.kept ? each.kept : [])),
+  );
+  const taken = takenIn(operations);
+  return kept.slice(0, Math.max(0, kept.indexOf(take))).findLast((each) => !taken.has(each));
+}
+
+function takenIn(operations: Operation[]): Set<string> {
+  return new Set(
+    operations.flatMap(({ volumes }) => volumes.filter(isInstalled).flatMap(({ take }) => take || [])),
+  );
 }
 
 /** Throws unless the node still has each volume, and a restore has kept there what the undo takes. */

@@ -158,7 +158,7 @@ export const RunBackupsSchema = Type.Object({
 /** The password that the repository and the cluster's state get. */
 export const BackupPasswordSchema = Type.Object({ Password: Type.String() });
 
-/** The volume or folder whose last restore is undone. */
+/** The volume or folder whose last restore is undone, or the one in which a certain restore has kept what it replaced. */
 export const UndoRestoreSchema = Type.Object({ Volume: Type.String() });
 
 /** What to restore, and where. */

@@ -92,7 +92,7 @@ export interface ClusterVolumeApi {
   "POST /creel/backups/settings": { body: SettingsChange; status: 204 };
   /** Changes the password, and starts a backup of the cluster's state with it. */
   "POST /creel/backups/password": { body: Static<typeof BackupPasswordSchema>; response: OperationsStarted };
-  /** Starts to undo the last restore of a volume. */
+  /** Starts to undo a restore. */
   "POST /creel/backups/undo": { body: Static<typeof UndoRestoreSchema>; response: OperationsStarted };
   /** Starts backups. */
   "POST /creel/backups/run": { body: Static<typeof RunBackupsSchema>; response: OperationsStarted };

@@ -56,7 +56,10 @@ export function restore(command: Command, bind: Bind): void {
 /** `creel backup undo` */
 export function undo(command: Command, bind: Bind): void {
   followOptions(command)
-    .argument("<volume>", "or the path of a folder")
+    .argument(
+      "<volume>",
+      "or the path of a folder; for an earlier restore, where that has kept the replaced data",
+    )
     .action(
       bind(async (context: Context, Volume: string, o: FollowOptions) =>
         followOperations(
@@ -66,7 +69,7 @@ export function undo(command: Command, bind: Bind): void {
         ),
       ),
     );
-  examples(command, "creel backup undo db-data");
+  examples(command, "creel backup undo db-data", "creel backup undo db-data.replaced-20270302-140500");
 }
 
 /** Starts a restore, and says what it takes while it can still be cancelled. */

@@ -28,7 +28,12 @@ export async function followOperations(
 ): Promise<void> {
   if (o.detach) return context.print(operations.map(({ ID }) => ID).join("\n"));
   let failed = false;
-  for (const { ID: id } of operations) {
+  const bySubject = Map.groupBy(operations, subjectOf);
+  for (const started of operations) {
+    const { ID: id, From } = started;
+    // each node has its own volume of a global service
+    const isAmbiguous = (bySubject.get(subjectOf(started)) ?? []).length > 1;
+    const nameOf = (now: VolumeOperation) => `${subjectOf(now)}${isAmbiguous ? ` on ${From}` : ""}`;
     const lines = new StatusLines(false);
     const ask = () => context.client.call("GET /creel/operations/:id", { params: { id } });
     let told = "";
@@ -36,16 +41,16 @@ export async function followOperations(
       afterwards: "the cluster goes on: see creel operation ls.",
       states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
       show(now) {
-        if (!now.EndedAt && process.stdout.isTTY) lines.show(`${subjectOf(now)}: ${now.Message}`, []);
+        if (!now.EndedAt && process.stdout.isTTY) lines.show(`${nameOf(now)}: ${now.Message}`, []);
         else if (now.WaitsForMember && now.Message !== told) {
           told = now.Message;
-          context.print(`${subjectOf(now)}: ${told}`);
+          context.print(`${nameOf(now)}: ${told}`);
         }
         return Boolean(now.EndedAt);
       },
     });
     const { State } = operation;
-    const subject = subjectOf(operation);
+    const subject = nameOf(operation);
     const stood =
       operation.StoppedMs > 0
         ? `; its tasks stood still for ${(operation.StoppedMs / 1000).toFixed(1)} s`

@@ -20,7 +20,7 @@ const IN_USE_MS = 60_000;
 /** The rest of the name of a volume that keeps a path of the compose file, or an anonymous one. */
 const OF_PATH = /^[a-zA-Z0-9-]+-[0-9a-f]{6}(-sent|-\d+)?$/;
 /** The end of the name of a volume with what a restore has replaced. */
-const REPLACED = /\.replaced-\d{8}-\d{6}$/;
+const REPLACED = /\.replaced-\d{8}-\d{6}(-\d+)?$/;
 
 type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: boolean; json?: boolean };
 

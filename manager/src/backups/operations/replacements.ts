@@ -10,6 +10,7 @@ import { holdingText } from "../holding.ts";
 import { holdingsNamed, recordedHoldings } from "../inventory.ts";
 import { mountsOf, restorerOf } from "../labels.ts";
 import { snapshotText } from "../recovery.ts";
+import { keptEarlier } from "../undo.ts";
 import type { Work } from "./work.ts";
 
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
@@ -67,11 +68,26 @@ export async function pass(work: Work, last: boolean): Promise<void> {
   }
 }
 
+/** Ends the name of what keeps the replaced data. A second operation on a volume within one second adds its number. */
+function replacedSuffix(view: StoreView, operation: Operation): string {
+  const timeOf = ({ meta }: Operation) =>
+    timeText(meta!.createdAt).slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
+  const time = timeOf(operation);
+  const isTaken = operationsIn(view).some(
+    (each) =>
+      Number(each.id) < Number(operation.id) &&
+      each.kept !== "" &&
+      operation.volumes.some(({ name }) => concerns(each, name)) &&
+      timeOf(each) === time,
+  );
+  return `replaced-${time}${isTaken ? `-${operation.id}` : ""}`;
+}
+
 /** Makes the content of the scratch volumes that of the volumes. */
 export async function install(work: Work): Promise<Partial<Operation>> {
-  const { kind, toNodeId, volumes, meta } = work.operation;
+  const { kind, toNodeId, volumes } = work.operation;
   const names = volumes.map(({ name }) => name);
-  const suffix = `replaced-${timeText(meta!.createdAt).slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`;
+  const suffix = replacedSuffix(work.view, work.operation);
   const mountsAs = (name: string) => servicesOf(work.view, name).flatMap((each) => mountsOf(each, name));
   const [first = {}, ...rest] =
     kind === "restore" ? names.map((name) => mountsAs(name)[0]?.volumeLabels ?? {}) : [];
@@ -105,6 +121,8 @@ export async function release(work: Work): Promise<void> {
   const cleanupProblem = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
   const notes = kept ? [`what it has replaced is in ${holdingText(kept)} of ${to}`] : [];
   if (kept && kind === "restore") notes.push(`creel backup undo ${volumes[0]!.name} brings that back`);
+  const earlier = keptEarlier(work.view, work.operation);
+  if (earlier) notes.push(`to undo the restore before that too, run creel backup undo ${earlier}`);
   if (kind === "move") {
     const problem = volumes.every(({ name }) => isSafeWithout(work.view, name, fromNodeId))
       ? await problemOf(work.persist(() => work.step(fromNodeId, { $case: "release", value: { volumes } })))
@@ -118,7 +136,7 @@ export async function release(work: Work): Promise<void> {
       ? `moved from ${from} to ${to}`
       : snapshot
         ? `restored on ${to} from ${snapshotText(work.view, snapshot, work.operation.replay)}`
-        : `undid the last restore on ${to}`;
+        : `undid the restore on ${to}`;
   await work.update((operation) => ({
     ...ended(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
     cleanupNodeIds: cleanupProblem ? [toNodeId] : [],
