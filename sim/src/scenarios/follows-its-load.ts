@@ -129,7 +129,8 @@ export const followsItsLoad: Scenario = {
 
     const period = world.randomInt(20_000, 50_000);
     load.need = (now) => 6 + 4 * Math.sin((2 * Math.PI * now) / period);
-    // Peaks are medians of 20 s. Of a wave about that short, that is only its middle.
+    // Scaling keeps replicas for the highest median of USUAL_MS (manager/src/scaling/load/decide.ts). If a wave is hardly
+    // longer than that, each median is the wave's middle.
     const fewest = period < 25_000 ? 6 : 7;
     const isTooFew = (change: ScaleChange): boolean => isDown(change) && change.to < fewest;
     await site.never("waves", isTooFew, async () => {
