@@ -2,7 +2,7 @@ import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { type Explanation, explainTask, type Rejection } from "../scheduler/mod.ts";
-import type { StoreView, TaskRecord } from "../store/mod.ts";
+import { isPaused, type StoreView, type TaskRecord } from "../store/mod.ts";
 
 const NAMES_SHOWN = 3;
 
@@ -39,7 +39,7 @@ export function unavailableText(node: Node | undefined): string {
   if (state === NodeState.NODE_STATE_DISCONNECTED) return "is disconnected";
   if (state !== NodeState.NODE_STATE_READY) return "has not connected yet";
   if (node?.spec?.availability === Availability.AVAILABILITY_DRAIN) return "is drained";
-  return node?.spec?.availability === Availability.AVAILABILITY_PAUSE ? "is paused" : "";
+  return isPaused(node) ? "is paused" : "";
 }
 
 function inPlural(state: string): string {

@@ -11,6 +11,7 @@ import {
   isJob,
   isLive,
   isOfCurrentRun,
+  isPaused,
   isPerNode,
   isWanted,
   occupiesNode,
@@ -34,7 +35,7 @@ export class Progress {
   readonly tasks: TaskRecord[];
   /** The number of slots; of a job: completions. */
   readonly wanted: number;
-  /** Tasks of an earlier spec that are still to run. */
+  /** Tasks of an earlier spec that are still to run, except those of a global service that paused nodes keep. */
   readonly outdated: TaskRecord[];
   /** Tasks that have been told to stop, on nodes that will report it. */
   readonly stopping: TaskRecord[];
@@ -50,9 +51,10 @@ export class Progress {
     this.#now = now;
     this.tasks = (only ?? currentTasks(view, service)).toSorted(byAge);
     this.wanted = only ? this.#count(() => true) : wantedCount(view, service);
+    const isKept = ({ nodeId }: TaskRecord) => isPerNode(service) && isPaused(view.node(nodeId));
     this.outdated = isJob(service)
       ? []
-      : all.filter((task) => isLive(task) && task.specVersion !== service.specVersion);
+      : all.filter((task) => isLive(task) && task.specVersion !== service.specVersion && !isKept(task));
     this.stopping = all.filter(
       (task) => !isWanted(task) && occupiesNode(task) && !isDown(view.node(task.nodeId)),
     );

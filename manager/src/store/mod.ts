@@ -19,6 +19,7 @@ export {
   isAwaited,
   isDown,
   isDrained,
+  isPaused,
   isReady,
   isUnavailable,
   LEFT,

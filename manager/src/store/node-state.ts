@@ -25,6 +25,10 @@ export function isDrained(node: Node | undefined): boolean {
   return node?.spec?.availability === Availability.AVAILABILITY_DRAIN;
 }
 
+export function isPaused(node: Node | undefined): boolean {
+  return node?.spec?.availability === Availability.AVAILABILITY_PAUSE;
+}
+
 /** Whether the node is ready and active. */
 export function acceptsTasks(node: Node): boolean {
   return isReady(node) && node.spec?.availability === Availability.AVAILABILITY_ACTIVE;

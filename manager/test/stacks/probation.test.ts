@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Availability, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
 import { DryRun } from "../../src/plan/dry-run.ts";
@@ -93,8 +93,35 @@ describe("a probation", () => {
       if (when === "before") sim.start(agent(2));
       sim.finish();
       assert.equal(sim.last.state, "completed");
-      assert.match(sim.last.steps[0]!.note, /^the new version is untried on \S*b, which is down$/);
+      assert.match(sim.last.steps[0]!.note, /^the new version is untried on \S*b \(down\)$/);
     });
+
+  for (const labels of [{}, { "creel.http.hosts": "agent.internal" }])
+    it(`of a global service ${Object.keys(labels).length > 0 ? "with" : "without"} a route leaves a paused node its task until it is active`, () => {
+      const sim = new Site();
+      const stack = (version: number) => [
+        service("agent", `agent:${version}`, {
+          mode: { $case: "global", value: {} },
+          labels: { "com.docker.stack.namespace": "s", ...labels },
+        }),
+      ];
+      sim.up(stack(1));
+      sim.availability("b", Availability.AVAILABILITY_PAUSE);
+      const { state, steps } = sim.up(stack(2));
+      assert.deepEqual([state, sim.serving("agent")], ["completed", "agent:1 agent:2 agent:2"]);
+      assert.match(steps[0]!.note, /untried on \S*b \(paused\)/);
+      sim.availability("b", Availability.AVAILABILITY_ACTIVE);
+      sim.run(30_000);
+      assert.equal(sim.serving("agent"), "agent:2 agent:2 agent:2");
+    });
+
+  it("of a global service names its nodes if all were down before", () => {
+    const sim = new Site();
+    sim.up(agent(1));
+    for (const node of "abc") sim.kill(node);
+    sim.run(60_000);
+    assert.match(sim.up(agent(2)).steps[0]!.note, /untried on \S*a \(down\), \S*b \(down\), /);
+  });
 
   it("says that it had no task to try, and takes place when a deployment starts the first", () => {
     const sim = new Site();

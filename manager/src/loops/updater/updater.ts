@@ -14,6 +14,7 @@ import {
   baselineTasks,
   hasMembers,
   isGlobal,
+  isPaused,
   isReplicated,
   isUpdating,
   isWanted,
@@ -48,7 +49,9 @@ const VISIBLE_MS = { least: 2_000, usual: 4_500 };
 /** Replaces tasks of older spec versions, a few slots at a time. Pauses or rolls back if new tasks fail. */
 export const updater: Loop = (view, changed, context) => {
   const serviceIds = servicesToReconcile(view, changed);
-  for (const service of view.services()) if (isUpdating(service)) serviceIds.add(service.id);
+  const isResumed = changed.nodes.values().some(({ before, after }) => isPaused(before) && !isPaused(after));
+  for (const service of view.services())
+    if (isUpdating(service) || (isResumed && isGlobal(service))) serviceIds.add(service.id);
   const actions: Action[] = [];
   let wakeAt = Number.POSITIVE_INFINITY;
   for (const id of serviceIds) {
@@ -76,9 +79,12 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const probation = probationOf(view, service);
   const settings = updateSettings(service, probation);
   const serving = probation && new Set(servingTasks(view, service));
-  const slots = [...slotsOf(view, service)].flatMap(
-    ([key, tasks]) => readSlot(view, { service, since, settings, serving }, key, tasks) ?? [],
-  );
+  // A paused node keeps its task of a global service: it would get no other.
+  const mustWait = (slot: SlotState) =>
+    typeof slot.key === "string" && isPaused(view.node(slot.key)) && needsUpdate(slot);
+  const slots = [...slotsOf(view, service)]
+    .flatMap(([key, tasks]) => readSlot(view, { service, since, settings, serving }, key, tasks) ?? [])
+    .filter((slot) => !mustWait(slot));
   if (!updating) {
     // The status is set first: tasks created later are recognized as part of the update by their time.
     return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start(service, context.now)] };

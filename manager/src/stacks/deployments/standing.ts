@@ -20,6 +20,7 @@ import {
   isDrained,
   isLive,
   isMisdirected,
+  isPaused,
   isPerNode,
   type StoreView,
   servingTasks,
@@ -141,6 +142,7 @@ export function servingNote(
   slots: Progress,
   deferred: number,
 ): string {
+  if (slots.wanted === 0) return "";
   const { steps, probationUntil } = round.deployment;
   const beside = startsBeside(probation) && slots.outdated.length > 0 ? " beside the old one" : "";
   const others = steps.filter(
@@ -153,15 +155,18 @@ export function servingNote(
   ].join("; ");
 }
 
-/** The nodes on which a global service gets its new version only when they are back. */
-function absentNodes(view: StoreView, service: Service): string[] {
+/** Names the nodes on which a global service gets its new version only later. */
+function untriedNote(view: StoreView, service: Service): string | undefined {
   const task = service.spec?.task;
-  if (!task || !isPerNode(service)) return [];
-  return view
+  if (!task || !isPerNode(service)) return undefined;
+  const names = view
     .nodes()
-    .filter((node) => isDown(node) && !hasLeft(node) && !isDrained(node) && fitsSpec(task, node))
-    .map(hostnameOf)
-    .sort();
+    .filter(
+      (node) =>
+        (isDown(node) || isPaused(node)) && !hasLeft(node) && !isDrained(node) && fitsSpec(task, node),
+    )
+    .map((node) => `${hostnameOf(node)} (${isDown(node) ? "down" : "paused"})`);
+  return names.length > 0 ? `the new version is untried on ${names.sort().join(", ")}` : undefined;
 }
 
 /** What a probation that has ended well could not show; empty if nothing. */
@@ -171,14 +176,12 @@ export function unprovenNote(
   { passed, visits, wasAsked, silentNodes, shared }: Probation,
   slots: Progress,
 ): string {
-  if (!passed && slots.wanted === 0) return "the new version is untried, as no task is to run";
+  const untried = untriedNote(view, service);
+  if (!passed && slots.wanted === 0) return untried ?? "the new version is untried, as no task is to run";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
-  const absent = absentNodes(view, service);
   return [
-    ...(absent.length > 0
-      ? [`the new version is untried on ${absent.join(", ")}, which ${absent.length > 1 ? "are" : "is"} down`]
-      : []),
+    ...(untried ? [untried] : []),
     ...(wasAsked && visits === 0
       ? [
           `only Creel's own request has tried the new version, as ${hasRoute ? "no visitor has come" : "Creel does not see what goes through a published port"}`,
