@@ -116,8 +116,21 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await read(), "old\nold");
     await ok("backup", "undo", "pair");
     assert.equal(await read(), "new\nnew");
-    await ok("backup", "restore", "--only", path("own"));
+    await ok("backup", "restore", "--only", `${path("own")}/`);
     assert.equal(await read(), "new\nold");
+  });
+
+  long("an undo changes no volume if what another has had is gone", async () => {
+    await service("left", ["--mount", "source=right,target=/right"]);
+    const write = (text: string) =>
+      ok("exec", "left", "sh", "-c", `echo ${text} | busybox tee /data/file /right/file`);
+    await write("old");
+    await ok("backup", "run", "left");
+    const [kept = ""] = /right\.replaced-[\d-]+/.exec(await ok("backup", "restore", "left")) ?? [];
+    await write("new");
+    await ok("volume", "rm", kept);
+    assert.match(await fails("backup", "undo", "left"), /right\.replaced-\S+ was removed/);
+    for (const volume of ["left", "right"]) assert.equal(readFileSync(fileOf(volume), "utf8"), "new\n");
   });
 
   long("what a repeated restore has replaced the first time can be brought back", async () => {

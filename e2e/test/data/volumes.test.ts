@@ -194,6 +194,15 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     assert.equal(readFileSync(join(dataOf("node2", "again"), "read"), "utf8"), "of dumped\n");
   });
 
+  it("undo does not give a service an older copy that a restore has found on another node", async () => {
+    await service("roams", ["roams"]);
+    await ok("backup", "run", "roams");
+    await ok("backup", "restore", "roams", "--node", "node2");
+    const said = await ok("backup", "restore", "roams", "--node", "node1");
+    assert.match(said, /creel backup undo roams\.replaced-\S+ brings that back/);
+    await fails(/the former data is on node2; .*undo roams\.replaced-/, "backup", "undo", "roams");
+  });
+
   it("the backups of a global service's volumes name their nodes", async () => {
     const each = ["--name", "each", "--mode", "global", "--mount", "source=each,target=/data"];
     await ok("service", "create", "-q", ...each, "busybox", "sh", "-c", `echo a > /data/file; ${stopping}`);

@@ -21,16 +21,23 @@ export function undoOf(view: StoreView, name: string): Operation {
     restores.findLast(({ volumes }) => volumes.some(({ kept }) => kept === name));
   if (!last) throw refusal(`there is no restore of ${holdingText(name)} to undo`);
   if (takenIn(restores).has(name)) throw refusal(`${holdingText(name)} has been brought back already`);
-  const { toNodeId, fromNodeId } = last;
+  const { toNodeId } = last;
   const kept = last.volumes.filter((volume) => volume.kept !== "");
-  if (kept.length === 0) {
-    const other = fromNodeId !== toNodeId && view.node(fromNodeId) && nodeName(view, fromNodeId);
+  const [node, left] = [nodeName(view, toNodeId), nodeLeftBy(view, last)];
+  const restore = `the last restore of ${holdingText(name)}`;
+  const former = left ? `: the former data is on ${left}` : "";
+  if (!kept[0]) throw refusal(`${restore} has replaced nothing on ${node}${former}`);
+  if (left && concerns(last, name))
     throw refusal(
-      `the last restore of ${holdingText(name)} has replaced nothing on ${nodeName(view, toNodeId)}${other ? `: the former data is on ${other}` : ""}`,
+      `${restore} has replaced only an older copy on ${node}${former}; for that copy, run creel backup undo ${kept[0].kept}`,
     );
-  }
   const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
   return Operation.fromPartial({ kind: "restore", volumes, fromNodeId: toNodeId, toNodeId });
+}
+
+/** The name of the node that had the data before a restore on another one, if it is still in the cluster. */
+export function nodeLeftBy(view: StoreView, { fromNodeId, toNodeId }: Operation): string | undefined {
+  return fromNodeId !== toNodeId && view.node(fromNodeId) ? nodeName(view, fromNodeId) : undefined;
 }
 
 /** Where the restore before the one that `undo` undoes has kept the volume's data, unless that has been brought back. */

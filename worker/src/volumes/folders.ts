@@ -29,6 +29,11 @@ export function stageOf({ operationId }: StepContext, name: string): string {
   return beside(resolved(name), `creel-scratch-${operationId}`);
 }
 
+/** Whether the operation has written its plan for this folder, which it then follows to the end. */
+export function hasBegunExchange(context: StepContext, name: string): boolean {
+  return fs.existsSync(join(stageOf(context, name), "plan"));
+}
+
 /** Gives a folder the staged content, or that of `taken`. Returns where its former content is, if it had any. */
 export async function installFolder(
   context: StepContext,
@@ -38,7 +43,7 @@ export async function installFolder(
 ): Promise<string> {
   const [path, stage] = [resolved(name), stageOf(context, name)];
   const [from, kept] = [taken ?? join(stage, DATA), beside(path, suffix)];
-  if (!fs.existsSync(join(stage, "plan"))) {
+  if (!hasBegunExchange(context, name)) {
     if (!fs.existsSync(from)) throw failure(`${from} was removed from ${hostname()}`);
     await requireUnused(context, { name, mountpoint: path });
     context.signal.throwIfAborted();
@@ -52,7 +57,7 @@ export async function installFolder(
 /** Completes an exchange that has begun, and removes the stage. */
 export async function tidyFolder(context: StepContext, name: string): Promise<void> {
   const stage = stageOf(context, name);
-  if (fs.existsSync(join(stage, "plan"))) exchange(resolved(name), stage);
+  if (hasBegunExchange(context, name)) exchange(resolved(name), stage);
   await removeTree(stage);
 }
 

@@ -8,7 +8,7 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, REPLACED_LABEL, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { removeRestoreContainer } from "./dump.ts";
 import { failure, type StepContext, type VolumeEnvironment } from "./environment.ts";
-import { installFolder, resolved, tidyFolder } from "./folders.ts";
+import { hasBegunExchange, installFolder, resolved, tidyFolder } from "./folders.ts";
 import { mountPointsIn, mountPointWithin } from "./mount-points.ts";
 import { changedAfter, outputOf } from "./programs.ts";
 import {
@@ -60,14 +60,16 @@ export async function requireExchangeable(context: StepContext, name: string): P
 export async function install(context: StepContext, request: Install): Promise<Partial<StepResult>> {
   const numbers: Record<string, number> = {};
   const kept: Record<string, string> = {};
+  const takenBy = (name: string) => (Object.hasOwn(request.take, name) ? request.take[name] : undefined);
   // before any is changed, so that they stay of one moment
   for (const name of request.volumes) {
+    await requireTaken(context, name, request.suffix, takenBy(name));
     await requireExchangeable(context, name);
     const place = isFolder(name) ? { name, mountpoint: name } : await findVolume(context, name);
     if (place && request.volumes.length > 1) await requireUnused(context, place);
   }
   for (const name of request.volumes) {
-    const taken = Object.hasOwn(request.take, name) ? request.take[name] : undefined;
+    const taken = takenBy(name);
     // by it, tidy finds the folder
     if (isFolder(name)) await scratchFor(context, name, {});
     const where = isFolder(name)
@@ -80,6 +82,22 @@ export async function install(context: StepContext, request: Install): Promise<P
   return { numbers, kept, message: Object.values(kept).join(", ") };
 }
 
+const keptNameOf = (name: string, suffix: string): string => `${name.slice(0, 200)}.${suffix}`;
+
+/** Throws if what an undo brings back is gone, unless an earlier attempt has taken it. */
+async function requireTaken(
+  context: StepContext,
+  name: string,
+  suffix: string,
+  taken: string | undefined,
+): Promise<void> {
+  if (taken === undefined) return;
+  const isThere = isFolder(name)
+    ? existsSync(taken) || hasBegunExchange(context, name)
+    : (await findVolume(context, taken)) || (await findVolume(context, keptNameOf(name, suffix)));
+  if (!isThere) throw failure(`${isFolder(name) ? "" : "volume "}${taken} was removed from ${hostname()}`);
+}
+
 /** Returns the volume with its former content, if it had any. */
 async function installVolume(
   context: StepContext,
@@ -87,7 +105,7 @@ async function installVolume(
   request: Install,
   taken: string | undefined,
 ): Promise<string> {
-  const keptName = `${name.slice(0, 200)}.${request.suffix}`;
+  const keptName = keptNameOf(name, request.suffix);
   const scratch = await findVolume(context, taken ?? scratchName(context, name));
   const isDone = taken !== undefined && !scratch && (await findVolume(context, keptName));
   if (isDone) return keptName;

@@ -5,6 +5,7 @@ import type { Context } from "../../context.ts";
 import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
+import { dataNames } from "./names.ts";
 
 const spanText = ({ From, Until }: NonNullable<BackupSnapshot["Span"]>): string =>
   `from ${From.slice(0, 19)}Z to ${Until.slice(0, 19)}Z`;
@@ -28,7 +29,7 @@ const view = (o: ListOptions): ListView<BackupSnapshot> => ({
 
 /** `creel backup ls` */
 export function ls(command: Command, bind: Bind): void {
-  listOptions(command.argument("[volume...]")).action(
+  listOptions(command.argument("[volume...]", "or paths of folders", dataNames)).action(
     bind(async ({ client, print }: Context, names: string[], o: ListOptions) => {
       const all = await client.call("GET /creel/backups/snapshots");
       const shown = all.filter(({ Volume }) => names.length === 0 || names.includes(Volume));
@@ -95,5 +96,6 @@ function withNames(command: Command): Command {
   return followOptions(command).argument(
     "[volume...]",
     "or paths of folders (default: those of all services, and the cluster's state)",
+    dataNames,
   );
 }

@@ -7,6 +7,7 @@ import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
+import { dataName } from "./names.ts";
 
 interface Options extends FollowOptions {
   snapshot?: string;
@@ -21,7 +22,7 @@ interface Options extends FollowOptions {
 /** `creel backup restore` */
 export function restore(command: Command, bind: Bind): void {
   followOptions(command)
-    .argument("[volume]", "or the path of a folder")
+    .argument("[volume]", "or the path of a folder", dataName)
     .option("--snapshot <id>", "a backup of creel backup ls (default: the last)")
     .option(
       "--time <time>",
@@ -59,6 +60,7 @@ export function undo(command: Command, bind: Bind): void {
     .argument(
       "<volume>",
       "or the path of a folder; for an earlier restore, where that has kept the replaced data",
+      dataName,
     )
     .action(
       bind(async (context: Context, Volume: string, o: FollowOptions) =>

@@ -10,7 +10,7 @@ import { holdingText } from "../holding.ts";
 import { holdingsNamed, recordedHoldings } from "../inventory.ts";
 import { mountsOf, restorerOf } from "../labels.ts";
 import { snapshotText } from "../recovery.ts";
-import { keptEarlier } from "../undo.ts";
+import { keptEarlier, nodeLeftBy } from "../undo.ts";
 import type { Work } from "./work.ts";
 
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
@@ -120,7 +120,9 @@ export async function release(work: Work): Promise<void> {
   const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);
   const cleanupProblem = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
   const notes = kept ? [`what it has replaced is in ${holdingText(kept)} of ${to}`] : [];
-  if (kept && kind === "restore") notes.push(`creel backup undo ${volumes[0]!.name} brings that back`);
+  const left = nodeLeftBy(work.view, work.operation);
+  const undone = kind === "restore" && volumes.find((each) => each.kept !== "");
+  if (undone) notes.push(`creel backup undo ${left ? undone.kept : undone.name} brings that back`);
   const earlier = keptEarlier(work.view, work.operation);
   if (earlier) notes.push(`to undo the restore before that too, run creel backup undo ${earlier}`);
   if (kind === "move") {
@@ -128,7 +130,7 @@ export async function release(work: Work): Promise<void> {
       ? await problemOf(work.persist(() => work.step(fromNodeId, { $case: "release", value: { volumes } })))
       : "the new one is not sure to be there";
     if (problem) notes.push(`${from} keeps its old copy (${problem})`);
-  } else if (fromNodeId !== "" && fromNodeId !== toNodeId && work.view.node(fromNodeId)) {
+  } else if (left) {
     notes.push(`${from} keeps its volume, which no service uses any more`);
   }
   const done =
