@@ -133,6 +133,19 @@ describe("a search of the nodes' logs", () => {
     );
   });
 
+  it("gets all lines since it began to follow from a node that was away then", async () => {
+    const asked: SearchLogsRequest[] = [];
+    const late: Answer = async function* (request) {
+      if (asked.push(request) === 1) throw new Error("refused");
+      yield* [FOUND, END];
+    };
+    await search({ a: late }, { follow: true, tail: 1 });
+    assert.deepEqual(
+      asked.map(({ sinceNanos, untilNanos, tail }) => `${sinceNanos} ${untilNanos} ${tail}`),
+      ["0 0 1", "0 1000000000 1", "1000000001 0 undefined"],
+    );
+  });
+
   it("names a node once that stays away while it is followed", async () => {
     let calls = 0;
     const leaving: Answer = async function* () {

@@ -1,7 +1,7 @@
 import { type Clock, CreelError, messageOf, sleep } from "@creel/shared";
 import { LogRecord, type SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { LogEntryReader, nanosOf } from "./entries.ts";
-import { after, type LogLine, taskDetails } from "./lines.ts";
+import { after, type LogLine, taskDetails, timeAt } from "./lines.ts";
 import type { LogSource } from "./merge.ts";
 
 /** How long to wait before a node whose logs are followed is asked again, in milliseconds. */
@@ -51,13 +51,15 @@ export class NodeSearch {
     const { clock, request, source, signal, over } = this.#options;
     const interrupted = AbortSignal.any([signal, over]);
     const until = request.untilNanos === "0" ? Infinity : Number(request.untilNanos) / 1e6;
+    const began = timeAt(clock.now());
     source.catchUp(true);
     for (let isFirst = true; !signal.aborted; isFirst = false) {
       // after the end, one more request gets the last lines
       const follow = request.follow && !over.aborted && clock.now() <= until;
-      const resumed = this.#reached !== "" && { sinceNanos: this.#since(), tail: undefined };
       const stop = follow ? interrupted : signal;
       try {
+        if (!isFirst && this.#reached === "" && request.tail !== undefined) await this.#readTail(began, stop);
+        const resumed = this.#reached !== "" && { sinceNanos: this.#since(), tail: undefined };
         await this.#read({ ...request, ...resumed, follow }, isFirst, stop);
         break;
       } catch (error) {
@@ -73,6 +75,13 @@ export class NodeSearch {
     }
     this.#answer.resolve({ found: 0 });
     source.end();
+  }
+
+  /** For a node that was away at the beginning: what it has written since is not part of the tail. */
+  async #readTail(began: string, signal: AbortSignal): Promise<void> {
+    const untilNanos = String(nanosOf(began));
+    await this.#read({ ...this.#options.request, follow: false, untilNanos }, false, signal);
+    this.#reached = began;
   }
 
   #noteMissing(error: unknown): void {

@@ -160,6 +160,7 @@ secrets: {unset: {environment: UNSET}}`,
     }
     assert.match(await stack.ok("stack", "ps", "-p", "single"), /single_web\.2/);
     assert.match(await stack.ok("stack", "services", "--project", "single"), /single_web/);
+    assert.match((await stack.run(["stack", "ps", "web"])).stderr, /Nothing found in stack: web/);
     assert.match((await stack.run(["stack", "ps", "-p", "single", "other"])).stderr, /single or other/);
     const web = await running("single_web");
     await stack.ok("stack", "restart", "-q", "db");

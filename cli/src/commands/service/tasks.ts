@@ -23,12 +23,12 @@ export function taskListOptions(command: Command): Command {
 
 type Row = Task & { name: string; shown: string; node: string };
 
-/** Prints tasks as `docker service ps` does: by slot, the newest first, older ones below with ` \_ `. */
+/** Prints tasks as `docker service ps` does: by slot, the newest first, older ones below with ` \_ `. Returns their number. */
 export async function printTasks(
   { client, print }: Context,
   apiFilters: Record<string, string[]>,
   o: TaskListOptions,
-): Promise<void> {
+): Promise<number> {
   const [tasks, services, nodes] = await Promise.all([
     client.call("GET /tasks", { query: filterQuery(o.filter, apiFilters) }),
     o.resolve ? client.call("GET /services") : [],
@@ -53,6 +53,7 @@ export async function printTasks(
     });
   }
   for (const line of await formatList(rows, view(o), o)) print(line);
+  return rows.length;
 }
 
 function view(o: ListOptions): ListView<Row> {

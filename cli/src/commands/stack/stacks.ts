@@ -87,8 +87,9 @@ export function services(command: Command, bind: Bind): void {
 export function ps(command: Command, bind: Bind): void {
   taskListOptions(stackChoice(command)).action(
     bind(async (context: Context, stack: string | undefined, o: TaskListOptions & StackChoice) => {
-      const filter = inStack(await chosenStack(context, stack, o), o.filter);
-      await printTasks(context, {}, { ...o, filter });
+      const name = await chosenStack(context, stack, o);
+      const count = await printTasks(context, {}, { ...o, filter: inStack(name, o.filter) });
+      if (count === 0) context.warn(`Nothing found in stack: ${name}`);
     }),
   );
   examples(command, "creel stack ps", "creel stack ps --filter desired-state=running shop");
