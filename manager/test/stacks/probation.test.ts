@@ -123,6 +123,18 @@ describe("a probation", () => {
     assert.match(sim.up(agent(2)).steps[0]!.note, /untried on \S*a \(down\), \S*b \(down\), /);
   });
 
+  it("says that it had no task to try if the old ones take longer to stop", () => {
+    const sim = new Site();
+    sim.up([web(1)]);
+    const old = sim.tasks("web").map(({ id }) => id);
+    for (const id of old) sim.stalled.add(id);
+    sim.start([web(2, replicas(0))]);
+    sim.run(30_000);
+    for (const id of old) sim.stalled.delete(id);
+    sim.finish();
+    assert.match(sim.last.steps[0]!.note, /untried/);
+  });
+
   it("says that it had no task to try, and takes place when a deployment starts the first", () => {
     const sim = new Site();
     assert.match(sim.up([web(1, replicas(0))]).steps[0]!.note, /untried/);

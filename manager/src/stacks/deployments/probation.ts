@@ -73,7 +73,8 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
   });
 }
 
-const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
+/** Whether the service is scaled to nothing. */
+export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
   mode?.$case === "replicated" && mode.value.replicas === 0;
 
 /** Puts a service on probation that gets its first tasks. */

@@ -28,7 +28,7 @@ import {
   type TaskRecord,
 } from "../../store/mod.ts";
 import { checksOfService } from "../probation/judgement.ts";
-import { changesChecks, durationOf } from "./probation.ts";
+import { changesChecks, durationOf, hasNoReplicas } from "./probation.ts";
 import type { Round } from "./round.ts";
 
 /** After so long out of reach, a service gives way to the next deployment. */
@@ -177,7 +177,8 @@ export function unprovenNote(
   slots: Progress,
 ): string {
   const untried = untriedNote(view, service);
-  if (!passed && slots.wanted === 0) return untried ?? "the new version is untried, as no task is to run";
+  if (slots.wanted === 0 && (!passed || hasNoReplicas(service.spec)))
+    return untried ?? "the new version is untried, as no task is to run";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
   return [
