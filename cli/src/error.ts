@@ -27,6 +27,10 @@ const NODES_FILE_ERROR = /^E[A-Z]+: ([^,]+), \w+ '([^']*)'$/;
 /** The text that is printed for an error: it shows whether the daemon or this program reports it. */
 export function errorText(error: unknown): string {
   const daemon = error instanceof DaemonError && error.status > 0;
+  const { code } = error as NodeJS.ErrnoException;
+  // all that Node says of a response that is cut off
+  if (code === "ECONNRESET" && (error as Error).message === "aborted")
+    return "creel: the connection to the node was lost: the output is incomplete";
   // One error, and those of older daemons, have this prefix for the sake of Docker's clients.
   const message = (error as Error).message
     .replace(/rpc error: code = \w+ desc = /, "")

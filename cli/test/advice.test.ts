@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { globSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { createServer, get } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { CreelError } from "@creel/shared/errors";
 import type { Command } from "commander";
@@ -100,5 +103,17 @@ describe("commands that messages advise", () => {
   it("name a file that cannot be read before the cause", async () => {
     const error = await readFile("/no/such.context").catch((error) => error);
     assert.equal(errorText(error), "creel: /no/such.context: no such file or directory");
+  });
+
+  it("says that an answer was cut off", async () => {
+    const server = createServer((_, response) => response.write("half", () => response.destroy()));
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const [response] = await once(
+      get({ host: "127.0.0.1", port: (server.address() as AddressInfo).port }),
+      "response",
+    );
+    const [error] = await once(response.resume(), "error");
+    server.close();
+    assert.match(errorText(error), /^creel: the connection to the node was lost: the output is incomplete$/);
   });
 });
