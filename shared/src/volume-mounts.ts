@@ -31,6 +31,9 @@ export const ANONYMOUS_LABEL = "creel.anonymous";
 /** The label with the name of the volume whose former content a volume has. */
 export const REPLACED_LABEL = "creel.replaced";
 
+/** A restore can be undone for so long. */
+export const UNDO_MS = 30 * 24 * 3_600_000;
+
 /** Whether the name of something that is backed up is that of a folder or file on a node: its path, which no volume can have. */
 export function isFolder(name: string): boolean {
   return name.startsWith("/");

@@ -3,6 +3,7 @@ import { AdoptSchema, type Volume as DockerVolume, VolumeCreateSchema } from "@c
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { REPLACED_LABEL, UNDO_MS } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, text } from "../http/query.ts";
@@ -22,7 +23,9 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
     const all = (await containers.list({ all: true, labels: {} })).containers;
     // asked each time, as a prune can take minutes
     const isNeeded = ({ name }: Volume) => context.cluster.needs().volumes.some((each) => each.name === name);
-    return (volume: Volume) => isNeeded(volume) || refCountOf(volume, all) > 0;
+    const isKeptForUndo = ({ labels, createdNanos }: Volume) =>
+      Object.hasOwn(labels, REPLACED_LABEL) && Number(createdNanos) / 1e6 + UNDO_MS > context.clock.now();
+    return (volume: Volume) => isNeeded(volume) || isKeptForUndo(volume) || refCountOf(volume, all) > 0;
   };
 
   rest.add("GET /volumes", "read:volume", async (request) => {

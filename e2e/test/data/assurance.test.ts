@@ -114,9 +114,10 @@ describe("backups that succeed can be relied on", function () {
       /^Restoring pair and \S+own from backup \w{8} of \S+, made on node1 by this cluster/,
     );
     assert.equal(await read(), "old\nold");
+    await ok("volume", "prune", "-af");
     await ok("backup", "undo", "pair");
     assert.equal(await read(), "new\nnew");
-    await ok("backup", "restore", "--only", `${path("own")}/`);
+    assert.match(await ok("backup", "restore", "--only", `${path("own")}/`), /not restored: pair/);
     assert.equal(await read(), "new\nold");
   });
 

@@ -9,6 +9,7 @@ import { nodeName } from "../../task-texts.ts";
 import { holdingText } from "../holding.ts";
 import { holdingsNamed, recordedHoldings } from "../inventory.ts";
 import { mountsOf, restorerOf } from "../labels.ts";
+import { momentsOf } from "../moments.ts";
 import { snapshotText } from "../recovery.ts";
 import { keptEarlier, nodeLeftBy } from "../undo.ts";
 import type { Work } from "./work.ts";
@@ -113,6 +114,17 @@ export async function install(work: Work): Promise<Partial<Operation>> {
   };
 }
 
+/** The other volumes and folders of the same tasks, which are no longer of one moment with those of a restore. */
+function leftOut(view: StoreView, operation: Operation): string[] {
+  const restored = operation.volumes
+    .flatMap(({ name }) => holdingsNamed(view, name))
+    .filter(({ nodeId }) => nodeId === operation.toNodeId);
+  return momentsOf(view, restored)
+    .flat()
+    .map(({ name }) => name)
+    .filter((name) => !concerns(operation, name));
+}
+
 /** The data is in use at its new place, so nothing here is a failure. */
 export async function release(work: Work): Promise<void> {
   const { kind, fromNodeId, toNodeId, volumes, snapshot, kept } = work.operation;
@@ -123,6 +135,8 @@ export async function release(work: Work): Promise<void> {
   const left = nodeLeftBy(work.view, work.operation);
   const undone = kind === "restore" && volumes.find((each) => each.kept !== "");
   if (undone) notes.push(`creel backup undo ${left ? undone.kept : undone.name} brings that back`);
+  const others = snapshot ? leftOut(work.view, work.operation) : [];
+  if (others.length > 0) notes.push(`its tasks also write to what was not restored: ${others.join(", ")}`);
   const earlier = keptEarlier(work.view, work.operation);
   if (earlier) notes.push(`to undo the restore before that too, run creel backup undo ${earlier}`);
   if (kind === "move") {

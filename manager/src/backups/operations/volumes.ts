@@ -3,6 +3,7 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
 import type { NodeConnector } from "@creel/shared/tls";
+import { UNDO_MS } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { concerns, isActive, operationsIn, replacesData } from "../../locations/mod.ts";
 import { type ChangeSet, changesOf, isReady } from "../../store/mod.ts";
@@ -22,8 +23,6 @@ const MAX_REPLACEMENTS = 4;
 /** Operations that have ended are kept for an hour, and the last ones for longer. */
 const KEPT_MS = 3_600_000;
 const KEPT_OPERATIONS = 100;
-/** A restore can be undone for so long. */
-const UNDO_MS = 30 * 24 * 3_600_000;
 const RETRY_MS = 10_000;
 /** For the folders of new tasks, whose services may have schedules of their own. */
 const LOOK_MS = 5 * 60_000;
