@@ -175,7 +175,8 @@ export function runClient(lab: Lab, node: string, client: keyof typeof CLIENTS, 
     // its container that removes others comes from Docker Hub
     "TESTCONTAINERS_RYUK_DISABLED=true",
   ];
-  return lab.exec(node, ["env", ...env, ...CLIENTS[client](), ...args]);
+  // mocha's limit cannot end a call that blocks this process
+  return lab.exec(node, ["timeout", "500", "env", ...env, ...CLIENTS[client](), ...args]);
 }
 
 /** Runs a program of e2e/clients, by its extension, and returns what it prints, which is JSON. */

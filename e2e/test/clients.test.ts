@@ -122,7 +122,12 @@ describe("Docker's other clients", function () {
       }),
     );
     write("source", "");
-    assert.match(ok("devcontainer", "up", "--workspace-folder", folder), /"outcome":"success"/);
+    // It starts `docker events` and `docker run` at once, and waits for ever if the first is slower (devcontainers/cli#1269).
+    const wrapper = join(fixture.lab.dir, "docker-with-past-events");
+    const script = '#!/bin/sh\n[ "$1" != events ] || set -- "$@" --since 1m\nexec docker "$@"\n';
+    writeFileSync(wrapper, script, { mode: 0o755 });
+    const up = ok("devcontainer", "up", "--docker-path", wrapper, "--workspace-folder", folder);
+    assert.match(up, /"outcome":"success"/);
     const command = "cat /greeting /tmp/created; echo $SETTING; ls";
     const output = ok("devcontainer", "exec", "--workspace-folder", folder, "sh", "-c", command);
     assert.equal(output.trim(), "built\ncreated\nset\nsource");
