@@ -132,7 +132,7 @@ describe("logs that outlast their tasks", function () {
     const texts = async (cli: Cli, ...args: string[]) => (await cli.ok(...args)).replace(/ +\|/g, "");
     assert.equal(await texts(ci, ...stackLogs), "web.1 first\ndb.1 second\nweb.1 third");
     assert.equal(await texts(ci, ...stackLogs, "--grep", "s", "db", "web.1"), "web.1 first\ndb.1 second");
-    assert.equal(await ci.ok(...stackLogs, "web.2"), "");
+    assert.match((await ci.fails(...stackLogs, "web.2")).stderr, /has no task 2/);
     assert.match((await ci.fails(...stackLogs, "web", "bd")).stderr, /has no service bd/);
     assert.equal(await ci.ok("service", "logs", "--raw", "shop_web"), "first\nthird");
     assert.equal(await viewer.ok("service", "logs", "--raw", "shop_web"), "of an admin\nfirst\nthird");
