@@ -14,6 +14,7 @@ const REPLICAS = 4 * NODES;
 const LOST = Math.ceil(NODES / 10);
 const PORT = 8080;
 const LIMIT_MS = 300_000;
+const CALM_LIMIT_MS = 90_000;
 const POLL_MS = 1_000;
 
 interface ClusterStatus {
@@ -79,6 +80,9 @@ if (process.env.CREEL_TEST_LONG !== undefined)
 
     it(`replaces the tasks of ${LOST} lost nodes, and says that exactly these are down`, async () => {
       const { lab } = fixture;
+      // the nodes share a few cores: in the update, their tries of each other can time out, which is a warning for another 30 s
+      const isWell = async () => (await status()).Problems.length === 0;
+      note(`well after ${seconds(await timed(() => until("no problems", isWell, CALM_LIMIT_MS, POLL_MS)))}`);
       const lost = lab.nodes.slice(-LOST).map(({ name }) => name);
       const nodes = await nodesBy(lab, "node1");
       const lostIds = lost.map((name) => nodes.get(name)?.ID);
@@ -94,6 +98,7 @@ if (process.env.CREEL_TEST_LONG !== undefined)
       assert.deepEqual(
         problems.map(({ Kind, Subject }) => `${Kind} ${Subject.Name}`).sort(),
         lost.map((name) => `node-down ${name}`).sort(),
+        JSON.stringify(Problems, undefined, 2),
       );
       await creel(lab).fails("status");
       for (const { address } of lab.nodes.slice(0, -LOST)) await requestWhoami(address, PORT, 20_000);
