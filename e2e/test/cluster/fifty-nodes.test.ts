@@ -80,7 +80,7 @@ if (process.env.CREEL_TEST_LONG !== undefined)
 
     it(`replaces the tasks of ${LOST} lost nodes, and says that exactly these are down`, async () => {
       const { lab } = fixture;
-      // the nodes share a few cores: in the update, their tries of each other can time out, which is a warning for another 30 s
+      // the nodes share a few cores, so their probes of each other can time out in the update; the warning then stays for 30 s
       const isWell = async () => (await status()).Problems.length === 0;
       note(`well after ${seconds(await timed(() => until("no problems", isWell, CALM_LIMIT_MS, POLL_MS)))}`);
       const lost = lab.nodes.slice(-LOST).map(({ name }) => name);
