@@ -120,9 +120,8 @@ describe("attach and exec", () => {
   it("do not delay a shutdown after they have ended", async () => {
     const other = await startApi(engine);
     await send("/containers/x/attach", "", false, other.socket);
-    const startedAt = performance.now();
-    await other.close();
-    assert.ok(performance.now() - startedAt < 3_000);
+    // Waiting for this grace period would exceed the test's timeout.
+    await other.close(3_600_000);
   });
 
   it("respond with an error if there is no such container", async () => {

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { ContextStore } from "../src/config/contexts.ts";
 import { Client } from "../src/rest/client.ts";
 import { resolveHost } from "../src/rest/host.ts";
+import { NO_DAEMON } from "./no-daemon.ts";
 
 describe("the client's GET", () => {
   const dir = mkdtempSync(join(tmpdir(), "creel-cli-"));
@@ -36,7 +37,10 @@ describe("the client's GET", () => {
   });
   it("fails if the response is incomplete or missing", async () => {
     await assert.rejects(get("HTTP/1.1 200 OK\r\n\r\n[1"), /JSON/);
-    await assert.rejects(get(""), /^Error: cannot connect to the daemon at unix:.*: is creeld running\?$/);
+    await assert.rejects(
+      get(""),
+      new RegExp(`^Error: cannot connect to the daemon at unix:.*: ${NO_DAEMON}$`),
+    );
   });
   it("says how to get a context if there is none, unless the machine is a node", async () => {
     const nowhere = join(dir, "nowhere");
@@ -52,8 +56,11 @@ describe("the client's GET", () => {
     const advice = /no cluster is selected.*\n +creel cluster create .*\n +creel context import /;
     await assert.rejects(ask(nowhere), advice);
     await assert.rejects(ask(mkdtempSync(join(dir, "empty-"))), advice);
-    await assert.rejects(ask(dir), /is creeld running\?$/);
-    await assert.rejects(ask(nowhere, nowhere, { CREEL_HOST: `unix://${nowhere}` }), /is creeld running\?$/);
+    await assert.rejects(ask(dir), new RegExp(`${NO_DAEMON}$`));
+    await assert.rejects(
+      ask(nowhere, nowhere, { CREEL_HOST: `unix://${nowhere}` }),
+      new RegExp(`${NO_DAEMON}$`),
+    );
 
     answer = 'HTTP/1.1 404 Not Found\r\n\r\n{"message":"page not found"}';
     await assert.rejects(ask(nowhere, socketPath), { status: 404, message: advice });

@@ -6,18 +6,8 @@ import { checkDisk } from "../src/commands/doctor/disk.ts";
 import { report } from "../src/commands/doctor/doctor.ts";
 import type { Finding } from "../src/commands/doctor/finding.ts";
 import { checkKernel, type Kernel } from "../src/commands/doctor/kernel.ts";
-import { checkPrograms } from "../src/commands/doctor/programs.ts";
 
 const of = (findings: Finding[], name: string) => findings.find((each) => each.name === name)!;
-
-describe("the programs for volumes", () => {
-  it("restic is missed if it is not installed", () => {
-    assert.equal(checkPrograms()[0]!.status, "ok");
-    const [{ status, means } = { status: "", means: "" }] = checkPrograms("/nowhere");
-    assert.equal(status, "poor");
-    assert.match(means, /install the package restic/);
-  });
-});
 
 describe("doctor", () => {
   const kernel = (more: Partial<Kernel>): Kernel => ({

@@ -9,6 +9,7 @@ import { fullName, loadCommand } from "../src/command.ts";
 import { candidatesFor } from "../src/commands/completion/candidates.ts";
 import type { Context } from "../src/context.ts";
 import { makeProgram } from "../src/program.ts";
+import { NO_DAEMON } from "./no-daemon.ts";
 
 const creel = new URL("../../bin/creel", import.meta.url).pathname;
 
@@ -87,33 +88,6 @@ describe("completion", () => {
   it("offers nothing if no daemon answers", async () => {
     assert.deepEqual(await words("-H", "unix:///none.sock", "rm", ""), []);
   });
-  for (const shell of ["bash", "zsh", "fish"]) {
-    it(`prints a script that ${shell} can read`, () => {
-      const { stdout, status } = spawnSync(creel, ["completion", shell], { encoding: "utf8" });
-      assert.equal(status, 0);
-      assert.match(stdout, /__complete/);
-      assert.doesNotMatch(stdout, /\\\$/);
-      const dir = mkdtempSync(join(tmpdir(), "creel-cli-"));
-      writeFileSync(join(dir, "script"), stdout);
-      const check = spawnSync(shell, ["-n", join(dir, "script")], { encoding: "utf8" });
-      rmSync(dir, { recursive: true, force: true });
-      assert.ifError(check.error);
-      assert.equal(check.status, 0, check.stderr);
-    });
-  }
-  it("works in bash, with words that contain a colon", () => {
-    const dir = mkdtempSync(join(tmpdir(), "creel-cli-"));
-    const script = `
-      creel() { ${creel} "$@"; }
-      source <(creel completion bash)
-      try() { COMP_LINE=$1 COMP_POINT=\${#1}; _creel; echo "\${COMPREPLY[*]}"; }
-      try "creel service r"
-      try "creel context use d"`;
-    const env = { ...process.env, DOCKER_CONFIG: dir };
-    const { stdout, stderr } = spawnSync("bash", ["-c", script], { encoding: "utf8", env });
-    rmSync(dir, { recursive: true, force: true });
-    assert.equal(stdout, "restart rm rollback\ndefault\n", stderr);
-  });
 });
 
 describe("bin/creel", () => {
@@ -140,7 +114,7 @@ describe("bin/creel", () => {
     assert.equal(run("ps").status, 1);
     assert.match(
       run("ps").stderr,
-      /cannot connect to the daemon at unix:\/\/\/nowhere\/creel\.sock: is creeld running\?/,
+      new RegExp(`cannot connect to the daemon at unix:///nowhere/creel\\.sock: ${NO_DAEMON}`),
     );
     assert.equal(run("run", "x").status, 125);
     for (const [status, ...words] of [

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { request } from "node:https";
+import { Agent, request } from "node:https";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { type ApiContext, createApi, type RestRoute } from "@creel/api";
 import { type NewCluster, newCluster, withoutUser, withUser } from "@creel/manager";
@@ -14,7 +14,7 @@ import { UserListener } from "../src/users/listener.ts";
 const tools = { clock: systemClock, random: systemRandom };
 const PASSED = "has passed the check of roles";
 const DAY_MS = 24 * 60 * 60_000;
-type Tls = { cert?: string; key?: string };
+type Tls = { cert?: string; key?: string; agent?: Agent };
 
 /** Has every property, and every function returns another such. No handler gets to use it. */
 const anything = (): never =>
@@ -63,7 +63,7 @@ describe("the managers' port for users", () => {
   }
 
   function call(tls: Tls, { method, path, protocol }: Pick<RestRoute, "method" | "path" | "protocol">) {
-    const options = { host: "127.0.0.1", port, ca: directory!.caCertificate, ...tls, agent: false, method };
+    const options = { host: "127.0.0.1", port, ca: directory!.caCertificate, agent: false, ...tls, method };
     const headers = protocol && { connection: "Upgrade", upgrade: protocol };
     return new Promise<{ status: number; text: string }>((resolve, reject) => {
       const sent = request({ ...options, path: path.replace(/[:*]\w+/g, "x"), headers }, (response) => {
@@ -107,9 +107,10 @@ describe("the managers' port for users", () => {
   for (const [role, needs] of Object.entries(NEEDS))
     it(`lets the role ${role} through to the routes that need ${needs.join(" or ")}, and to no others`, async () => {
       assert.ok(routes.length > 100);
+      const agent = new Agent({ keepAlive: true });
       for (const route of everyRequest()) {
         reached.length = 0;
-        const { status } = await call(clients[role]!, route);
+        const { status } = await call({ ...clients[role], agent }, route);
         assert.deepEqual(
           [status, reached],
           needs.includes(route.needs) ? [409, [route.key]] : [403, []],

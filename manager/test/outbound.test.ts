@@ -41,7 +41,12 @@ describe("a manager's connections to the Internet", () => {
     try {
       assert.equal(await send("http://hooks.invalid/secret"), "");
       assert.match(await send("https://hooks.invalid/secret"), /^(?!.*secret).*403/);
-      const request = { url: "https://acme.invalid/", method: "GET", headers: {}, timeoutMs: 5000 } as const;
+      const request = {
+        url: "https://acme.invalid/",
+        method: "GET",
+        headers: {},
+        timeoutMs: 60_000,
+      } as const;
       await assert.rejects(systemWeb(proxies).request(request), /^(?!.*secret).*403/);
       assert.deepEqual(seen, ["http://hooks.invalid/secret", "hooks.invalid:443", "acme.invalid:443"]);
     } finally {

@@ -1,11 +1,11 @@
 // A group of Raft nodes in this process: real logs in a temporary directory, real gRPC on loopback ports.
 import { strict as assert } from "node:assert";
 import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemClock } from "@creel/shared";
 import { RaftClient } from "@creel/shared/gen/cluster/v1/raft.ts";
 import { credentials, Server, ServerCredentials } from "@grpc/grpc-js";
+import { raftTmpdir } from "../../shared/test/support/raft-tmpdir.ts";
 import {
   type Committed,
   grpcTransport,
@@ -106,7 +106,7 @@ export class TestNode {
 
 /** Nodes that are stopped, and their files removed, at the end. */
 export class TestCluster {
-  readonly dir = mkdtempSync(join(tmpdir(), "creel-raft-"));
+  readonly dir = mkdtempSync(join(raftTmpdir(), "creel-raft-"));
   readonly nodes: TestNode[] = [];
 
   node(id: number): TestNode {

@@ -5,8 +5,7 @@ import { credentials, Server, ServerCredentials } from "@grpc/grpc-js";
 import { grpcTransport } from "../src/mod.ts";
 import { until } from "./cluster.ts";
 
-describe("Raft's messages over a connection that stays open", function () {
-  this.timeout(30_000);
+describe("Raft's messages over a connection that stays open", () => {
   let server: Server;
   let address: string;
   let ends: DisposableStack;

@@ -22,8 +22,7 @@ describe("the logger", () => {
       import fs from "node:fs";
       const logger = createLogger("info");
       const { writeSync } = fs;
-      const full = fs.openSync("/dev/full", "w");
-      fs.writeSync = (_, ...rest) => writeSync(full, ...rest);
+      fs.writeSync = () => { throw Object.assign(new Error("no space left on device"), { code: "ENOSPC" }); };
       for (let i = 0; i < 3; i++) logger.info("lost");
       fs.writeSync = writeSync;
       logger.info("kept");`);

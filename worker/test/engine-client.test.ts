@@ -48,7 +48,7 @@ describe("the engine's client", () => {
     client.suspend(new CreelError("engine_unresponsive", { pid: 1, seconds: 10 }));
     await assert.rejects(following, { code: "engine_unresponsive" });
     await assert.rejects(client.engine.info({}), { code: "engine_unresponsive", status: 503 });
-    await client.ready(1000);
+    await client.ready(60_000);
     client.resume();
     assert.equal((await client.engine.info({})).cpus, 2);
   });

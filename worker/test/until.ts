@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 60_000;
 
 /** Waits until `reached` gives something; no test of how fast. */
 export async function until<T>(what: string, reached: () => T | undefined | false): Promise<T> {

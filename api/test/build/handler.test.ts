@@ -117,9 +117,9 @@ describe("POST /build", () => {
   });
 
   it("can be cancelled by the client's id", async () => {
+    const earlier = builds.length;
     const running = api.call("POST", "/build?target=slow&buildid=b1", "x");
-    while (!builds.at(-1)?.request || builds.at(-1)!.ended)
-      await new Promise((resolve) => setTimeout(resolve, 5));
+    while (!builds[earlier]?.request) await new Promise((resolve) => setTimeout(resolve, 5));
     assert.equal((await api.call("POST", "/build/cancel?id=b1")).status, 200);
     assert.equal(lines((await running).text).at(-1).error, "Build cancelled");
     assert.equal((await api.call("POST", "/build/cancel?id=b1")).status, 200);

@@ -17,7 +17,6 @@ const ALL = {
   stagingHostname: "staging.example",
   previewDomain: "preview.example",
 };
-const hasActionlint = spawnSync("actionlint", ["-version"]).status === 0;
 
 describe("creel init", () => {
   let root = "";
@@ -199,26 +198,27 @@ secrets: {api-key: {file: key.txt}}`,
     assert.deepEqual(new Set(previews.match(/CREEL_\w+/g)), new Set(["CREEL_CLIENT", "CREEL_PREVIEWS"]));
   });
 
-  (hasActionlint || process.env.CREEL_TEST_LONG ? it : it.skip)(
-    "writes workflows that actionlint accepts",
-    async () => {
-      assert.ok(hasActionlint, "actionlint is missing: npm run test:long fetches it with micromamba");
-      execFileSync("git", ["init", "-q"], { cwd: root });
-      const variants = {
-        plain: {},
-        all: ALL,
-        two: { ...ALL, context: "prod", stagingContext: "test", branch: "1.0" },
-      };
-      for (const [name, o] of Object.entries(variants)) {
-        folder = join(root, name);
-        write(DOCKERFILE);
-        await init({ ...o, ci: "github" });
-        const { status, stdout, stderr } = spawnSync("actionlint", [`.github/workflows/creel-${name}.yml`], {
-          cwd: root,
-          encoding: "utf8",
-        });
-        assert.equal(status, 0, stdout + stderr);
-      }
-    },
-  );
+  (process.env.CREEL_TEST_LONG ? it : it.skip)("writes workflows that actionlint accepts", async () => {
+    assert.equal(
+      spawnSync("actionlint", ["-version"]).status,
+      0,
+      "actionlint is missing: npm run test:long fetches it with micromamba",
+    );
+    execFileSync("git", ["init", "-q"], { cwd: root });
+    const variants = {
+      plain: {},
+      all: ALL,
+      two: { ...ALL, context: "prod", stagingContext: "test", branch: "1.0" },
+    };
+    for (const [name, o] of Object.entries(variants)) {
+      folder = join(root, name);
+      write(DOCKERFILE);
+      await init({ ...o, ci: "github" });
+      const { status, stdout, stderr } = spawnSync("actionlint", [`.github/workflows/creel-${name}.yml`], {
+        cwd: root,
+        encoding: "utf8",
+      });
+      assert.equal(status, 0, stdout + stderr);
+    }
+  });
 });

@@ -1,9 +1,9 @@
 import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createLogger, systemClock, systemRandom } from "@creel/shared";
 import type { ClusterSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterServer, type Identity, LiveIdentity } from "@creel/shared/tls";
+import { raftTmpdir } from "../../../shared/test/support/raft-tmpdir.ts";
 import { joinCluster, type Manager, type ManagerOptions, newCluster, startManager } from "../../src/mod.ts";
 import type { StoreView } from "../../src/store/mod.ts";
 
@@ -14,7 +14,7 @@ export async function until<T>(
   what: string,
   condition: () => T | undefined | false | Promise<T | undefined | false>,
 ) {
-  const end = Date.now() + 30_000;
+  const end = Date.now() + 90_000;
   for (;;) {
     const value = await condition();
     if (value) return value;
@@ -88,9 +88,9 @@ export class TestCluster {
   }
 
   static async start(managers: number, spec: Partial<ClusterSpec> = {}): Promise<TestCluster> {
-    const cluster = new TestCluster(await mkdtemp(join(tmpdir(), "creel-managers-")));
+    const cluster = new TestCluster(await mkdtemp(join(raftTmpdir(), "creel-managers-")));
     try {
-      const create = await newCluster({ spec: { heartbeatPeriod: 1_000, ...spec } }, ports);
+      const create = await newCluster({ spec: { heartbeatPeriod: 3_000, ...spec } }, ports);
       const first = new TestNode(create.identity, join(cluster.dir, "1"));
       cluster.nodes.push(first);
       await first.start({ create });

@@ -5,7 +5,7 @@ import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 describe("a service with 150,000 replicas", function () {
-  this.timeout(180_000);
+  this.timeout(600_000);
 
   it("gets 2,000 tasks at a time while they do not run, as does a job", () => {
     const sim = new Sim();

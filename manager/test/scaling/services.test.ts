@@ -105,9 +105,7 @@ async function busy(more = {}): Promise<Scaling> {
   return sim;
 }
 
-describe("a service that scales by its load", function () {
-  this.timeout(60_000);
-
+describe("a service that scales by its load", () => {
   it("changes its number without an update, and tells the numbers in why and in events", async () => {
     const sim = new Scaling();
     sim.up(worker("worker:1"));

@@ -73,9 +73,7 @@ const served = (sim: SleepingCluster, key = "web") =>
   sim.until("it is served", () => sim.visit(key) === "served");
 const starts = (sim: SleepingCluster) => sim.log.filter((line) => line === "web starts").length;
 
-describe("a service with a minimum of 0", function () {
-  this.timeout(120_000);
-
+describe("a service with a minimum of 0", () => {
   it("falls asleep its idle time after its deployment, is no problem, and costs no questions", async () => {
     const sim = await deployed(site("web"));
     const took = await sim.asleep("web");
@@ -196,8 +194,7 @@ describe("a service with a minimum of 0", function () {
   });
 });
 
-describe("a sleeping service with a volume", function () {
-  this.timeout(120_000);
+describe("a sleeping service with a volume", () => {
   const container = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
 
   const needsOn = ({ view }: SleepingCluster, id: string) =>
@@ -301,8 +298,7 @@ describe("a sleeping service with a volume", function () {
   });
 });
 
-describe("what a sleeping service depends on", function () {
-  this.timeout(120_000);
+describe("what a sleeping service depends on", () => {
   const chain = () => [follower("db", "api"), follower("api", "web"), site("web")];
 
   it("stops after it, and runs before it starts", async () => {
@@ -386,9 +382,7 @@ describe("what a sleeping service depends on", function () {
   });
 });
 
-describe("a wake that fails", function () {
-  this.timeout(120_000);
-
+describe("a wake that fails", () => {
   it("is one problem with its cause, and starts nothing without a request, and ever less with a flood", async () => {
     const sim = await sleeping(site("web"));
     sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
@@ -438,8 +432,7 @@ describe("a wake that fails", function () {
   });
 });
 
-describe("a change of a sleeping service", function () {
-  this.timeout(120_000);
+describe("a change of a sleeping service", () => {
   const stack = (image: string) => [follower("db", "web"), site("web", image), site("other")];
 
   it("goes through its probation beside the old version, and wakes no other site", async () => {

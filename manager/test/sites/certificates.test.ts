@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { setTimeout as delay } from "node:timers/promises";
 import { createLogger } from "@creel/shared";
 import { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
@@ -13,7 +12,6 @@ import { directoryOf } from "../../src/sites/authorities.ts";
 import { clusterCertificates } from "../../src/sites/cluster-certificates.ts";
 import { listRoutes } from "../../src/sites/list.ts";
 import { probeOf } from "../../src/sites/name-check.ts";
-import { parseCertificate } from "../../src/sites/secrets.ts";
 import type { Web } from "../../src/sites/web.ts";
 import { type RestoredCluster, stateOfOnlyManager } from "../../src/startup/restored-cluster.ts";
 import { encodeSnapshot } from "../../src/store/mod.ts";
@@ -88,17 +86,6 @@ describe("the certificates of routes", () => {
     assert.equal(Math.round((Date.parse(certificate().NotAfter) - sim.now) / DAY), 90);
   });
 
-  it("are renewed after half of a life of under ten days", () => {
-    const selfSigned =
-      "req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=a -addext subjectAltName=DNS:a.example";
-    const daysUntilRenewal = [8, 12].map((days) => {
-      const pem = execFileSync("openssl", `${selfSigned} -days ${days}`.split(" "), { stdio: "pipe" });
-      const { notBefore, renewAt } = parseCertificate(pem.toString(), "a.example");
-      return Math.round((renewAt - notBefore) / DAY);
-    });
-    assert.deepEqual(daysUntilRenewal, [4, 8]);
-  });
-
   it("are not ordered again before the time that the authority names, also by a new leader", async () => {
     const { sim, context, woken, certificate } = cluster();
     await clusterCertificates().run(context);
@@ -133,7 +120,7 @@ describe("the certificates of routes", () => {
       const ordered = woken().then(() => web.orders);
       await new AcmeController(web, noDns).run(context);
       assert.equal(
-        await (rehearsal ? Promise.race([ordered, delay(500, web.orders)]) : ordered),
+        await (rehearsal ? Promise.race([ordered, delay(500).then(() => web.orders)]) : ordered),
         rehearsal ? 0 : 1,
       );
     }

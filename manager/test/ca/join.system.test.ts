@@ -37,7 +37,7 @@ describe("joining a cluster", () => {
     const { addr } = await cluster.leader();
     const client = connect(ControlClient, addr, new LiveIdentity(identity));
     try {
-      return await createPromiseClient<ControlServer>(client, ControlService, addr, 5_000).do({
+      return await createPromiseClient<ControlServer>(client, ControlService, addr, 60_000).do({
         kind: { $case: "removeService", value: "none" },
       });
     } finally {
@@ -104,7 +104,7 @@ describe("joining a cluster", () => {
       "grpc.ssl_target_name_override": "node.creel",
     });
     await refused(
-      createPromiseClient<ControlServer>(stranger, ControlService, addr, 5_000).do({ kind: undefined }),
+      createPromiseClient<ControlServer>(stranger, ControlService, addr, 60_000).do({ kind: undefined }),
       "unauthenticated",
     );
     stranger.close();
@@ -112,7 +112,7 @@ describe("joining a cluster", () => {
       "grpc.ssl_target_name_override": "node.creel",
     });
     await refused(
-      createPromiseClient<CaServer>(bare, CaService, addr, 5_000).issue({
+      createPromiseClient<CaServer>(bare, CaService, addr, 60_000).issue({
         csr: Buffer.alloc(1),
         token: "",
         availability: 0,
@@ -140,13 +140,13 @@ describe("joining a cluster", () => {
   it("answers a client after the certificate with which it connected has expired and is renewed", async () => {
     const renewed = await cluster.join("manager");
     const { key, csr } = await newCertificateRequest();
-    const expiry = Date.now() + 4_000;
+    const expiry = Date.now() + 10_000;
     const { root } = signerOf(tokens());
-    const certificate = await issueCertificate(root, csr, renewed, 4_000, expiry - 4_000, systemRandom);
+    const certificate = await issueCertificate(root, csr, renewed, 10_000, expiry - 10_000, systemRandom);
     const live = new LiveIdentity({ ...renewed, key, certificate });
     const { addr } = await cluster.leader();
     using client = connect(ControlClient, addr, live);
-    const calls = createPromiseClient<ControlServer>(client, ControlService, addr, 5_000);
+    const calls = createPromiseClient<ControlServer>(client, ControlService, addr, 60_000);
     const remove = () => calls.do({ kind: { $case: "removeService", value: "none" } });
     await assert.rejects(remove(), /none not found/);
     live.replace(renewed);

@@ -1,9 +1,9 @@
 // Random cuts, losses, restarts and snapshots under load; afterwards all nodes agree and nothing acknowledged is lost.
 import { strict as assert } from "node:assert";
 import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Random, seededRandom, systemClock } from "@creel/shared";
+import { raftTmpdir } from "../../shared/test/support/raft-tmpdir.ts";
 import { type Inbound, openRaft, type RaftServer } from "../src/mod.ts";
 import { until } from "./cluster.ts";
 
@@ -92,7 +92,7 @@ describe("a group under faults", () => {
     console.log(`      seed ${seed} (CREEL_TEST_SEED)`);
     const random = seededRandom(seed);
     const pick = <T>(list: readonly T[]): T => list[Math.floor(random.next() * list.length)]!;
-    const dir = mkdtempSync(join(tmpdir(), "creel-raft-faults-"));
+    const dir = mkdtempSync(join(raftTmpdir(), "creel-raft-faults-"));
     const network = new Network(random);
     const replicas = IDS.map((id) => new Replica(id));
     const acknowledged: string[] = [];

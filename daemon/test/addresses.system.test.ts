@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import { networkInterfaces } from "node:os";
+import { lostAddress, withHeldAddresses } from "../src/cluster/address-changes.ts";
+import { managerAddress, resolveAddresses } from "../src/cluster/addresses.ts";
+
+describe("a node's addresses in a cluster", () => {
+  /** Without what is recorded of the machine, for following its addresses. */
+  const resolve = (listenAddr: string, advertiseAddr = "", dataPathAddr = "") => {
+    const all = resolveAddresses({ listenAddr, advertiseAddr, dataPathAddr }, new Set());
+    const { held: _, machine: __, ...addresses } = all;
+    return addresses;
+  };
+
+  it("of releases before 0.4.0 are followed if they are alone on their interface", () => {
+    const address = "203.0.113.7";
+    const stored = { listen: "0.0.0.0:2377", advertise: `${address}:2377`, dataPath: address };
+    const follows = (...all: string[]) =>
+      withHeldAddresses(
+        stored,
+        all.map((each) => ({ name: "eth0", address: each })),
+      ).held?.map((each) => each.follows);
+    assert.deepEqual(follows(address), [true]);
+    assert.deepEqual(follows("203.0.113.8", address), [false]);
+    assert.equal(
+      lostAddress(withHeldAddresses(stored, [])),
+      address,
+      "one that is lost already stays a problem",
+    );
+  });
+
+  it("are completed", () => {
+    assert.deepEqual(resolve("0.0.0.0:7000", "127.0.0.1"), {
+      listen: "0.0.0.0:7000",
+      advertise: "127.0.0.1:7000",
+      dataPath: "127.0.0.1",
+    });
+    const { own: _, ...translated } = resolve("127.0.0.1", "", "10.1.2.3");
+    assert.deepEqual(translated, {
+      listen: "127.0.0.1:2377",
+      advertise: "127.0.0.1:2377",
+      dataPath: "10.1.2.3",
+    });
+    assert.equal(resolve("", "203.0.113.7").dataPath, "203.0.113.7");
+    assert.equal(resolve("lo:1", "lo:2").advertise, "127.0.0.1:2");
+    assert.equal(managerAddress("10.0.0.1"), "10.0.0.1:2377");
+  });
+
+  it("are rejected if they are invalid", () => {
+    assert.throws(() => resolve("a:b:c"), { message: /invalid listen-addr/ });
+    assert.throws(() => resolve("127.0.0.1:0"), { message: /port 0/ });
+    assert.throws(() => resolve("", "0.0.0.0"), { message: /non-zero/ });
+    assert.throws(() => resolve("", "nosuchif0"), { message: /could not find the system's IP address/ });
+  });
+
+  it("are not guessed from addresses of the engine's own bridges", () => {
+    const all = Object.values(networkInterfaces()).flatMap((each) =>
+      (each ?? []).map(({ address }) => address),
+    );
+    const none = () =>
+      resolveAddresses({ listenAddr: "", advertiseAddr: "", dataPathAddr: "" }, new Set(all));
+    assert.throws(none, { message: /specify one with --advertise-addr/ });
+  });
+});
