@@ -24,6 +24,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   share: async () => (await import("./share.ts")).share,
   move: async () => (await import("./move.ts")).move,
   backup: async () => (await import("./backup.ts")).backup,
+  recovery: async () => (await import("./recovery.ts")).recovery,
   api: async () => (await import("./api.ts")).api,
   idle: async () => (await import("./idle.ts")).idle,
   wake: async () => (await import("./wake.ts")).wake,

@@ -23,11 +23,12 @@ describe("a cluster of virtual machines with the Debian package", function () {
     execFileSync(join(root, "deploy/vm"), [...args, "--dir", machines], { stdio: "inherit" });
   const run = (line: string, name = "vm1") => cluster.docker(name, ...line.split(" "));
   const ask = (name: string) => requestWhoami(cluster.machine(name).address, 8080, 30_000);
-  const eventually = <T>(what: string, check: () => Promise<T | false>) => until(what, check, WAIT_MS, 2_000);
+  const untilSlowly = <T>(what: string, check: () => Promise<T | false>) =>
+    until(what, check, WAIT_MS, 2_000);
 
   /** Waits until this many replicas run, and each answers through each of these machines. Returns one response per replica. */
   function serving(replicas: number, names = NAMES): Promise<Record<string, string>[]> {
-    return eventually(`${replicas} replicas answer`, async () => {
+    return untilSlowly(`${replicas} replicas answer`, async () => {
       assert.equal(await run("service ls -f name=web --format {{.Replicas}}"), `${replicas}/${replicas}`);
       const answers = new Map<string, Record<string, string>>();
       for (const name of names) {
@@ -42,7 +43,7 @@ describe("a cluster of virtual machines with the Debian package", function () {
 
   /** The number of times that the container `kept` has started, which it counts in its volume. */
   const starts = async (name: string) =>
-    (await eventually(`kept on ${name}`, () => run("exec kept cat /data/starts", name))).split("\n").length;
+    (await untilSlowly(`kept on ${name}`, () => run("exec kept cat /data/starts", name))).split("\n").length;
 
   before("deploy/vm up", async () => {
     vm("up", "--nodes", "3");
@@ -60,7 +61,7 @@ describe("a cluster of virtual machines with the Debian package", function () {
   });
   beforeEach("starts all machines and a service", async () => {
     await Promise.all(NAMES.map((name) => cluster.start(name)));
-    await eventually(
+    await untilSlowly(
       "all nodes are ready",
       async () => (await run("node ls --format {{.Status}}")) === "Ready\nReady\nReady",
     );
@@ -113,11 +114,11 @@ describe("a cluster of virtual machines with the Debian package", function () {
     await run("run -dt --name ping --network private busybox busybox ping -i 0.2 server", "vm3");
     const answered = async () =>
       [...(await run("logs ping", "vm3")).matchAll(/seq=(\d+) /g)].map(([, n]) => Number(n));
-    const start = await eventually("ping is answered", async () => (await answered()).at(-1) || false);
+    const start = await untilSlowly("ping is answered", async () => (await answered()).at(-1) || false);
     await run("swarm ca --rotate --quiet");
     // Sessions of the old key end after 180 s.
     const end = (await answered()).at(-1)! + 185 * 5;
-    await eventually("ping is answered with the new key", async () => (await answered()).at(-1)! > end);
+    await untilSlowly("ping is answered with the new key", async () => (await answered()).at(-1)! > end);
     assert.equal((await answered()).filter((n) => n >= start && n < end).length, end - start);
     await run("rm -f ping", "vm3");
     await run("rm -f server", "vm2");

@@ -1,11 +1,10 @@
-import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
-import { until } from "./wait.ts";
+import { DEADLINE_MS, requireStatus, until } from "./wait.ts";
 
 /** How a command ended. */
 export interface Result {
@@ -31,7 +30,7 @@ const configDir = mkdtempSync(join(tmpdir(), "ce-docker-"));
 process.on("exit", () => rmSync(configDir, { recursive: true, force: true }));
 
 function cli(program: string, prefix: string[], more: NodeJS.ProcessEnv = {}): Cli {
-  const run: Cli["run"] = (args, { input, timeout = 60_000, killAt } = {}) =>
+  const run: Cli["run"] = (args, { input, timeout = DEADLINE_MS, killAt } = {}) =>
     new Promise((resolve, reject) => {
       const env = { ...process.env, DOCKER_CONFIG: configDir, DOCKER_CLI_HINTS: "false", ...more };
       const child = spawn(program, [...prefix, ...args], { env, stdio: ["pipe", "pipe", "pipe"] });
@@ -62,20 +61,13 @@ function cli(program: string, prefix: string[], more: NodeJS.ProcessEnv = {}): C
     run,
     async ok(...args) {
       const result = await run(args);
-      assert.equal(
-        result.code,
-        0,
-        `${program} ${args.join(" ")}: exit ${result.code}: ${result.stdout}${result.stderr}`,
-      );
+      requireStatus(result.code, 0, `${program} ${args.join(" ")}: ${result.stdout}${result.stderr}`);
       return result.stdout.trimEnd();
     },
     async fails(...args) {
       const result = await run(args);
-      assert.notEqual(
-        result.code,
-        0,
-        `${program} ${args.join(" ")} should fail; it printed: ${result.stdout}`,
-      );
+      if (result.code === 0)
+        throw new Error(`${program} ${args.join(" ")} should fail; it printed: ${result.stdout}`);
       return result;
     },
   };

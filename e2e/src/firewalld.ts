@@ -1,10 +1,9 @@
-import assert from "node:assert/strict";
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../tools/src/debian-packages.ts";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { CACHE } from "./go.ts";
-import { until } from "./wait.ts";
+import { requireStatus, until } from "./wait.ts";
 
 const PACKAGE = join(CACHE, "debian-bookworm-firewalld");
 const SYSTEM_BUS = `<busconfig>
@@ -51,7 +50,7 @@ export class Firewalld {
 
   #run(script: string): string {
     const { code, stdout, stderr } = this.#lab.exec(this.#node, ["sh", "-ec", script]);
-    assert.equal(code, 0, `${script}: ${stdout}${stderr}`);
+    requireStatus(code, 0, `${script}: ${stdout}${stderr}`);
     return stdout.trim();
   }
 }

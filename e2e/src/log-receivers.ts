@@ -29,7 +29,7 @@ export class LogReceiver {
       `${this.#command} >"${this.file}.log" 2>&1 & echo $!`,
     ]);
     this.#pid = stdout.trim();
-    await until(`it receives: ${this.#command}`, async () => this.#succeeds(this.#ready), 30_000);
+    await until(`it receives: ${this.#command}`, async () => this.#succeeds(this.#ready));
     return this;
   }
 
@@ -44,14 +44,10 @@ export class LogReceiver {
 
   /** The lines that contain `text`, once there are `count`. */
   find(text: string, count = 1): Promise<string[]> {
-    return until(
-      `${count} × ${text} in ${this.file}`,
-      async () => {
-        const found = this.lines().filter((line) => line.includes(text));
-        return found.length >= count && found;
-      },
-      30_000,
-    );
+    return until(`${count} × ${text} in ${this.file}`, async () => {
+      const found = this.lines().filter((line) => line.includes(text));
+      return found.length >= count && found;
+    });
   }
 
   #succeeds(command: string): boolean {

@@ -1,4 +1,5 @@
 // A service with the volume `cargo`, for the tests of moves.
+
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -8,7 +9,7 @@ import { creel } from "./cli.ts";
 import { busyboxImage, loadEverywhere } from "./images.ts";
 import { takeOffline } from "./offline.ts";
 import { treeOf } from "./tree.ts";
-import { until } from "./wait.ts";
+import { requireStatus, until } from "./wait.ts";
 
 const FILES = 4;
 const FILE_BYTES = 8 << 20;
@@ -22,7 +23,7 @@ export async function startCargo(lab: Lab, home: string): Promise<Move> {
   const dataOn = (node: string) => join(lab.dir, node, "data/volumes/cargo/_data");
   const ok = async (...args: string[]) => {
     const { code, stdout, stderr } = await creel(lab).run(args, { timeout: 400_000 });
-    assert.equal(code, 0, stdout + stderr);
+    requireStatus(code, 0, stdout + stderr);
     return stdout.trim();
   };
   takeOffline(lab);

@@ -31,7 +31,7 @@ export class NatsServer {
     const started = this.#lab.exec(this.#node, ["sh", "-c", command, file]);
     assert.equal(started.code, 0, started.stderr);
     this.#pid = started.stdout.trim();
-    await until(`nats-server on ${this.address}`, async () => this.#listens(), 20_000);
+    await until(`nats-server on ${this.address}`, async () => this.#listens());
   }
 
   /** A configuration with JetStream. */
@@ -41,7 +41,7 @@ export class NatsServer {
 
   async kill(): Promise<void> {
     this.#lab.exec(this.#node, ["kill", "-9", this.#pid]);
-    await until("the end of nats-server", async () => !this.#listens(), 10_000);
+    await until("the end of nats-server", async () => !this.#listens());
   }
 
   #listens(): boolean {

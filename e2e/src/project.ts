@@ -6,6 +6,7 @@ import { text } from "node:stream/consumers";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
 import type { Result } from "./cli.ts";
+import { requireStatus } from "./wait.ts";
 
 /** A folder with a compose file that only the client has, and `creel` run in it. */
 export class Project {
@@ -54,7 +55,7 @@ export class Project {
   /** Runs a command that must succeed, and returns all that it has printed. */
   async ok(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.run(args);
-    assert.equal(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
+    requireStatus(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
     return (stdout + stderr).trimEnd();
   }
 

@@ -82,11 +82,9 @@ export class TestRegistry {
     const address = `${host}:${port}`;
     const paths = { address, storage, certificates };
     const registry = new TestRegistry(lab, node, started.stdout.trim(), user, paths);
-    await until(`docker-registry on ${address}`, async () => registry.#listens(port), 20_000).catch(
-      (error) => {
-        throw new Error(`${error.message}\n${readFileSync(join(dir, "log"), "utf8")}`, { cause: error });
-      },
-    );
+    await until(`docker-registry on ${address}`, async () => registry.#listens(port)).catch((error) => {
+      throw new Error(`${error.message}\n${readFileSync(join(dir, "log"), "utf8")}`, { cause: error });
+    });
     return registry;
   }
 
@@ -114,7 +112,7 @@ export class TestRegistry {
   async stop(): Promise<void> {
     this.#lab.exec(this.#node, ["kill", this.#pid]);
     const port = Number(this.address.split(":")[1]);
-    await until(`the end of docker-registry on ${this.address}`, async () => !this.#listens(port), 10_000);
+    await until(`the end of docker-registry on ${this.address}`, async () => !this.#listens(port));
   }
 
   #listens(port: number): boolean {

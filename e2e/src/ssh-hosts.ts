@@ -1,8 +1,8 @@
-import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { unpacked } from "../../tools/src/servers.ts";
 import { SshClient } from "./ssh-client.ts";
+import { requireStatus } from "./wait.ts";
 
 /**
  * Gives each host of a lab a system of its own, in memory over this machine's, and a real sshd. The users root, `admin` (sudo
@@ -23,7 +23,7 @@ export class SshHosts extends SshClient {
   /** Runs a script on a host as root, and returns its output. */
   sh(node: string, script: string): string {
     const { code, stdout, stderr } = this.#lab.exec(node, ["sh", "-ec", script]);
-    assert.equal(code, 0, `${node}: ${script}: ${stdout}${stderr}`);
+    requireStatus(code, 0, `${node}: ${script}: ${stdout}${stderr}`);
     return stdout.trim();
   }
 

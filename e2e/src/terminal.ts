@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { until } from "./wait.ts";
+import { requireStatus, until } from "./wait.ts";
 
 const PROMPT = "ready>";
 
@@ -88,7 +88,7 @@ export class Terminal {
     const result = spawnSync("tmux", ["-S", join(this.#dir, "s"), ...args], { encoding: "utf8" });
     if (result.error !== undefined)
       throw new Error("tmux is missing: apt-get install tmux", { cause: result.error });
-    assert.equal(result.status, 0, `tmux ${args.join(" ")}: ${result.stderr}`);
+    requireStatus(result.status, 0, `tmux ${args.join(" ")}: ${result.stderr}`);
     return result.stdout;
   }
 }

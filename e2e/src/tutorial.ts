@@ -1,4 +1,5 @@
 // A reader of docs/tutorial.md, with one terminal.
+
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -10,7 +11,7 @@ import { distinct } from "./database/programs.ts";
 import { busyboxFiles } from "./images.ts";
 import { pythonFiles } from "./python.ts";
 import { redisFiles } from "./storefront.ts";
-import { until } from "./wait.ts";
+import { eventually } from "./wait.ts";
 
 /** The tutorial's two ways. A block marked `sh lab` or `sh server` is for only one; `sh fails` ends with status 1. */
 export type Way = "lab" | "server";
@@ -82,15 +83,14 @@ export class Reader {
 
   /** Types a step, and compares its status and output with the page. */
   async follow({ line, commands, status, shown }: Step): Promise<void> {
-    const attempt = async (): Promise<true> => {
+    const attempt = async (): Promise<void> => {
       const { code, output } = await this.type(commands);
       const report = `docs/tutorial.md:${line}:\n${commands}${output}`;
       if (process.env.CREEL_TEST_VERBOSE) console.log(report);
       assert.equal(code, status, report);
       for (const each of shown) assert.match(output, patternOf(this.#own(each)), `${report}\nlacks: ${each}`);
-      return true;
     };
-    await (LOOKS.test(commands) ? until("the answer", attempt, 120_000, 500) : attempt());
+    await (LOOKS.test(commands) ? eventually("the answer", attempt, 120_000, 500) : attempt());
   }
 
   /** Stops at the first command that fails. */

@@ -1,39 +1,73 @@
+import { AssertionError } from "node:assert";
 import { setTimeout as delay } from "node:timers/promises";
 
+/** Only ends a test that hangs. Tests share the CPU, so a deadline says nothing about speed. */
+export const DEADLINE_MS = 120_000;
+
 /**
- * Retries `check` until it returns a value other than undefined or false; rejects after `within` ms with the last
- * error.
+ * Polls `condition` until it returns something other than undefined or false. An error such as a refused connection or a failed
+ * command means "not yet". A failed assertion fails the test at once: to wait for one, use {@link eventually}.
  */
 export async function until<T>(
   what: string,
-  check: () => Promise<T | undefined | false>,
-  within = 60_000,
+  condition: () => Promise<T | undefined | false>,
+  within = DEADLINE_MS,
   interval = 100,
 ): Promise<T> {
-  const end = Date.now() + within;
-  let last: unknown;
+  const attempt = async (): Promise<T | false> => {
+    const result = await condition();
+    return result === undefined ? false : result;
+  };
+  return poll(what, attempt, (error) => error instanceof AssertionError, within, interval);
+}
+
+/** Polls `assertions` until they pass, and returns their result. At the deadline, it throws the last one that failed. */
+export async function eventually<T>(
+  what: string,
+  assertions: () => Promise<T>,
+  within = DEADLINE_MS,
+  interval = 100,
+): Promise<T> {
+  const attempt = async (): Promise<{ result: T }> => ({ result: await assertions() });
+  return (await poll(what, attempt, () => false, within, interval)).result;
+}
+
+async function poll<T>(
+  what: string,
+  attempt: () => Promise<T | false>,
+  isFatal: (error: unknown) => boolean,
+  within: number,
+  interval: number,
+): Promise<T> {
+  const start = performance.now();
   for (;;) {
+    let failure: Error | undefined;
     try {
-      const result = await check();
-      if (result !== undefined && result !== false) return result;
-      last = undefined;
+      const result = await attempt();
+      if (result !== false) return result;
     } catch (error) {
-      last = error;
+      if (isFatal(error)) throw error;
+      failure = error as Error;
     }
-    if (Date.now() > end) {
-      throw new Error(
-        `${what}: not within ${within / 1000} s${last ? `; last error: ${(last as Error).message}` : ""}`,
-        { cause: last },
-      );
-    }
-    await delay(interval);
+    const waited = performance.now() - start;
+    if (waited > within) throw timeoutError(`${what}: not within ${within / 1000} s`, failure);
+    // Many attempts start a process, so a long wait slows down to two of them a second.
+    await delay(Math.max(interval, Math.min(waited / 10, 5 * interval, 500)));
   }
 }
 
-/** Fails like {@link until} if something took too long, so that the test counts as timed out: the machine may have been busy. */
-export function assertWithin(what: string, took: number, within: number): void {
-  if (took < within) return;
-  throw new Error(
-    `${what}: not within ${Math.round(within) / 1000} s, but after ${Math.round(took) / 1000} s`,
-  );
+function timeoutError(summary: string, last: Error | undefined): Error {
+  if (last === undefined) return new Error(summary);
+  const message = `${summary}; last error: ${last.message}`;
+  return last instanceof AssertionError
+    ? Object.assign(last, { message })
+    : new Error(message, { cause: last });
+}
+
+/**
+ * For helpers that run a command or send a request: throws unless it had the expected exit code or HTTP status. That is no
+ * assertion, so {@link until} tries again.
+ */
+export function requireStatus(actual: number | null, expected: number, details: string): void {
+  if (actual !== expected) throw new Error(`status ${actual} instead of ${expected}: ${details}`);
 }

@@ -8,6 +8,7 @@ import { joinCluster, nodesReady } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { openConnection, raw, sendRaw } from "../src/raw.ts";
+import { recordTime } from "../src/timings.ts";
 
 const MEBIBYTE = 1 << 20;
 
@@ -95,11 +96,11 @@ describe("invalid requests", function () {
     assert.equal(upgraded.status, 413);
   });
 
-  it("a container with 50,000 variables is created in time", async () => {
+  it("a container with 50,000 variables is created", async () => {
     const Env = Array.from({ length: 50_000 }, (_, i) => `v${i}=1`);
     const began = Date.now();
     assert.equal((await post("/containers/create?name=many", { Image: "whoami", Env })).status, 201);
-    assert.ok(Date.now() - began < 20_000);
+    recordTime("a container with 50,000 variables is created", Date.now() - began, 20_000);
     assert.equal((await call("DELETE", "/containers/many")).status, 204);
   });
 

@@ -9,7 +9,7 @@ import { type Cli, completions, creel, docker, program } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { Terminal } from "../src/terminal.ts";
-import { until } from "../src/wait.ts";
+import { eventually, until } from "../src/wait.ts";
 
 const bin = join(root, "bin/creel");
 
@@ -175,12 +175,11 @@ describe("creel on one node", function () {
       "while true; do true; done",
     );
     // a process has no arguments while the kernel loads its program
-    await until("top shows the shell", async () => {
+    await eventually("top shows the shell", async () => {
       assert.match(
         await cli.ok("top", "busy", "-o", "pid,args"),
         /^PID +(ARGS|COMMAND)\n\d+ +sh -c while true/,
       );
-      return true;
     });
     const [line, ...more] = (
       await cli.ok("stats", "--no-stream", "--format", "{{.Name}} {{.CPUPerc}} {{.MemUsage}} {{.PIDs}}")

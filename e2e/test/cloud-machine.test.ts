@@ -7,7 +7,7 @@ import { joinCluster, nodesReady } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
-import { until } from "../src/wait.ts";
+import { eventually, until } from "../src/wait.ts";
 
 /** Hides restic and offers a package of it. Another program has each of apt's locks until it sees somebody wait for it. */
 const RESTIC_FROM_APT = `
@@ -87,10 +87,7 @@ describe("a new cloud machine", function () {
     start("ssh", "-M", "admin@cloud", "sleep 1000");
     await until("the shared connection", async () => existsSync(join(hosts.dir, "shared-admin")));
     const { child, seen } = start(join(root, "bin/creel"), "cluster", "create", "prod", "admin@cloud");
-    await until(
-      "it waits",
-      async () => seen.text.includes("waiting for cloud-init") || assert.fail(seen.text),
-    );
+    await eventually("it waits", async () => assert.match(seen.text, /waiting for cloud-init/));
     hosts.sh("node1", "touch /run/cloud-init/result.json");
     await until("it has ended", async () => child.exitCode !== null, 200_000);
     assert.ok(seen.text.includes(`manager at ${fixture.lab.node("node1").address}\n`), seen.text);
@@ -117,9 +114,8 @@ describe("a new cloud machine", function () {
       return "";
     };
     const leaderIs = (name: RegExp) =>
-      until(`the dashboard shows the leader ${name}`, async () => {
+      eventually(`the dashboard shows the leader ${name}`, async () => {
         assert.match(await watch(), new RegExp(`"Leader":"${name.source}"`));
-        return true;
       });
     await leaderIs(/node[12]/);
     assert.match(

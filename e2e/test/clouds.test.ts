@@ -9,11 +9,11 @@ import { nodesReady, replicasAnswer } from "../src/cluster-setup.ts";
 import { type Program, pidOf } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
-import { until } from "../src/wait.ts";
+import { requireStatus, until } from "../src/wait.ts";
 
 function shellOn(lab: Lab, node: string, script: string): string {
   const { code, stdout, stderr } = lab.exec(node, ["sh", "-ec", script]);
-  assert.equal(code, 0, `${script}: ${stderr}`);
+  requireStatus(code, 0, `${script}: ${stderr}`);
   return stdout.trim();
 }
 

@@ -10,8 +10,9 @@ import { cliFor, docker } from "../src/cli.ts";
 import { Firewalld } from "../src/firewalld.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
+import { withGoal } from "../src/timings.ts";
 import { setUpUfw } from "../src/ufw.ts";
-import { until } from "../src/wait.ts";
+import { eventually, requireStatus, until } from "../src/wait.ts";
 
 const CONTAINER = 8081;
 const SERVICE = 8080;
@@ -29,7 +30,7 @@ describe("a host with a firewall", function () {
   /** Runs a script on a host; what it printed. */
   function on(node: string, script: string): string {
     const { code, stdout, stderr } = fixture.lab.exec(node, ["sh", "-ec", script]);
-    assert.equal(code, 0, `${script}: ${stderr}`);
+    requireStatus(code, 0, `${script}: ${stderr}`);
     return stdout.trim();
   }
   const address = (node: string) => fixture.lab.node(node).address;
@@ -53,10 +54,8 @@ describe("a host with a firewall", function () {
   }
 
   const repaired = (node: string) =>
-    until(
-      "the firewall lets containers through",
-      async () => forward(node).includes("-j CREEL-FORWARD"),
-      REPAIR_MS,
+    withGoal("firewall rules are repaired", REPAIR_MS, () =>
+      until("the firewall lets containers through", async () => forward(node).includes("-j CREEL-FORWARD")),
     );
 
   before(async () => {
@@ -73,7 +72,7 @@ describe("a host with a firewall", function () {
       cli.ok("service", "create", "--name", name, "--constraint", `node.hostname==${node}`, ...words);
     await service("shell", "node1", "--network", "inner", "busybox", "sleep", "1000");
     await service("whoami", "node2", "-p", `${SERVICE}:8080`, "whoami");
-    await until("all works without a firewall", () => allWorks().then(() => true));
+    await eventually("all works without a firewall", allWorks);
   });
   after(() => void outside.close());
   beforeEach("resets the firewalls to drop forwarded packets", async () => {
@@ -106,7 +105,7 @@ describe("a host with a firewall", function () {
         () => false,
         () => true,
       );
-    await until("the admin's rule counts", closed, REPAIR_MS);
+    await withGoal("firewall rules are repaired", REPAIR_MS, () => until("the admin's rule counts", closed));
     on("node1", "iptables -F DOCKER-USER");
     await allWorks();
   });
@@ -128,7 +127,7 @@ describe("a host with a firewall", function () {
     const cli = docker(fixture.lab);
     const firewalld = new Firewalld(fixture.lab, "node1");
     const trusted = () => firewalld.command("--zone trusted --list-interfaces");
-    const works = () => until("all works", () => allWorks().then(() => true));
+    const works = () => eventually("all works", allWorks);
     await firewalld.start();
     try {
       firewalld.command("--permanent --add-port 2377/tcp --add-port 4789-4790/udp");
@@ -181,13 +180,15 @@ describe("a host with a firewall", function () {
     await theirs.ok("run", "-d", "--restart", "always", "-p", "8090:8080", "whoami");
     const both = async () => {
       await allWorks();
-      return (await requestWhoami(address("node1"), 8090)).hostname !== undefined;
+      assert.ok((await requestWhoami(address("node1"), 8090)).hostname);
     };
-    await until("both work", both, REPAIR_MS);
+    await withGoal("containers are reachable after dockerd starts", REPAIR_MS, () =>
+      eventually("both work", both),
+    );
     await stop(daemon);
     daemon = start();
     await answers();
-    await until("both work after dockerd was started again", both, 30_000);
+    await eventually("both work after dockerd was started again", both);
     await theirs.ok("rm", "-f", await theirs.ok("ps", "-q"));
     await stop(daemon);
   });

@@ -3,7 +3,7 @@ import { creel, docker } from "../src/cli.ts";
 import { killProgram } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
-import { until } from "../src/wait.ts";
+import { requireStatus, until } from "../src/wait.ts";
 
 const ASK_UDP = `const [address, port] = process.argv.slice(1);
 const socket = require("dgram").createSocket(address.includes(":") ? "udp6" : "udp4");
@@ -18,18 +18,16 @@ describe("IPv6 in a cluster", function () {
   const run = (line: string, node = "node1") => on(node).ok(...line.split(" "));
   const shell = (node: string, line: string) => {
     const { code, stdout, stderr } = fixture.lab.exec(node, ["sh", "-ec", line]);
-    assert.equal(code, 0, `${line}: ${stderr}`);
+    requireStatus(code, 0, `${line}: ${stderr}`);
     return stdout;
   };
   const curl = (node: string, host: string) =>
-    until(`${host} from ${node}`, async () => shell(node, `curl -gsSm3 http://${host}/`), 20_000);
+    until(`${host} from ${node}`, async () => shell(node, `curl -gsSm3 http://${host}/`));
   const wget = (host: string) =>
-    until(host, () => run(`exec client busybox timeout 3 wget -qO- http://${host}/`), 20_000);
+    until(host, () => run(`exec client busybox timeout 3 wget -qO- http://${host}/`));
   const udp = (address: string, port: number) =>
-    until(
-      `UDP to ${address}`,
-      async () => shell("node3", `${process.execPath} -e '${ASK_UDP}' ${address} ${port}`),
-      20_000,
+    until(`UDP to ${address}`, async () =>
+      shell("node3", `${process.execPath} -e '${ASK_UDP}' ${address} ${port}`),
     );
   const SERVICE = "service create -d --constraint node.hostname==node2 --name";
 

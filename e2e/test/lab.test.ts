@@ -7,7 +7,7 @@ import { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
 import { program } from "../src/cli.ts";
 import { assertNothingLeft, tracesOf } from "../src/lab-leaks.ts";
-import { until } from "../src/wait.ts";
+import { requireStatus, until } from "../src/wait.ts";
 
 const tool = join(root, "tools/lab");
 
@@ -22,7 +22,7 @@ describe("tools/lab", function () {
   const lab = (...args: string[]) => program(tool, args);
   const ok = (...args: string[]) => {
     const result = lab(...args);
-    assert.equal(result.code, 0, `${args.join(" ")}: ${result.stdout}${result.stderr}`);
+    requireStatus(result.code, 0, `${args.join(" ")}: ${result.stdout}${result.stderr}`);
     return result.stdout;
   };
   beforeEach(() => {

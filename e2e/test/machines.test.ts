@@ -19,7 +19,7 @@ import { ask } from "../src/sites/sites.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
 import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/storefront.ts";
 import { Terminal } from "../src/terminal.ts";
-import { until } from "../src/wait.ts";
+import { eventually, requireStatus, until } from "../src/wait.ts";
 
 /** Declares a test of the long run. */
 const long = (title: string, test: () => Promise<void>) => process.env.CREEL_TEST_LONG && it(title, test);
@@ -44,7 +44,7 @@ describe("machines that become a cluster over SSH", function () {
     cliWith("creel", { ...hosts.env, ...settings }).run(args, { timeout: 800_000 });
   const creel = async (...args: string[]) => {
     const { code, stdout, stderr } = await run(...args);
-    assert.equal(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
+    requireStatus(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
     return stdout.trimEnd();
   };
   /** Runs a command that must fail with one sentence, and leave node5 as it is. */
@@ -271,13 +271,12 @@ describe("machines that become a cluster over SSH", function () {
       await creel("service", "create", "-q", "--name", "web", ...route, "whoami");
       /** Asks every node, as a balancer does, until only these say no. */
       const refusing = (...wanted: string[]) =>
-        until(`only [${wanted}] refuse traffic`, async () => {
+        eventually(`only [${wanted}] refuse traffic`, async () => {
           for (const name of ["node1", "node2", "node3"]) {
             const { address } = fixture.lab.node(name);
             const { status } = await ask(address, `http://${address}/.creel/ready`);
             assert.equal(status, wanted.includes(name) ? 503 : 200, name);
           }
-          return true;
         });
       const installed = () => hosts.sh("node3", "cat /usr/lib/creel/build/name");
       await refusing();

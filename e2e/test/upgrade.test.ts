@@ -59,11 +59,7 @@ describe("data of format 1, written by commit 9cc26e4", function () {
     const replicas = () => run("service", "ls", "--format", "{{.Replicas}}");
     await until("both replicas", async () => (await replicas()) === "2/2");
     // The load balancer learns of a task a moment after the managers.
-    const { task } = await until(
-      "an answer",
-      () => requestWhoami(fixture.lab.node("node1").address, 8080),
-      10_000,
-    );
+    const { task } = await until("an answer", () => requestWhoami(fixture.lab.node("node1").address, 8080));
     assert.match(task!, /^web\.[12]\./);
     const [container] = (await run("ps", "-q", "--filter", "name=web")).split("\n");
     assert.equal(await read(`${container}:/run/secrets/token`), "open-sesame");

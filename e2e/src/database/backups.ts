@@ -4,7 +4,7 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel, docker } from "../cli.ts";
-import { until } from "../wait.ts";
+import { eventually, until } from "../wait.ts";
 import type { Ledger } from "./ledger.ts";
 
 /** Commands that dump the ledger's database, and restore it. */
@@ -135,7 +135,6 @@ export async function operationsEnded(lab: Lab): Promise<void> {
       );
       assert.equal(await docker(lab, name).ok("ps", "-q", "-f", "status=paused"), "");
     }
-    return true;
   };
-  await until("the operations have ended and left nothing", check, 300_000, 500);
+  await eventually("the operations have ended and left nothing", check, 300_000, 500);
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { get } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
-import { until } from "../wait.ts";
+import { eventually, until } from "../wait.ts";
 
 const PORT = 8080;
 
@@ -38,7 +38,7 @@ export class LedgerClient {
       assert.deepEqual(new Set(all.map(([versions]) => versions)), new Set([`${version} ${version}`]));
       return all;
     };
-    for (const [, ...rows] of await until(`version ${version} answers`, answers, within, 500)) {
+    for (const [, ...rows] of await eventually(`version ${version} answers`, answers, within, 500)) {
       const found = new Set(rows.map(Number));
       assert.deepEqual(
         expected.filter((id) => !found.has(id)),

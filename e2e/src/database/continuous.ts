@@ -1,4 +1,5 @@
 // PostgreSQL with a continuous backup, and a client that records each commit.
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -7,7 +8,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel, docker } from "../cli.ts";
-import { until } from "../wait.ts";
+import { eventually, requireStatus, until } from "../wait.ts";
 import { installedPostgres } from "./official-image.ts";
 
 /** With characters that a shell, a URL or a password file would take for their own. */
@@ -74,7 +75,7 @@ export class Shop {
   /** Runs a command that has to succeed. */
   async creel(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await creel(this.lab, this.via).run(args, { timeout: 2 * WAIT_MS });
-    assert.equal(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
+    requireStatus(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
     return stdout;
   }
 
@@ -92,7 +93,7 @@ export class Shop {
     const child = this.client(program, args);
     const code = new Promise((resolve) => child.once("close", resolve));
     const [output, errors] = await Promise.all([child.stdout.toArray(), child.stderr.toArray()]);
-    assert.equal(await code, 0, errors.join(""));
+    requireStatus(await code, 0, errors.join(""));
     return output.join("").trim();
   }
 
@@ -170,16 +171,15 @@ export class Shop {
       assert.ok(place && stream && isMeant(stream, place.Node), JSON.stringify({ Places, Problems }));
       return { ...stream, Node: place.Node };
     };
-    return until("the log is streamed", look, WAIT_MS, 250);
+    return eventually("the log is streamed", look, WAIT_MS, 250);
   }
 
   /** Waits until `creel backup status` has this problem. */
   async problem(pattern: RegExp): Promise<void> {
     const look = async () => {
       assert.match((await this.status()).Problems.join("\n"), pattern);
-      return true;
     };
-    await until(`the problem ${pattern}`, look, WAIT_MS, 500);
+    await eventually(`the problem ${pattern}`, look, WAIT_MS, 500);
   }
 
   /** The spans that can be reached, oldest first. */

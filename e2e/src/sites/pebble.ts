@@ -7,7 +7,7 @@ import { root } from "../../../tools/src/root.ts";
 import { program } from "../cli.ts";
 import { compiled } from "../go.ts";
 import { hostProcesses } from "../processes.ts";
-import { until } from "../wait.ts";
+import { requireStatus, until } from "../wait.ts";
 
 /** Let's Encrypt's ACME server for tests. It ends with its lab. */
 export interface Pebble {
@@ -80,7 +80,7 @@ export async function startPebble(lab: Lab, more: object = {}): Promise<Pebble> 
       ...more,
       `https://${address}:15000${path}`,
     ]);
-    assert.equal(code, 0, stderr + log);
+    requireStatus(code, 0, stderr + log);
     return stdout;
   };
   const issuer = await until("pebble answers", async () => manage("/roots/0"));

@@ -19,7 +19,7 @@ import { setResolvConf, startDnsServer } from "../dns.ts";
 import { loadEverywhere, withLibraries } from "../images.ts";
 import { takeOffline } from "../offline.ts";
 import { type HostProcess, hostProcesses } from "../processes.ts";
-import { until } from "../wait.ts";
+import { eventually, requireStatus, until } from "../wait.ts";
 
 /** In the order into which `docker service update` brings them; another one would make it replace the tasks. */
 export const MOUNTS = [
@@ -157,17 +157,16 @@ export async function ask(
 /** Like {@link ask}, for a request that must reach a task. */
 export async function seen(address: string, url: string, question?: Question): Promise<Seen> {
   const { status, body } = await ask(address, url, question);
-  assert.equal(status, 200, `${url} through ${address}: ${body}`);
+  requireStatus(status, 200, `${url} through ${address}: ${body}`);
   return JSON.parse(body);
 }
 
 /** Resolves when all nodes answer a URL with this status. */
 export async function everywhere(lab: Lab, url: string, status: number, question?: Question): Promise<void> {
   for (const { name, address } of lab.nodes) {
-    await until(`${name} answers ${url} with ${status}`, async () => {
+    await eventually(`${name} answers ${url} with ${status}`, async () => {
       const answer = await ask(address, url, question);
       assert.equal(answer.status, status, answer.body);
-      return true;
     });
   }
 }

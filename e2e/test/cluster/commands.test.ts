@@ -7,7 +7,8 @@ import { createCluster, leaveCluster, nodesReady } from "../../src/cluster-setup
 import { leader, nodeState, nodesBy, pidOf } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
-import { assertWithin, until } from "../../src/wait.ts";
+import { withGoal } from "../../src/timings.ts";
+import { until } from "../../src/wait.ts";
 
 interface Swarm {
   Spec: {
@@ -290,13 +291,12 @@ describe("docker swarm and docker node with each flag", function () {
       await managers("node1", 3);
 
       await fixture.lab.restart("node4");
-      const started = Date.now();
-      await on("node4").ok("swarm", "leave", "--force");
-      assertWithin("it leaves", Date.now() - started, 15_000);
+      await withGoal("a removed manager leaves", 15_000, () => on("node4").ok("swarm", "leave", "--force"));
     });
 
     it("leave: a leader transfers leadership, and a node that left is down at once", async () => {
       await createCluster(fixture.lab, { node2: "manager", node3: "manager" });
+      await on("node1").ok("swarm", "update", "--dispatcher-heartbeat", "2m");
       const first = (await leader(fixture.lab, "node1"))!;
       const other = first === "node2" ? "node1" : "node2";
       assert.match(
@@ -313,7 +313,6 @@ describe("docker swarm and docker node with each flag", function () {
       await until(
         "it is down before its heartbeats are missed",
         async () => (await nodesBy(fixture.lab, other)).get(first)?.Status.State === "down",
-        8000,
       );
       await on(other).ok("node", "rm", first);
       const last = (await nodesBy(fixture.lab, other)).size;

@@ -6,7 +6,7 @@ import { creel, docker } from "../../src/cli.ts";
 import { setClock } from "../../src/clock.ts";
 import { nodesReady } from "../../src/cluster-setup.ts";
 import { useLab } from "../../src/fixture.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 describe("a cluster whose certificates have expired", function () {
   this.timeout(180_000);
@@ -14,7 +14,7 @@ describe("a cluster whose certificates have expired", function () {
   const on = (node: string) => docker(fixture.lab, node);
   const info = (node: string, field: string) => on(node).ok("info", "--format", `{{.Swarm.${field}}}`);
   const says = (node: string, text: RegExp) =>
-    until(`${node} says ${text}`, async () => assert.match(await info(node, "Error"), text) ?? true);
+    eventually(`${node} says ${text}`, async () => assert.match(await info(node, "Error"), text));
   const connected = (node: string) =>
     until(
       `${node} is connected`,

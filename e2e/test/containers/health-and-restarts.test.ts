@@ -211,8 +211,8 @@ describe("health checks, restarts and wait", function () {
     assert.deepEqual([State.Status, State.ExitCode], ["exited", 3]);
     if (RestartCount === before.RestartCount) assert.equal(State.FinishedAt, before.State.FinishedAt);
     await cli.ok("start", "loop");
-    // with the previous delays it would take twice as long
-    await until("it starts over", async () => (await inspect("loop")).RestartCount >= 3, 5_000);
+    // Without the reset, these six restarts would take over four minutes.
+    await until("it starts over", async () => (await inspect("loop")).RestartCount >= 6);
     await cli.ok("update", "--restart", "no", "loop");
     await until("it is left alone", async () => (await inspect("loop")).State.Status === "exited");
     await cli.ok("update", "--restart", "always", "loop");

@@ -92,7 +92,7 @@ describe("less usual requests of Docker's client", function () {
     socket.write("GET /containers/large/archive?path=/large HTTP/1.1\r\nHost: creel\r\n\r\n");
     const events = () =>
       run(`events --since ${since} --until ${now()} -f event=archive-path -f container=large`);
-    await until("the event", async () => (await events()) !== "", 20_000).finally(() => socket.destroy());
+    await until("the event", async () => (await events()) !== "").finally(() => socket.destroy());
   });
 
   it("report the tags that import and commit give, and the labels of a loaded image", async () => {

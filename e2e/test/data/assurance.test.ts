@@ -10,7 +10,7 @@ import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { StorageServer } from "../../src/storage-servers.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
 
 /** Declares a test of the long run. */
@@ -25,7 +25,7 @@ describe("backups that succeed can be relied on", function () {
   const on = (node: string) => {
     const ends = async (status: number, args: string[]) => {
       const { code, stdout, stderr } = await creel(fixture.lab, node).run(args, { timeout: 600_000 });
-      assert.equal(code, status, `${args.join(" ")}: ${stdout}${stderr}`);
+      requireStatus(code, status, `${args.join(" ")}: ${stdout}${stderr}`);
       return (stdout + stderr).trimEnd();
     };
     return { ok: (...args: string[]) => ends(0, args), fails: (...args: string[]) => ends(1, args) };

@@ -20,7 +20,7 @@ import { Ledger } from "../../src/database/ledger.ts";
 import { useLab } from "../../src/fixture.ts";
 import { commandsOf } from "../../src/manual.ts";
 import { takeOffline } from "../../src/offline.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 
 const LONG = process.env.CREEL_TEST_LONG !== undefined;
 const SLOW = { timeout: 400_000 };
@@ -33,7 +33,7 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
   const other = (node: string) => (node === "node1" ? "node2" : "node1");
   const ok = async (...args: string[]) => {
     const { code, stdout, stderr } = await creel(fixture.lab).run(args, SLOW);
-    assert.equal(code, 0, stdout + stderr);
+    requireStatus(code, 0, stdout + stderr);
     return stdout;
   };
 

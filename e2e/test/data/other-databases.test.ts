@@ -11,7 +11,7 @@ import { useLab } from "../../src/fixture.ts";
 import { busyboxFiles, loadEverywhere, withLibraries } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { condaPackages } from "../../src/storage-servers.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 
 const describeLong = process.env.CREEL_TEST_LONG === undefined ? describe.skip : describe;
 const WAIT_MS = 240_000;
@@ -50,7 +50,7 @@ describeLong("the manual's examples for other databases", function () {
   const [sqlite = "", dumps = ""] = [...page.matchAll(/^```yaml\n(.*?)^```$/gms)].map(([, text]) => text);
   const ok = async (...args: string[]) => {
     const { code, stdout, stderr } = await creel(fixture.lab).run(args, { timeout: WAIT_MS });
-    assert.equal(code, 0, stdout + stderr);
+    requireStatus(code, 0, stdout + stderr);
     return stdout.trim();
   };
   const exec = (...args: string[]) => until(args.join(" "), () => ok("exec", ...args), WAIT_MS, 1_000);

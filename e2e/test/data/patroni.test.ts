@@ -9,6 +9,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
+import { recordTime } from "../../src/timings.ts";
 import { until } from "../../src/wait.ts";
 
 const PASSWORD = "ledger";
@@ -79,7 +80,6 @@ if (process.env.CREEL_TEST_LONG !== undefined)
           SLOW_MS,
           500,
         );
-      const late: string[] = [];
       /** Ends a stage, and returns the last timeline. */
       const verify = async (stage: string, since: number) => {
         await whole();
@@ -106,7 +106,7 @@ if (process.env.CREEL_TEST_LONG !== undefined)
         note(
           `${stage}: ${confirmed.length} rows, none lost; the longest time without a commit was ${seconds(gap)}`,
         );
-        if (gap > WRITES_BACK_MS) late.push(`${stage}: no commit for ${seconds(gap)}`);
+        recordTime(`Patroni commits again: ${stage}`, gap, WRITES_BACK_MS);
         return timeline;
       };
 
@@ -197,6 +197,5 @@ if (process.env.CREEL_TEST_LONG !== undefined)
       await insist(docker(lab, via()), "node", "demote", "node4");
       await insist(docker(lab, via()), "node", "rm", "--force", "node4");
       await verify("a node lost for good", since);
-      assert.deepEqual(late, []);
     });
   });

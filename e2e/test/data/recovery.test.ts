@@ -9,7 +9,7 @@ import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { SshHosts } from "../../src/ssh-hosts.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 
 describe("a stack that keeps data in every way is backed up under writes, and all machines are lost", function () {
   this.timeout(1_200_000);
@@ -20,7 +20,7 @@ describe("a stack that keeps data in every way is backed up under writes, and al
   const run = (...args: string[]) => cli.run(args, { timeout: 900_000 });
   const ok = async (...args: string[]) => {
     const { code, stdout, stderr } = await run(...args);
-    assert.equal(code, 0, `${args.join(" ")}: ${stdout}${stderr}`);
+    requireStatus(code, 0, `${args.join(" ")}: ${stdout}${stderr}`);
     return (stdout + stderr).trimEnd();
   };
   /** The content of a file, once the task runs and has written it. */

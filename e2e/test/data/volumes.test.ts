@@ -20,7 +20,7 @@ import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { CREATE_FILES } from "../../src/sample-files.ts";
 import { treeOf } from "../../src/tree.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 
 const LONG = process.env.CREEL_TEST_LONG !== undefined;
 
@@ -31,7 +31,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
   const run = (...args: string[]) => creel(fixture.lab).run(args, { timeout: 400_000 });
   const ok = async (...args: string[]) => {
     const { code, stdout, stderr } = await run(...args);
-    assert.equal(code, 0, stdout + stderr);
+    requireStatus(code, 0, stdout + stderr);
     return stdout.trimEnd();
   };
   const fails = async (expected: RegExp, ...args: string[]) => {

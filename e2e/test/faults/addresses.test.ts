@@ -6,7 +6,7 @@ import { creel } from "../../src/cli.ts";
 import { leaveCluster, nodesReady, replicasAnswer } from "../../src/cluster-setup.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 const STATE_FILE = "swarm/state.json";
 
@@ -34,12 +34,12 @@ describe("a node whose machine gets another address", function () {
     assert.equal(fixture.lab.exec(node, ["sh", "-ec", script]).code, 0);
   }
   const statusIs = (code: number, pattern: RegExp) =>
-    until(
+    eventually(
       `status shows ${pattern}`,
       async () => {
         const result = await creel(fixture.lab).run(["status"]);
         assert.match(result.stdout + result.stderr, pattern);
-        return result.code === code;
+        assert.equal(result.code, code);
       },
       90_000,
       1000,

@@ -5,7 +5,7 @@ import { mountDisk } from "../../../tools/src/lab/disk.ts";
 import { creel } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
-import { until } from "../../src/wait.ts";
+import { eventually } from "../../src/wait.ts";
 
 describe("a cluster of one node with a full disk", function () {
   this.timeout(240_000);
@@ -20,12 +20,12 @@ describe("a cluster of one node with a full disk", function () {
       }, /ENOSPC/);
   }
   const statusIs = (code: number, pattern: RegExp) =>
-    until(
+    eventually(
       `status shows ${pattern}`,
       async () => {
         const result = await creel(fixture.lab).run(["status"]);
         assert.match(result.stdout + result.stderr, pattern);
-        return result.code === code;
+        assert.equal(result.code, code);
       },
       90_000,
       1000,

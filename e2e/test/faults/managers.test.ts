@@ -19,7 +19,7 @@ import {
 } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 const ALL = ["node1", "node2", "node3"];
 const REPLICAS = 3;
@@ -229,12 +229,12 @@ describe("managers that are killed or lose their disks", function () {
       }
       let words = "";
       const took = await timed(() =>
-        until("writes are refused", async () => {
+        eventually("writes are refused", async () => {
           const result = await update("node1", "no");
           words = result.stderr;
           // one may also fail as the leadership passes from a full disk to the next
-          if (result.code !== 0) assert.match(words, /disk|space/);
-          return result.code !== 0;
+          assert.match(words, /disk|space/);
+          assert.notEqual(result.code, 0);
         }),
       );
       note(`refused after ${seconds(took)}: ${words.trim()}`);

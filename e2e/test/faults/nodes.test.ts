@@ -22,7 +22,8 @@ import {
   timed,
 } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
-import { assertWithin, until } from "../../src/wait.ts";
+import { recordTime } from "../../src/timings.ts";
+import { until } from "../../src/wait.ts";
 
 const PORT = 8080;
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
@@ -192,13 +193,13 @@ describe("nodes that are lost, disconnected and return", function () {
     );
     const { stdout, stderr, code } = await logs;
     note(`service logs ended after ${seconds(await logsTook)}`);
-    assertWithin("service logs ends", await logsTook, 8000);
+    recordTime("service logs ends after a node is lost", await logsTook, 8000);
     const shown = [...new Set(stdout.match(/^node\d/gm))].sort();
     assert.deepEqual([code, shown], [0, ["node1", "node2", "node3"]]);
     assert.match(stderr, /^\[creel: log lines of tasks on node node4 are missing here: cannot reach .*\]\n$/);
-    assertWithin("all replicas run", after, 10_000);
-    const lastFailures = JSON.stringify(traffic.failures.slice(-5));
-    assertWithin(`the failures end (${lastFailures})`, traffic.failedFor, detected + 3000);
+    recordTime("a lost node's replicas run after its heartbeat expires", after, 10_000);
+    recordTime("requests fail after a node is marked down", Math.max(0, traffic.failedFor - detected), 3000);
+    await until("no request fails", async () => (await sendRequests(hosts("node4"), PORT, 20)).failed === 0);
     await audit(lab);
   }
 

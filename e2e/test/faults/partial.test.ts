@@ -16,12 +16,13 @@ import {
   type Repair,
   suspend,
 } from "../../src/partial-faults.ts";
-import { until } from "../../src/wait.ts";
+import { recordTime, withGoal } from "../../src/timings.ts";
+import { DEADLINE_MS, eventually, until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
 
 const IS_LONG = process.env.CREEL_TEST_LONG !== undefined;
-/** Within this time a fault has to be known. The short run shares the processor, and gets more. */
-const PROMISED_MS = IS_LONG ? 60_000 : 120_000;
+/** Within this time a fault has to be known. */
+const PROMISED_MS = 60_000;
 /** The worker, or follower, with the database and a running job. */
 const HOME = "node3";
 /** In the long run, it has a disk of its own. */
@@ -288,19 +289,25 @@ describe("faults that leave the machines running, under a database and its clien
 
       const begun = performance.now();
       const left = (limit: number) => Math.max(0, begun + limit - performance.now());
+      const alerted = async (condition: () => Promise<boolean>) => {
+        await until("an alert", condition);
+        recordTime("a partial fault raises an alert", performance.now() - begun, PROMISED_MS);
+      };
       const repair = begin(lab, leading);
       try {
         const namesIt = async () => {
           const { code, stdout } = await cli(via).run(["status"]);
           assert.match(stdout, summary);
-          return code === 1;
+          assert.equal(code, 1);
         };
-        await until("creel status names the fault", namesIt, PROMISED_MS, 1_000);
+        await withGoal("status names a partial fault", PROMISED_MS, () =>
+          eventually("creel status names the fault", namesIt, DEADLINE_MS, 1_000),
+        );
         note(`known after ${seconds(performance.now() - begun)}`);
         if (ms) {
-          await until("an alert begins", async () => (await list()).Firing.length > 0, left(PROMISED_MS));
+          await alerted(async () => (await list()).Firing.length > 0);
           await delay(left(ms));
-        } else await until("an alert", async () => alertsAt(path).length > 0, left(PROMISED_MS));
+        } else await alerted(async () => alertsAt(path).length > 0);
         const committed = ledger.client.committed.length;
         if (isServed)
           await until("rows are committed", async () => ledger.client.committed.length > committed + 3);

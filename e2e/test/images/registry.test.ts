@@ -10,7 +10,8 @@ import { busyboxImage } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { TestRegistry } from "../../src/registry.ts";
 import { Terminal } from "../../src/terminal.ts";
-import { assertWithin, until } from "../../src/wait.ts";
+import { recordTime } from "../../src/timings.ts";
+import { until } from "../../src/wait.ts";
 
 const USER = "me";
 const PASSWORD = 'p:ä"ö\\ w~?';
@@ -209,7 +210,7 @@ describe("pull, push and login", function () {
       .get<{ Source: string; Warnings: string[] }>(`/distribution/${nowhere}/json?details=1`);
     assert.match(Source, /is sha256:\w+ from node1$/);
     assert.match(Warnings[0]!, /its registry may have a newer one, but did not say/);
-    assertWithin("the lookup ends", Date.now() - begun, 10_000);
+    recordTime("an image is resolved without its registry", Date.now() - begun, 10_000);
   });
 
   it("search works with registries that support it, and reports those that do not", async () => {

@@ -8,7 +8,7 @@ import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
 import { anotherLeader, leader, prepare } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { takeOffline } from "../../src/offline.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
 
 describe("creel status and alerts", function () {
@@ -19,12 +19,13 @@ describe("creel status and alerts", function () {
   const add = (name: string, ...options: string[]) =>
     cli().ok("alert", "add", "--name", name, ...options, hooks.url(`/${name}`));
   const statusShows = (pattern: RegExp, code: number, node = "node1") =>
-    until(
+    eventually(
       `creel status shows ${pattern}`,
       async () => {
         const result = await cli(node).run(["status"]);
         assert.match(result.stdout, pattern);
-        return result.code === code && result.stdout;
+        assert.equal(result.code, code);
+        return result.stdout;
       },
       120_000,
       500,

@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { busyboxBundle, type OciSpec, ociRuntime } from "../../src/bundle.ts";
 import { Terminal } from "../../src/terminal.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "creel-oci-"));
 const root = join(dir, "root");
@@ -26,7 +26,7 @@ function call(...args: string[]): SpawnSyncReturns<string> {
 
 function ok(...args: string[]): string {
   const { status, stdout, stderr } = call(...args);
-  assert.equal(status, 0, `${args.join(" ")}: ${stderr}`);
+  requireStatus(status, 0, `${args.join(" ")}: ${stderr}`);
   return stdout.trimEnd();
 }
 

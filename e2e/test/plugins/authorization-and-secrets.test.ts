@@ -9,7 +9,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { LegacyPlugin } from "../../src/plugins.ts";
 import { addUser } from "../../src/users.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 const WAIT_MS = 120_000;
 
@@ -107,11 +107,10 @@ describe("plugins for authorization and secrets", function () {
         "1000",
       );
     const rejected = (name: string, error: RegExp) =>
-      until(
+      eventually(
         `the error ${error}`,
         async () => {
           assert.match(await on().ok("service", "ps", "--no-trunc", "--format", "{{.Error}}", name), error);
-          return true;
         },
         WAIT_MS,
       );

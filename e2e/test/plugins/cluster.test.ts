@@ -8,7 +8,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { packRclone, packTestPlugin } from "../../src/plugins.ts";
 import { TestRegistry } from "../../src/registry.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 describe("plugins in a cluster", function () {
   this.timeout(300_000);
@@ -29,14 +29,13 @@ describe("plugins in a cluster", function () {
       { timeout: 200_000 },
     );
   const states = (expected: RegExp) =>
-    until(
+    eventually(
       `the states ${expected}`,
       async () => {
         assert.match(
           await cli.ok("plugin", "ls", "--cluster", "--format", "{{.Node}} {{.State}} {{.Error}}"),
           expected,
         );
-        return true;
       },
       120_000,
       500,

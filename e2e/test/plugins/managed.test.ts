@@ -9,7 +9,7 @@ import { loadTestImages } from "../../src/images.ts";
 import { callsIn, packTestPlugin } from "../../src/plugins.ts";
 import { raw } from "../../src/raw.ts";
 import { TestRegistry } from "../../src/registry.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 describe("managed plugins", function () {
   this.timeout(180_000);
@@ -50,12 +50,11 @@ describe("managed plugins", function () {
       const names = await cli.ok(...list!.split(" "));
       if (names !== "") await cli.ok(...remove!.split(" "), ...names.split("\n"));
     }
-    await until("nothing is left", async () => {
+    await eventually("nothing is left", async () => {
       const files = onHost(
         `cd ${fixture.lab.dir}/node1; find data/plugins data/plugin-leases data/plugin-volumes run/plugins -mindepth 1`,
       );
       assert.deepEqual([files, pid(), await findLeaks(fixture.lab, "node1")], ["", "", []]);
-      return true;
     });
   });
 
@@ -209,9 +208,8 @@ describe("managed plugins", function () {
     await lab.restart("node1");
     await until("it runs again", async () => (await cli.ok("exec", "user", "cat", "/v/runs")) === "run\nrun");
     await cli.ok("rm", "-f", "user");
-    await until("each mount has ended", async () => {
+    await eventually("each mount has ended", async () => {
       assert.deepEqual((await calls("unmount")).sort(), (await calls("mount")).sort());
-      return true;
     });
     assert.equal((await calls("mount")).length, 2);
   });

@@ -23,7 +23,7 @@ import {
   siteAuthority,
 } from "../../src/sites/sites.ts";
 import { Visitors } from "../../src/sites/visitors.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 const LONG = process.env.CREEL_TEST_LONG !== undefined;
 const LOAD = LONG ? { rate: 1_000, webSockets: 100 } : { rate: 60, webSockets: 12 };
@@ -228,9 +228,8 @@ describe("routes while the cluster changes", function () {
 
     await cli().ok("service", "update", "-d", "--label-add", "creel.http.hosts=blocked.example.org", "shop");
     const refusal = /the authority answers: .*\(rejectedIdentifier\) \(1\d minutes more\)/;
-    await until(
-      "why tells the refusal",
-      async () => assert.match(await own().ok("why", "route", "blocked.example.org"), refusal) ?? true,
+    await eventually("why tells the refusal", async () =>
+      assert.match(await own().ok("why", "route", "blocked.example.org"), refusal),
     );
     const requests = pebble.count("POST /order-plz");
     await killProgram(lab, await currentLeader(), "creeld");

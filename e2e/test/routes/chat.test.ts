@@ -8,7 +8,7 @@ import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 import { CHAT, nodeImage } from "../../src/sites/chat.ts";
 import { ask, everywhere, siteAuthority } from "../../src/sites/sites.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 const HOST = "chat.internal";
 
@@ -27,9 +27,8 @@ class Guest {
   }
 
   async hears(text: string): Promise<void> {
-    await until(`a guest hears "${text}"`, async () => {
+    await eventually(`a guest hears "${text}"`, async () => {
       assert.equal(this.heard.at(-1), text);
-      return true;
     });
   }
 }

@@ -20,7 +20,7 @@ import {
   siteArguments,
   siteAuthority,
 } from "../../src/sites/sites.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 import { oddRequests } from "./odd-requests.ts";
 
 const ON_NODE2 = ["--constraint", "node.hostname==node2"];
@@ -74,7 +74,7 @@ describe("routes", function () {
   const secret = async (name: string, input: string) =>
     assert.equal((await cli().run(["secret", "create", name, "-"], { input })).code, 0);
   const why = (host: string, text: RegExp) =>
-    until(`why route ${host}`, async () => assert.match(await own().ok("why", "route", host), text) ?? true);
+    eventually(`why route ${host}`, async () => assert.match(await own().ok("why", "route", host), text));
   before(async () => {
     await prepareSites(fixture.lab);
     await loadTestImages(fixture.lab);

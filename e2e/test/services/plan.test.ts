@@ -9,7 +9,7 @@ import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { raw } from "../../src/raw.ts";
-import { until } from "../../src/wait.ts";
+import { eventually } from "../../src/wait.ts";
 
 interface Plan {
   Services: {
@@ -64,9 +64,8 @@ describe("the plan of a change", function () {
   };
   const runsAsPlanned = async (made: Plan, name: string) => {
     const wanted = planned(made, name);
-    await until("the plan's places", async () => {
+    await eventually("the plan's places", async () => {
       assert.deepEqual(await running(name), wanted);
-      return true;
     });
   };
 
@@ -166,9 +165,8 @@ ${more}networks: { inner: { driver: overlay } }
       // The node of each slot depends on which service of the stack is created first.
       const nodes = (places: string[]) => places.map((place) => place.split(" ")[1]).sort();
       for (const name of ["shop_front", "shop_back"])
-        await until("the plan's nodes", async () => {
+        await eventually("the plan's nodes", async () => {
           assert.deepEqual(nodes(await running(name)), nodes(planned(made, name)));
-          return true;
         });
       assert.deepEqual((await up()).Services, [], "nothing changes when it is so already");
       compose(2, "  more: { image: whoami }\n");

@@ -6,7 +6,7 @@ import { type Cli, creel, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 
 describe("tasks of services", function () {
   this.timeout(180_000);
@@ -189,7 +189,7 @@ describe("tasks of services", function () {
     });
     const logs = async (...args: string[]) => {
       const { code, stdout, stderr } = await cli.run(["service", "logs", ...args]);
-      assert.equal(code, 0, stderr);
+      requireStatus(code, 0, stderr);
       return { out: stdout.split("\n").filter(Boolean), err: stderr.split("\n").filter(Boolean) };
     };
 

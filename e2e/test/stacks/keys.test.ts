@@ -6,7 +6,7 @@ import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 type Task = { CreatedAt: string; NodeID: string; Status: { State: string } };
 
@@ -89,12 +89,11 @@ networks:
     });
     const named = project("named", file("node2"));
     const answers = () =>
-      until("it answers", async () => {
+      eventually("it answers", async () => {
         const script =
           "for name in fixed tasks.fixed [fd00:78::2]; do busybox timeout 2 wget -qO- http://$name; done; busybox ip neigh";
         assert.match(await named.sh("client", script), /^fixed\nfixed\nfixed\n[\s\S]*06:00:aa:00:00:01/);
         assert.equal(await (await fetch(`http://${fixture.lab.nodes[0]!.address}:8090/`)).text(), "fixed\n");
-        return true;
       });
     assert.doesNotMatch(await named.ok("up", "-q"), /ignored|does not have/);
     assert.match(

@@ -5,7 +5,7 @@ import { killProgram, leader } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { Project } from "../../src/project.ts";
 import { ask, prepareSites } from "../../src/sites/sites.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 import { BINDS, FURTHER, program, RELEASES, type Release, WITHOUT_LEADER } from "./release-table.ts";
 
 const PAUSE_MS = 100;
@@ -59,7 +59,7 @@ describe("a release", function () {
           headers: { connection: "close" },
         }).then(async (answer) => ({ status: answer.status, body: await answer.text() }))
       : await ask(address, `http://${name}.internal${path}`, { method });
-    assert.equal(status, 200, `${method}: ${status} ${body}`);
+    requireStatus(status, 200, `${method}: ${status} ${body}`);
     return body;
   }
 

@@ -14,7 +14,7 @@ import { type PreviewResult, tracesOfStack, upPreview } from "../../src/previews
 import { Project } from "../../src/project.ts";
 import { ask, type Question, siteAuthority } from "../../src/sites/sites.ts";
 import { addUser } from "../../src/users.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 const MARKER = "production-marker";
 const [STAGING, PRODUCTION] = ["https://staging.notes.internal", "https://notes.internal"];
@@ -22,7 +22,7 @@ const [STAGING, PRODUCTION] = ["https://staging.notes.internal", "https://notes.
 async function visit(lab: Lab, url: string, question: Question = {}): Promise<Record<string, unknown>> {
   const ca = await siteAuthority(lab);
   const answer = () => ask(lab.node("node1").address, url, { ca, ...question });
-  return await until(
+  return await eventually(
     `${url} answers`,
     async () => {
       const { status, body } = await answer();

@@ -12,7 +12,7 @@ import { useLab } from "../../src/fixture.ts";
 import { busyboxFiles, busyboxImage, loadEverywhere, withLibraries } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
-import { until } from "../../src/wait.ts";
+import { requireStatus, until } from "../../src/wait.ts";
 
 const long = (title: string, test: () => Promise<void>) => process.env.CREEL_TEST_LONG && it(title, test);
 /** A service that runs until it is stopped, and whose update is not watched for long. */
@@ -45,7 +45,7 @@ describe("creel up", function () {
         headers: { connection: "close" },
       });
       const body = await answer.text();
-      assert.equal(answer.status, 200, body);
+      requireStatus(answer.status, 200, body);
       return `${answer.headers.get("theme")} ${body.trim()}`;
     }
 
