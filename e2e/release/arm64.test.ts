@@ -40,7 +40,7 @@ async function writeBootFiles(dir: string, build: NativeBuild): Promise<void> {
   const { architecture } = build;
   const [debian, system] = [join(CACHE, `debian-bookworm-boot-${architecture}`), join(dir, "system")];
   const kernel = `?reverse-depends(?exact-name(linux-image-cloud-${architecture}))`;
-  unpackPackages(debian, "bookworm", [...LIBRARIES, kernel], architecture);
+  unpackPackages(debian, "bookworm", [...LIBRARIES, kernel], { architecture });
   must("cp", "--archive", debian, system);
   writeTree(join(dir, "tree"), build);
   must("dpkg", "-x", packDebian(join(dir, "tree"), dir, 0), system);

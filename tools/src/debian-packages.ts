@@ -38,13 +38,13 @@ function mirror(): string {
 
 /**
  * Unpacks packages of a Debian release (`name` or `name=version`) into `dir`, unless it exists. The machine's own packages and
- * package lists stay as they are. They may be for another architecture.
+ * package lists stay as they are. They may be for another architecture. `libraries` adds the libraries that they depend on.
  */
 export function unpackPackages(
   dir: string,
   release: string,
   packages: string[],
-  architecture?: string,
+  { architecture, libraries }: { architecture?: string; libraries?: boolean } = {},
 ): void {
   if (existsSync(dir)) return;
   mkdirSync(dirname(dir), { recursive: true });
@@ -67,7 +67,11 @@ export function unpackPackages(
     };
     const aptOptions = Object.entries(options).flatMap(([name, value]) => ["-o", `${name}=${value}`]);
     run("apt-get", [...aptOptions, "update"]);
-    run("apt-get", [...aptOptions, "download", ...packages], at("packages"));
+    const plan = libraries
+      ? run("apt-get", [...aptOptions, "--simulate", "--no-install-recommends", "install", ...packages])
+      : "";
+    const needed = plan.match(/(?<=^Inst )z?lib(?!\S*perl|systemd-shared)\S+/gm) ?? [];
+    run("apt-get", [...aptOptions, "download", ...packages, ...needed], at("packages"));
     for (const file of readdirSync(at("packages")))
       run("dpkg", ["-x", join(at("packages"), file), at("root")]);
     // Another process may have finished first: its result is used.

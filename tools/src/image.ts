@@ -10,6 +10,8 @@ export interface ImageFile {
   /** Target of a symbolic link. */
   link?: string;
   mode?: number;
+  /** The number of its user and group. Default: root. */
+  owner?: number;
 }
 
 /** An image: `FROM scratch`, files, and its configuration. */
@@ -24,17 +26,18 @@ export interface ImageSpec {
   labels?: Record<string, string>;
   workingDir?: string;
   stopSignal?: string;
+  volumes?: string[];
   /** Default: this machine's. */
   architecture?: string;
 }
 
 const sha256 = (data: Uint8Array) => createHash("sha256").update(data).digest("hex");
 
-/** A tar archive of files, all owned by root and from the epoch's first second. */
+/** A tar archive of files, all from the epoch's first second. */
 export async function tar(files: ImageFile[]): Promise<Buffer> {
   const archive = pack();
-  for (const { path, content, link, mode } of files) {
-    const header = { name: path, mtime: new Date(0), mode: mode ?? 0o644 };
+  for (const { path, content, link, mode, owner = 0 } of files) {
+    const header = { name: path, mtime: new Date(0), mode: mode ?? 0o644, uid: owner, gid: owner };
     if (link !== undefined) archive.entry({ ...header, type: "symlink", linkname: link });
     else if (content === undefined) archive.entry({ ...header, mode: mode ?? 0o755, type: "directory" });
     else archive.entry(header, Buffer.from(content));
@@ -62,6 +65,7 @@ export async function buildImage(spec: ImageSpec): Promise<Buffer> {
         Labels: spec.labels,
         WorkingDir: spec.workingDir ?? "/",
         StopSignal: spec.stopSignal,
+        Volumes: spec.volumes && Object.fromEntries(spec.volumes.map((path) => [path, {}])),
       },
       rootfs: { type: "layers", diff_ids: [`sha256:${sha256(layer)}`] },
       history: [{ created: "1970-01-01T00:00:00Z", created_by: "creel tools/src/image.ts" }],
@@ -86,7 +90,7 @@ export async function buildImage(spec: ImageSpec): Promise<Buffer> {
     spec.tag.slice(spec.tag.lastIndexOf(":") + 1),
   ];
   const annotations = {
-    "io.containerd.image.name": `docker.io/library/${name}:${tag}`,
+    "io.containerd.image.name": `docker.io/${/^[^./:]+\//.test(name) ? "" : "library/"}${name}:${tag}`,
     "org.opencontainers.image.ref.name": tag,
   };
   const index = {

@@ -20,15 +20,15 @@ function filesIn(folder: string, to: string): ImageFile[] {
     .map((path) => ({ path: join(to, path), content: readFileSync(join(folder, path)) }));
 }
 
-/** node:24-slim: this machine's Node and npm, whose cache has the example's dependencies. */
-export function nodeImage(): Promise<Buffer> {
+/** node:24-slim: this machine's Node and npm, whose cache has an example's dependencies. */
+export function nodeImage(example = CHAT): Promise<Buffer> {
   const npm = (cwd: string, ...args: string[]): string =>
     execFileSync("npm", args, { cwd, encoding: "utf8" }).trim();
   const lock = createHash("sha256")
-    .update(readFileSync(join(CHAT, "package-lock.json")))
+    .update(readFileSync(join(example, "package-lock.json")))
     .digest("hex");
-  const project = installed(`chat-${lock.slice(0, 12)}`, (folder) => {
-    cpSync(CHAT, folder, { recursive: true });
+  const project = installed(`npm-${lock.slice(0, 12)}`, (folder) => {
+    cpSync(example, folder, { recursive: true });
     npm(folder, "ci", "--no-audit", "--cache", "cache");
   });
   const npmFolder = dirname(
@@ -37,6 +37,8 @@ export function nodeImage(): Promise<Buffer> {
   const programs = withLibraries(process.execPath).map((file) =>
     `/${file.path}` === process.execPath ? { ...file, path: "bin/node" } : file,
   );
+  // Native addons still link to the parts that glibc once had.
+  const libc = dirname(programs.find(({ path }) => path.endsWith("/libc.so.6"))?.path ?? "");
   return buildImage({
     tag: "node:24-slim",
     files: distinct([
@@ -46,6 +48,8 @@ export function nodeImage(): Promise<Buffer> {
       },
       ...busyboxFiles(["sh"]).filter(({ path }) => path !== "etc/passwd"),
       ...programs,
+      ...withLibraries(`/${libc}/librt.so.1`, `/${libc}/libutil.so.1`),
+      { path: "usr/bin/env", link: "/bin/busybox" },
       ...filesIn(npmFolder, "npm"),
       ...filesIn(join(project, "cache"), "cache"),
       {
