@@ -7,7 +7,6 @@ import {
   realpathSync,
   renameSync,
   rmSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
@@ -61,9 +60,7 @@ export async function checkoutDisk(disk: string, selection: Selection): Promise<
     renameSync(packDebian(`${disk}.package`, join(tree, "guest"), 0), join(tree, "guest/creel.deb"));
     copyAsArm64(join(tree, "guest/creel.deb"), join(tree, "guest/creel-arm64.deb"));
     writeFileSync(join(tree, "guest/selection.json"), JSON.stringify(selection));
-    mkdirSync(join(tree, "node_modules/.bin"), { recursive: true });
-    symlinkSync("../node/bin/node", join(tree, "node_modules/.bin/node"));
-    copyProgram(join(root, "node_modules/node/bin/node"), join(tree, "node_modules/node/bin/node"));
+    copyProgram(join(root, "node_modules/.bin/node"), join(tree, "node_modules/.bin/node"));
     cpSync(realpathSync(which("docker")), join(tree, "guest/docker"));
     writeFileSync(join(tree, "guest/whoami.tar"), await whoamiImage());
     writeFileSync(join(tree, "guest/busybox.tar"), await busyboxImage());

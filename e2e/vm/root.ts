@@ -33,7 +33,7 @@ SuccessAction=poweroff
 FailureAction=poweroff
 [Service]
 Type=oneshot
-ExecStart=${CHECKOUT_AT}/node_modules/node/bin/node ${CHECKOUT_AT}/e2e/vm/guest/main.ts
+ExecStart=${CHECKOUT_AT}/node_modules/.bin/node ${CHECKOUT_AT}/e2e/vm/guest/main.ts
 StandardOutput=tty
 StandardError=tty
 TTYPath=${RESULTS}

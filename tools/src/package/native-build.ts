@@ -52,6 +52,6 @@ export function ownBuild(): NativeBuild {
     architecture: architectureOf(native("creel-engine")),
     programs: join(root, "build/native"),
     addon: join(root, "node-raft-server/raft.node"),
-    node: join(root, "node_modules/node/bin/node"),
+    node: join(root, "node_modules/.bin/node"),
   };
 }

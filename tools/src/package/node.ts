@@ -1,19 +1,19 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { root } from "../root.ts";
+import { pinnedNode } from "../setup/pinned-node.mjs";
 import { ARCHITECTURES, type Architecture } from "./native-build.ts";
 
 /** The version that this checkout runs on, and that packages contain. */
-export const NODE_VERSION: string = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
-  .devDependencies.node;
+export const NODE_VERSION: string = pinnedNode().version;
 
-/** A folder with Node's `bin/node` and `LICENSE`. `npm ci` leaves one for this machine, which a later `npm install` may remove. */
+/** A folder with Node's `bin/node` and `LICENSE`. That of another architecture is downloaded. */
 export function nodePackage(architecture: Architecture): string {
-  const name = `node-linux-${ARCHITECTURES[architecture].npm}`;
+  const { name } = pinnedNode("linux", ARCHITECTURES[architecture].npm);
   const fetched = join(root, "build/node", `${name}-${NODE_VERSION}`);
-  const found = [join(root, "node_modules/node/node_modules", name), fetched].find((dir) => existsSync(dir));
+  const found = [join(root, "node_modules", name), fetched].find((dir) => existsSync(dir));
   if (found) return found;
   mkdirSync(dirname(fetched), { recursive: true });
   const cwd = mkdtempSync(`${fetched}-`);

@@ -8,7 +8,7 @@ import { manPage } from "./man.ts";
 import { ARCHITECTURES, type NativeBuild, ownBuild, PROGRAMS, toolFor } from "./native-build.ts";
 import { NOTICES, noticesOf } from "./notices.ts";
 
-const NODE = join(root, "node_modules/node/bin/node");
+const NODE = join(root, "node_modules/.bin/node");
 /** The commands of the npm package. */
 const COMMANDS = { creel: "bin/creel", creeld: "bin/creeld", "creeld-setup": "bin/creeld-setup" };
 /** Shells and the files that they load completions from, below share/. */

@@ -2,7 +2,7 @@ import type { Source } from "./files.ts";
 
 /** Tests remove only what they have made. */
 const EXEMPT =
-  /^(e2e|bench)\/|\/(tests?|examples)\/|\/testing\.rs$|^tools\/(generate\.ts|setup\.mjs|site\/pages\.mjs)$|\/(remove-tree|removals)\.ts$/;
+  /^(e2e|bench)\/|\/(tests?|examples)\/|\/testing\.rs$|^tools\/(generate\.ts|site\/pages\.mjs)$|\/(remove-tree|removals)\.ts$/;
 const REMOVAL = /\bremove_dir_all\b(?!`)|\brm(dir)?(Sync)?\(.*recursive: true/;
 
 /** Checks that nothing uses the languages' own recursive removals: they go on into mounted folders. */

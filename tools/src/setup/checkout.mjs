@@ -1,0 +1,14 @@
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+/** The checkout. Not from `import.meta.dirname`: a Node that is too old must get as far as being told so. */
+export const root = join(fileURLToPath(import.meta.url), "../../../..");
+
+/** A failure that the user can fix. It is printed as one sentence, after the output of the program that failed. */
+export class SetupError extends Error {
+  /** @param {string} message */
+  constructor(message, output = "") {
+    super(message);
+    this.output = output;
+  }
+}
