@@ -15,22 +15,31 @@ const QUICK_BUILD = {
   CARGO_PROFILE_RELEASE_OPT_LEVEL: "0",
 };
 
-/** Registers a hook that builds the commit, and returns its folder. `CREEL_TEST_RELEASE_<commit>` names a checkout that is built already. */
+/** `CREEL_TEST_RELEASE_<commit>` names a checkout that is built already. */
+const prebuilt = (commit: string): string | undefined => process.env[`CREEL_TEST_RELEASE_${commit}`];
+const folderOf = (commit: string): string => prebuilt(commit) || `/var/cache/creel-test/release-${commit}`;
+
+/** Builds the commit, and returns its folder. */
+export function buildRelease(commit: string): string {
+  const dir = folderOf(commit);
+  if (prebuilt(commit)) return dir;
+  mkdirSync(dir, { recursive: true });
+  execFileSync("tar", ["-xC", dir], {
+    input: execFileSync("git", ["archive", commit], { cwd: root, maxBuffer: 1 << 28 }),
+  });
+  // Only `npm test` builds without optimization. Its own scripts would install and start sshd, dockerd and other servers.
+  for (const script of ["test.ts", "test-packages.ts"]) writeFileSync(join(dir, "tools", script), "");
+  execFileSync("npm", ["test"], { cwd: dir, env: { ...process.env, ...QUICK_BUILD }, stdio: "inherit" });
+  return dir;
+}
+
+/** Registers a hook that builds the commit, and returns its folder. */
 export function useRelease(commit: string): string {
-  const built = process.env[`CREEL_TEST_RELEASE_${commit}`];
-  if (built) return built;
-  const dir = `/var/cache/creel-test/release-${commit}`;
   before("builds the previous release", function () {
     this.timeout(5_400_000);
-    mkdirSync(dir, { recursive: true });
-    execFileSync("tar", ["-xC", dir], {
-      input: execFileSync("git", ["archive", commit], { cwd: root, maxBuffer: 1 << 28 }),
-    });
-    // Only `npm test` builds without optimization. Its own scripts would install and start sshd, dockerd and other servers.
-    for (const script of ["test.ts", "test-packages.ts"]) writeFileSync(join(dir, "tools", script), "");
-    execFileSync("npm", ["test"], { cwd: dir, env: { ...process.env, ...QUICK_BUILD }, stdio: "inherit" });
+    buildRelease(commit);
   });
-  return dir;
+  return folderOf(commit);
 }
 
 /** Installs a version, stops these programs as systemd would, and waits until both programs are of that version. */

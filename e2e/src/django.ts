@@ -4,29 +4,13 @@ import { join } from "node:path";
 import { buildImage, type ImageFile } from "../../tools/src/image.ts";
 import { root } from "../../tools/src/root.ts";
 import { installed } from "./clients.ts";
-import { distinct, postgresFiles } from "./database/programs.ts";
+import { officialImage } from "./database/official-image.ts";
+import { distinct } from "./database/programs.ts";
 import { busyboxFiles } from "./images.ts";
 import { filesIn, python, pythonFiles } from "./python.ts";
 import { redisFiles } from "./storefront.ts";
 
 const PROJECT = join(root, "deploy/examples/notes");
-
-/** As the image's own does: it makes the database on an empty volume, and then serves with passwords. */
-const POSTGRES = `#!/bin/sh
-set -e
-data=/var/lib/postgresql/data
-if [ "$(id -u)" = 0 ]; then
-  chown app $data && busybox chmod 700 $data
-  exec busybox su -m app -c /entrypoint
-fi
-if [ ! -e $data/PG_VERSION ]; then
-  echo "$POSTGRES_PASSWORD" > /tmp/password
-  initdb -D $data --no-sync -U "$POSTGRES_USER" --pwfile /tmp/password -A scram-sha-256
-  echo "host all all all scram-sha-256" >> $data/pg_hba.conf
-  echo "CREATE DATABASE $POSTGRES_DB" | postgres --single -F -D $data postgres
-fi
-exec postgres -D $data -h '*' -k /tmp
-`;
 
 const script = (path: string, text: string): ImageFile => ({ path, content: Buffer.from(text), mode: 0o755 });
 
@@ -37,20 +21,9 @@ export function copyDjango(to: string): void {
 
 /** python:3.11-slim, which has the project's requirements already; postgres:15; redis:7. */
 export async function djangoImages(): Promise<Buffer[]> {
-  const { files, bin } = postgresFiles();
   return await Promise.all([
     pythonImage(),
-    buildImage({
-      tag: "postgres:15",
-      files: distinct([
-        ...busyboxFiles(),
-        ...files,
-        { path: "var/lib/postgresql/data/" },
-        script("entrypoint", POSTGRES),
-      ]),
-      env: [`PATH=${bin}:/bin`],
-      cmd: ["/entrypoint"],
-    }),
+    officialImage("postgres:15"),
     buildImage({
       tag: "redis:7",
       files: [...busyboxFiles(), ...redisFiles()],

@@ -10,12 +10,19 @@ const PYTHON = "/usr/bin/python3";
 /** Runs Python, and returns its output. */
 export const python = (...args: string[]): string => execFileSync(PYTHON, args, { encoding: "utf8" }).trim();
 
+/** Files lose their times in an image, so bytecode is marked as unchecked (PEP 552). Otherwise every start would compile it again. */
+function contentOf(path: string): Buffer {
+  const content = readFileSync(path);
+  if (path.endsWith(".pyc")) content.writeUInt32LE(1, 4);
+  return content;
+}
+
 /** The files of a folder, below `to` in an image. */
 export function filesIn(folder: string, to: string, leftOut: RegExp): ImageFile[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" })
     .filter((path) => !leftOut.test(path))
     .filter((path) => statSync(join(folder, path), { throwIfNoEntry: false })?.isFile())
-    .map((path) => ({ path: join(to, path), content: readFileSync(join(folder, path)), mode: 0o755 }));
+    .map((path) => ({ path: join(to, path), content: contentOf(join(folder, path)), mode: 0o755 }));
 }
 
 /** The interpreter and its standard library. Some paths come twice. */

@@ -21,6 +21,8 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
   echo "host all all all scram-sha-256" >> "$PGDATA/pg_hba.conf"
   pg_ctl -o "-c listen_addresses=''" -w start
   PGPASSWORD=$POSTGRES_PASSWORD psql -U "$POSTGRES_USER" -c "create table rows (id int primary key)" postgres
+  [ "${POSTGRES_DB:-postgres}" = postgres ] ||
+    PGPASSWORD=$POSTGRES_PASSWORD psql -U "$POSTGRES_USER" -c "create database $POSTGRES_DB" postgres
   pg_ctl -m fast -w stop
 fi
 exec "$@"

@@ -124,7 +124,7 @@ if (process.env.CREEL_TEST_LONG)
       assert.equal(await digestIn("production"), await digestIn("staging"));
       await upload(test.lab, STAGING, "three staging words");
       for (let i = 0; i < 2; i++) await upload(prod.lab, PRODUCTION, MARKER);
-      assert.equal((await visit(prod.lab, PRODUCTION)).greeting, MARKER);
+      assert.equal((await visit(prod.lab, `${PRODUCTION}/about`)).greeting, MARKER);
 
       await new FolderRepository(test.lab).init();
       await creel(test.lab).ok("backup", "run", "notes-staging_pgdata", "notes-staging_media");
@@ -144,7 +144,7 @@ if (process.env.CREEL_TEST_LONG)
       const [second, servedAt] = await Promise.all([
         upPreview(notes, "feature/Ünchanged build"),
         until("a second address", newAddress, 300_000, 500)
-          .then((address) => visit(test.lab, address))
+          .then((address) => visit(test.lab, `${address}/about`))
           .then(Date.now),
       ]);
       const seconds = [(servedAt - began) / 1000, await secondsOfPrograms(test.lab, second.Stack)];
@@ -157,7 +157,7 @@ if (process.env.CREEL_TEST_LONG)
       const third = await upPreview(notes, "pr-3");
 
       const seen = async ({ Address }: PreviewResult) => {
-        const { version, notes: count, greeting } = await visit(test.lab, Address);
+        const { version, notes: count, greeting } = await visit(test.lab, `${Address}/about`);
         return [version, count, greeting];
       };
       await upload(test.lab, first.Address, "only here");
@@ -166,7 +166,7 @@ if (process.env.CREEL_TEST_LONG)
         ["v1", 0, "previews"],
         ["v2", 0, "previews"],
       ]);
-      assert.equal((await visit(test.lab, STAGING)).notes, 1);
+      assert.equal((await visit(test.lab, `${STAGING}/about`)).notes, 1);
       for (const { Name } of [first, second, third]) {
         const all = await notes.ok(
           "stack",
@@ -233,6 +233,6 @@ if (process.env.CREEL_TEST_LONG)
       await until("pr-1 is gone", async () => (await tracesOfStack(test.lab, first.Stack)).length === 0);
       assert.equal(await notes.ok("preview", "ls", "-q"), second.Name);
       assert.deepEqual(await seen(second), ["v1", 0, "previews"]);
-      assert.equal((await visit(test.lab, STAGING)).notes, 1);
+      assert.equal((await visit(test.lab, `${STAGING}/about`)).notes, 1);
     });
   });

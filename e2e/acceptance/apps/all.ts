@@ -1,0 +1,4 @@
+import type { Application } from "../application.ts";
+import { notes } from "./notes.ts";
+
+export const APPLICATIONS: Application[] = [notes];

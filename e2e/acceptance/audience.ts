@@ -1,0 +1,70 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { Application } from "./application.ts";
+import type { Visit, Write } from "./invariants.ts";
+import type { Visitor } from "./visitor.ts";
+
+const PAUSE_MS = 1500;
+
+/** Production's visitors, who view a page and write in turn, and the ledger of their acknowledged writes. */
+export class Audience {
+  readonly visits: Visit[] = [];
+  readonly ledger: Write[] = [];
+  /** The version that must serve. Undefined while a deployment is under way. */
+  expected: number | undefined;
+  lastVersion: number | undefined;
+  readonly #app: Application;
+  readonly #byVisitor = new Map<Visitor, Visit[]>();
+  readonly #loops: Promise<void>[] = [];
+  #tokens = 0;
+  #isStopped = false;
+
+  constructor(app: Application) {
+    this.#app = app;
+  }
+
+  add(visitor: Visitor): void {
+    this.#loops.push(this.#keepVisiting(visitor));
+  }
+
+  /** Whether each visitor's last two visits began after `time` and succeeded. */
+  isServedSince(time: number): boolean {
+    return [...this.#byVisitor.values()].every(
+      (visits) => visits.slice(-2).filter(({ began, error }) => began >= time && !error).length === 2,
+    );
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    for (const visitor of this.#byVisitor.keys()) visitor.close();
+    await Promise.all(this.#loops);
+  }
+
+  async #keepVisiting(visitor: Visitor): Promise<void> {
+    const own: Visit[] = [];
+    this.#byVisitor.set(visitor, own);
+    while (!this.#isStopped) {
+      const visit = await this.#visit(visitor, own.length === 0 || own.at(-1)?.error !== undefined);
+      own.push(visit);
+      this.visits.push(visit);
+      await delay(PAUSE_MS);
+    }
+    visitor.close();
+  }
+
+  async #visit(visitor: Visitor, logsIn: boolean): Promise<Visit> {
+    const visit: Visit = { began: Date.now() };
+    const { expected } = this;
+    try {
+      if (logsIn) await this.#app.logIn?.(visitor);
+      visit.version = await this.#app.view(visitor);
+      this.lastVersion = visit.version;
+      if (expected === this.expected) visit.expected = expected;
+      const [token, sent] = [`token${++this.#tokens}x`, Date.now()];
+      await this.#app.write(visitor, token);
+      this.ledger.push({ token, sent, acknowledged: Date.now() });
+    } catch (error) {
+      visit.error = (error as Error).message.split("\n")[0] || String(error);
+    }
+    return visit;
+  }
+}

@@ -1,0 +1,62 @@
+// Backups, restores and moves.
+import { setTimeout as delay } from "node:timers/promises";
+import { lossWindows, REPORT_WITHIN_MS } from "../invariants.ts";
+import type { World } from "../world.ts";
+
+/** Ends with writes that the backup does not have. */
+export async function backUp(world: World): Promise<void> {
+  await world.ok(["backup", "run"]);
+  for (let i = 0; i < 3; i++) await world.served();
+}
+
+/** Runs `creel backup restore`, and accepts the loss that it prints. */
+export async function restore(world: World, what: string): Promise<void> {
+  const output = await world.ok(["backup", "restore", what]);
+  for (const window of lossWindows(output, Date.now())) {
+    world.lossWindows.push(window);
+    world.timeline.print(
+      `    ${window.volume} may lose the last ${Math.round((window.to - window.from) / 1000)} s`,
+    );
+  }
+}
+
+export async function backUpAndRestore(world: World): Promise<void> {
+  await backUp(world);
+  await restore(world, world.database().volume);
+}
+
+export async function unreachableRepository(world: World): Promise<void> {
+  world.timeline.print("  the repository's server stops");
+  await world.repository.kill();
+  const { code } = await world.creel(["backup", "run"]);
+  if (code === 0) world.report("exit codes", ["a backup without a repository exited with 0"]);
+  world.timeline.print("  the repository's server starts");
+  await world.repository.start();
+  await world.ok(["backup", "run"]);
+}
+
+export async function moveVolume(world: World): Promise<void> {
+  const { volume, node } = world.database();
+  await world.ok(["volume", "move", volume]);
+  await expectMoved(world, node);
+}
+
+export async function drain(world: World): Promise<void> {
+  const { node } = world.database();
+  await world.ok(["node", "drain", "--move-volumes", "--wait", node]);
+  await expectMoved(world, node);
+  await world.ok(["node", "update", "--availability=active", node]);
+}
+
+async function expectMoved(world: World, from: string): Promise<void> {
+  await world.served();
+  if (world.database().node === from) world.report("exit codes", [`the database still runs on ${from}`]);
+}
+
+/** An outage that lasts long enough that it must be reported. */
+export async function stopDatabase(world: World): Promise<void> {
+  const service = `${world.app.name}_${world.database().service}`;
+  await world.ok(["service", "scale", `${service}=0`]);
+  await delay(REPORT_WITHIN_MS + 20_000);
+  await world.ok(["service", "scale", `${service}=1`]);
+}

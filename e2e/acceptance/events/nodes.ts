@@ -1,0 +1,120 @@
+// Reboots, failures and upgrades of nodes.
+import assert from "node:assert/strict";
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { root } from "../../../tools/src/root.ts";
+import { install } from "../../release/releases.ts";
+import { FolderRepository } from "../../src/database/backups.ts";
+import { leader, nodeState } from "../../src/faults.ts";
+import { dataRoot, shutDown, slowDisk } from "../machines.ts";
+import type { World } from "../world.ts";
+import { backUp, restore } from "./data.ts";
+
+/** Longer than the 15 s after which a node counts as down. */
+const CRASH_MS = 25_000;
+
+export async function reboot(world: World, node = world.database().node): Promise<void> {
+  world.avoided.add(node);
+  await world.served();
+  world.timeline.print(`  shut down ${node}`);
+  await shutDown(world.lab, node);
+  await world.boot(node);
+  world.avoided.delete(node);
+}
+
+export async function crash(world: World, node = world.database().node): Promise<void> {
+  await powerOff(world, node);
+  await delay(CRASH_MS);
+  await world.boot(node);
+  world.avoided.delete(node);
+}
+
+export async function leaderOf(world: World): Promise<string> {
+  return (await leader(world.lab, world.node())) ?? assert.fail("the cluster has no leader");
+}
+
+async function powerOff(world: World, node: string): Promise<void> {
+  world.timeline.print(`  ${node} loses power`);
+  world.avoided.add(node);
+  await world.lab.kill(node);
+}
+
+/** Boots machines with empty disks in place of lost ones. */
+async function replace(world: World, ...nodes: string[]): Promise<void> {
+  for (const node of nodes) rmSync(dataRoot(world.lab, node), { recursive: true });
+  await world.boot(...nodes);
+  for (const node of nodes) await world.load(node, world.images);
+}
+
+async function joinCluster(world: World, node: string): Promise<void> {
+  const { lab } = world;
+  const token = await world.ok(["swarm", "join-token", "--quiet", "manager"]);
+  const options = [`--token=${token}`, `--advertise-addr=${lab.node(node).address}`];
+  const manager = `${lab.node(world.node()).address}:2377`;
+  await world.ok(["-H", `unix://${lab.socket(node)}`, "swarm", "join", ...options, manager], { quiet: true });
+  world.avoided.delete(node);
+}
+
+/** Follows docs/outages.md. */
+export async function loseNode(world: World): Promise<void> {
+  await backUp(world);
+  const { node } = world.database();
+  await powerOff(world, node);
+  await nodeState(world.lab, world.node(), node, "down", world.deadlineMs);
+  await restore(world, "--lost");
+  await world.ok(["node", "demote", node]);
+  await world.ok(["node", "rm", node]);
+  await replace(world, node);
+  await joinCluster(world, node);
+}
+
+/** Follows "By hand" in docs/recovery.md. */
+export async function loseCluster(world: World): Promise<void> {
+  const { lab } = world;
+  await backUp(world);
+  const lostIds = (await world.ok(["node", "ls", "--quiet"])).split("\n");
+  const nodes = lab.nodes.map(({ name }) => name);
+  await Promise.all(nodes.map((node) => powerOff(world, node)));
+  await replace(world, ...nodes);
+  world.avoided.delete("node1");
+
+  const repository = new FolderRepository(lab, join(lab.dir, "sftp"));
+  const recovered = join(lab.dir, "recovered");
+  repository.restic("restore", "latest", "--tag=state", `--target=${recovered}`);
+  if (existsSync(join(recovered, "images.tar")))
+    await world.ok(["load", "-i", join(recovered, "images.tar")]);
+  const options = [
+    `--password-file=${repository.passwordFile}`,
+    `--advertise-addr=${lab.node("node1").address}`,
+  ];
+  await world.ok(["cluster", "restore", join(recovered, "cluster.backup"), ...options]);
+  rmSync(recovered, { recursive: true });
+  for (const node of nodes.slice(1)) await joinCluster(world, node);
+  await restore(world, "--lost");
+  await world.ok(["node", "rm", ...lostIds]);
+}
+
+/** The cluster must keep accepting changes while each fsync takes `ms`. */
+export async function slowDisks(world: World, ms: number): Promise<void> {
+  world.timeline.print(`  each fsync takes ${ms} ms`);
+  const repairs = await Promise.all(world.lab.nodes.map(({ name }) => slowDisk(world.lab, name, ms)));
+  try {
+    for (let i = 0; i < 4; i++) {
+      await world.ok(["node", "update", `--label-add=checked=${i}`, world.node()]);
+      await delay(10_000);
+    }
+  } finally {
+    for (const repair of repairs) await repair();
+  }
+}
+
+/** Follows "By hand" in docs/upgrade.md: one node at a time, the leader last. */
+export async function upgrade(world: World): Promise<void> {
+  const last = await leaderOf(world);
+  for (const node of [...world.lab.nodes.map(({ name }) => name).filter((name) => name !== last), last]) {
+    world.timeline.print(`  install this checkout on ${node}`);
+    await install(world.lab, node, root, "creeld");
+    await world.served();
+  }
+}

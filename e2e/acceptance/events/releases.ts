@@ -1,0 +1,82 @@
+// Deployments to production.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { until } from "../../src/wait.ts";
+import type { BadRelease } from "../application.ts";
+import { withBrowser } from "../browser.ts";
+import { GROWTH_SAMPLES } from "../invariants.ts";
+import { PRODUCTION, Violation, type World } from "../world.ts";
+
+export async function release(world: World, ci = false): Promise<void> {
+  const { version } = await world.checkOut();
+  await withBrowser(world, () => world.deploy(version, ["up", ...world.flags()], { ci }));
+}
+
+/** The release must be rejected or warned of. Then the team reverts its commit. */
+export async function badRelease(world: World, bad: BadRelease, ci = false): Promise<void> {
+  bad.apply(await world.checkOut());
+  await withBrowser(world, async () => {
+    world.audience.expected = undefined;
+    const { code, stdout, stderr } = await world.creel(["up", ...world.flags()], { ci });
+    if (code !== 0) {
+      world.expectVersion();
+      await world.served();
+    } else if (!bad.warning?.test(stdout + stderr)) {
+      world.report("exit codes", [`the bad release exited with 0${bad.warning ? " and no warning" : ""}`]);
+    }
+    await world.checkOut(world.version);
+    await world.deploy(world.version, ["up", ...world.flags()], { ci });
+  });
+}
+
+export async function rollback(world: World): Promise<void> {
+  const before = world.version;
+  await world.deploy((await world.checkOut()).version);
+  await world.served();
+  await withBrowser(world, () => world.deploy(before, ["stack", "rollback", ...world.flags()]));
+}
+
+/** The deployment must complete without its client. */
+export async function interruptedRelease(world: World): Promise<void> {
+  const { version } = await world.checkOut();
+  world.audience.expected = undefined;
+  const { code, stderr } = await world.creel(["up", ...world.flags()], { killAt: /^Updating service/m });
+  assert.equal(code, 128, `the client exited before it could be killed: ${stderr}`);
+  const completes = async (): Promise<boolean> => {
+    const states = await world.ok(["stack", "history", PRODUCTION, "--format={{.State}}"], { quiet: true });
+    return states.startsWith("completed");
+  };
+  await until("the deployment completes", completes, 2 * world.deadlineMs, 5000).catch((error: Error) => {
+    throw new Violation("exit codes", error.message);
+  });
+  world.deployed.push(version);
+  world.expectVersion();
+}
+
+/** The job outlasts the five minutes for which `up` waits without progress. */
+export async function releaseDuringJob(world: World): Promise<void> {
+  const seconds = 400;
+  const hasFinished = (await world.app.startJob?.(world.production, seconds)) ?? assert.fail("no jobs");
+  await world.deploy((await world.checkOut()).version);
+  await until("the job finishes", hasFinished, seconds * 1000 + world.deadlineMs, 15_000).catch(
+    (error: Error) => world.report("data", [error.message]),
+  );
+}
+
+/** Enough deployments to judge growth. */
+export async function manyReleases(world: World): Promise<void> {
+  for (let i = 0; i < GROWTH_SAMPLES; i++)
+    await world.deploy((await world.checkOut()).version, ["up", ...world.flags(PRODUCTION, "1s")]);
+}
+
+export async function rotateSecret(
+  world: World,
+  site = world.production,
+  target = PRODUCTION,
+): Promise<void> {
+  const { name, service } = world.app.secret ?? assert.fail("no secret");
+  const input = randomBytes(32).toString("hex");
+  await world.ok(["secret", "rotate", target, name, "--from=-"], { input });
+  if ((await site.exec(service, "cat", `/run/secrets/${name}`)) !== input)
+    world.report("exit codes", [`${service} does not have the new value of ${name}`]);
+}

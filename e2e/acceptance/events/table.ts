@@ -1,0 +1,142 @@
+// All that can happen to an application. A new feature adds a row.
+import { randomFrom } from "../../src/random.ts";
+import type { Application } from "../application.ts";
+import type { Disruption } from "../invariants.ts";
+import type { World } from "../world.ts";
+import { backUp, backUpAndRestore, drain, moveVolume, stopDatabase, unreachableRepository } from "./data.ts";
+import { preview, staging } from "./environments.ts";
+import { crash, leaderOf, loseCluster, loseNode, reboot, slowDisks, upgrade } from "./nodes.ts";
+import {
+  badRelease,
+  interruptedRelease,
+  manyReleases,
+  release,
+  releaseDuringJob,
+  rollback,
+  rotateSecret,
+} from "./releases.ts";
+
+export interface Event {
+  name: string;
+  run(world: World): Promise<void>;
+  /** The errors that the manual allows visitors to see. Default: none. */
+  disruption?: Disruption;
+  /** Something is broken meanwhile, so `status` and alerts may say so. A disruption implies this. */
+  breaks?: boolean;
+  /** A `background` event may be drawn together with a `foreground` one. */
+  overlap?: "foreground" | "background";
+  /** How often it is drawn, relative to the others. Default: 1. */
+  weight?: number;
+  /** False if the application or the cluster lacks what it needs. */
+  applies?: boolean;
+}
+
+/** Events that run at the same time. */
+export type Step = Event[];
+
+const STOPPED: Disruption = {
+  reason: "services stop while their volumes are exchanged (docs/backup.md, docs/databases.md)",
+};
+const NODE_DOWN: Disruption = {
+  reason: "requests are lost with a node, and a database waits for its node (docs/outages.md)",
+};
+
+export function eventsFor(app: Application, nodes: number): Event[] {
+  const several = nodes > 1;
+  const table: Event[] = [
+    { name: "release", run: release, overlap: "foreground", weight: 4 },
+    { name: "ci-release", run: (world) => release(world, true), overlap: "foreground", weight: 2 },
+    ...badReleases(app),
+    { name: "rollback", run: rollback, overlap: "foreground" },
+    { name: "interrupted-release", run: interruptedRelease, overlap: "foreground" },
+    { name: "release-during-job", run: releaseDuringJob, weight: 0.2, applies: app.startJob !== undefined },
+    { name: "many-releases", run: manyReleases, weight: 0.2 },
+    {
+      name: "secret",
+      run: rotateSecret,
+      overlap: "foreground",
+      applies: app.secret !== undefined,
+      ...(app.secret?.endsSessions && {
+        disruption: { reason: "the key signs sessions", only: /logged (in|out)/ },
+      }),
+    },
+    { name: "staging", run: staging },
+    { name: "preview", run: preview, overlap: "foreground" },
+    { name: "ci-preview", run: (world) => preview(world, true) },
+    { name: "backup", run: backUp, overlap: "background" },
+    { name: "restore", run: backUpAndRestore, disruption: STOPPED },
+    { name: "unreachable-repository", run: unreachableRepository, breaks: true, overlap: "background" },
+    {
+      name: "stop-database",
+      run: stopDatabase,
+      disruption: { reason: "the operator stops it" },
+      weight: 0.5,
+    },
+    { name: "move-volume", run: moveVolume, disruption: STOPPED, applies: several },
+    { name: "drain", run: drain, disruption: STOPPED, applies: several },
+    { name: "reboot", run: reboot, disruption: NODE_DOWN },
+    { name: "crash", run: crash, disruption: NODE_DOWN },
+    {
+      name: "crash-leader",
+      run: async (world) => crash(world, await leaderOf(world)),
+      disruption: NODE_DOWN,
+      applies: several,
+    },
+    { name: "lose-node", run: loseNode, disruption: NODE_DOWN, applies: several },
+    { name: "lose-cluster", run: loseCluster, disruption: NODE_DOWN, weight: 0.5 },
+    { name: "slow-disk", run: (world) => slowDisks(world, 200), breaks: true, overlap: "background" },
+    { name: "stalled-disk", run: (world) => slowDisks(world, 2500), breaks: true, weight: 0.5 },
+    // Only ever the first event: the cluster then starts on the last release.
+    { name: "upgrade", run: upgrade, breaks: true, weight: 0 },
+  ];
+  return table.filter(({ applies = true }) => applies);
+}
+
+function badReleases(app: Application): Event[] {
+  const all = Object.entries(app.badReleases);
+  return all.flatMap(([name, bad]) => {
+    const reason =
+      bad.disruption ??
+      (bad.warning && "the release is only warned of") ??
+      (app.stopsFirst && "the old version stops first (docs/releases.md)");
+    return [false, true].map((ci) => ({
+      name: `${ci ? "ci-" : ""}bad-release:${name}`,
+      run: (world: World) => badRelease(world, bad, ci),
+      breaks: true,
+      weight: 2 / all.length,
+      ...(reason && { disruption: { reason } }),
+    }));
+  });
+}
+
+/** An endless sequence, the same for the same seed and table. */
+export function* drawSteps(events: Event[], seed: number): Generator<Step> {
+  const random = randomFrom(seed);
+  const draw = (among: Event[]): Step => {
+    const tickets = among.flatMap((event) => Array<Event>(Math.ceil(20 * (event.weight ?? 1))).fill(event));
+    return tickets.splice(random(tickets.length), 1);
+  };
+  if (random(4) === 0) yield* parseSteps(events, "upgrade");
+  for (;;) {
+    const step = draw(events);
+    const overlaps = step[0]?.overlap === "foreground" && random(3) === 0;
+    yield overlaps ? [...step, ...draw(events.filter(({ overlap }) => overlap === "background"))] : step;
+  }
+}
+
+/** Reads a list such as `release+backup,reboot`. */
+export function parseSteps(events: Event[], list: string): Step[] {
+  return list.split(",").map((step, index) =>
+    step.split("+").map((name) => {
+      const event = events.find((each) => each.name === name);
+      if (!event)
+        throw new Error(
+          `no event "${name}" for this application and cluster: use ${events.map((each) => each.name).join(", ")}`,
+        );
+      if (name === "upgrade" && index > 0) throw new Error("upgrade must be the first event");
+      return event;
+    }),
+  );
+}
+
+export const stepName = (step: Step): string => step.map(({ name }) => name).join("+");

@@ -1,0 +1,183 @@
+// The invariants, as pure functions of what was observed. Each returns one line per violation. Times are in milliseconds.
+
+export type Invariant = "visitors" | "data" | "exit codes" | "status" | "isolation" | "growth";
+
+/** One page view followed by one write, or an error in the browser. */
+export interface Visit {
+  began: number;
+  error?: string;
+  /** The version that served the page. */
+  version?: number;
+  /** The version that had to serve it. Absent while a deployment is under way. */
+  expected?: number;
+}
+
+/** Errors that the manual allows during an event. */
+export interface Disruption {
+  reason: string;
+  /** Default: all errors. */
+  only?: RegExp;
+}
+
+/** An acknowledged write. */
+export interface Write {
+  token: string;
+  sent: number;
+  acknowledged: number;
+}
+
+/** A period whose writes a restore has said that it drops. */
+export interface LossWindow {
+  volume: string;
+  from: number;
+  to: number;
+}
+
+/** A problem of `creel status --json`. */
+export interface Problem {
+  ID: string;
+  Kind: string;
+  Summary: string;
+}
+
+export interface StatusSample {
+  at: number;
+  problems: Problem[];
+}
+
+/** What the webhook has received about a problem. */
+export interface Alert extends Problem {
+  at: number;
+  State: "firing" | "resolved";
+}
+
+/** In bytes, summed over the nodes. */
+export type Usage = Record<"disk" | "memory" | "Raft log", number>;
+
+/** Visitors see no errors except those of a declared disruption. */
+export function failedVisits(visits: Visit[], allowed: Disruption[]): string[] {
+  const errors = visits
+    .flatMap(({ error }) => error ?? [])
+    .filter((error) => !allowed.some(({ only }) => only?.test(error) ?? true));
+  return counted(errors, visits.length);
+}
+
+/** After exit code 0, the requested version serves. */
+export function wrongVersions(visits: Visit[]): string[] {
+  const wrong = visits
+    .filter(
+      ({ version, expected }) => version !== undefined && expected !== undefined && version !== expected,
+    )
+    .map(({ version, expected }) => `version ${version} served instead of ${expected}`);
+  return counted(wrong, visits.length);
+}
+
+function counted(lines: string[], total: number): string[] {
+  return [...Map.groupBy(lines, String)].map(([line, all]) => `${line} (${all.length} of ${total} visits)`);
+}
+
+/** Reads the output of `creel backup restore`. The last time in a line is the point that it claims to reach. */
+export function lossWindows(output: string, ended: number): LossWindow[] {
+  const claims = output.matchAll(/^Restoring (.+?) from .*(?:backup \w+ of|up to) (\d{4}-[\d-]+T[\d:]+Z)/gm);
+  return [...claims].flatMap(([, volumes = "", time = ""]) =>
+    volumes.split(" and ").map((volume) => ({ volume, from: Date.parse(time), to: ended })),
+  );
+}
+
+/** The acknowledged writes that a volume lacks outside its loss windows. */
+export function lostWrites(
+  writes: Write[],
+  volume: string,
+  stored: string[],
+  windows: LossWindow[],
+): Write[] {
+  const found = new Set(stored);
+  const own = windows.filter((window) => window.volume === volume);
+  return writes.filter(
+    ({ token, sent, acknowledged }) =>
+      !found.has(token) && !own.some(({ from, to }) => acknowledged >= from && sent <= to),
+  );
+}
+
+export const REPORT_WITHIN_MS = 90_000;
+
+/** Once all visits have failed for 90 s, `status` and an alert say so. */
+export function unreportedOutages(visits: Visit[], samples: StatusSample[], alerts: Alert[]): string[] {
+  const found = new Set<string>();
+  for (const { at, problems } of samples) {
+    // From the last visit that began 90 s or more before the sample, to the first that began after it.
+    const from = visits.findLastIndex(({ began }) => began <= at - REPORT_WITHIN_MS);
+    const to = visits.findIndex(({ began }) => began > at);
+    if (from < 0 || to < 0 || visits.slice(from, to + 1).some(({ error }) => !error)) continue;
+    if (problems.length === 0) found.add("visitors have failed for 90 s, but status says that all is well");
+    if (firingAt(alerts, at).length === 0) found.add("visitors have failed for 90 s, but no alert is firing");
+  }
+  return [...found];
+}
+
+function firingAt(alerts: Alert[], time: number): Alert[] {
+  const latest = new Map(alerts.filter(({ at }) => at <= time).map((alert) => [alert.ID, alert]));
+  return [...latest.values()].filter(({ State }) => State === "firing");
+}
+
+/** Lists what was reported after `since`, for a period in which nothing was broken. */
+export function falseAlarms(samples: StatusSample[], alerts: Alert[], since: number): string[] {
+  // Alerts are batched, so one for an earlier problem may arrive late.
+  const earlier = samples
+    .filter(({ at }) => at <= since && at > since - 30_000)
+    .flatMap(({ problems }) => problems);
+  const reported = [
+    ...samples.filter(({ at }) => at > since).flatMap(({ problems }) => problems),
+    ...alerts.filter(
+      ({ at, State, ID }) => at > since && State === "firing" && !earlier.some((each) => each.ID === ID),
+    ),
+  ];
+  return [
+    ...new Map(reported.map(({ ID, Kind, Summary }) => [ID, `false alarm ${Kind}: ${Summary}`])).values(),
+  ];
+}
+
+/** An alert resolves 10 s after its problem, and four times later with each repetition (docs/alerts.md). */
+export function staleAlerts(samples: StatusSample[], alerts: Alert[], now: number): string[] {
+  return firingAt(alerts, now).flatMap(({ ID, Kind, at }) => {
+    const listed = samples.map(({ problems }) => problems.some((problem) => problem.ID === ID));
+    const occurrences = listed.filter((isListed, i) => isListed && !listed[i - 1]).length;
+    const firings = alerts.filter((alert) => alert.ID === ID && alert.State === "firing").length;
+    const hold = Math.min(10_000 * 4 ** (Math.max(occurrences, firings) - 1), 1_800_000);
+    const lastSeen = Math.max(at, samples[listed.lastIndexOf(true)]?.at ?? 0);
+    return now > lastSeen + hold + REPORT_WITHIN_MS ? [`the alert ${Kind} was never resolved`] : [];
+  });
+}
+
+/** Production is the same before and after. */
+export function changes(before: Record<string, string>, after: Record<string, string>): string[] {
+  return Object.keys({ ...before, ...after })
+    .filter((key) => before[key] !== after[key])
+    .map(
+      (key) => `production's ${key} changed from ${before[key] ?? "nothing"} to ${after[key] ?? "nothing"}`,
+    );
+}
+
+/** The stack's history keeps ten deployments with their images, so usage may grow until it is full. */
+const WARM_UP_SAMPLES = 12;
+export const GROWTH_SAMPLES = 24;
+const MIB = 2 ** 20;
+const TOLERANCE: Usage = { disk: 16 * MIB, memory: 32 * MIB, "Raft log": 2 * MIB };
+
+/** After the warm-up, the minimum must not rise from each third of the samples to the next. Steps and sawtooths pass. */
+export function steadyGrowth(samples: Usage[]): string[] {
+  if (samples.length < GROWTH_SAMPLES) return [];
+  const length = Math.floor((samples.length - WARM_UP_SAMPLES) / 3);
+  return (Object.keys(TOLERANCE) as (keyof Usage)[]).flatMap((kind) => {
+    const minimum = (thirdFromEnd: number): number =>
+      samples
+        .slice(-thirdFromEnd * length)
+        .slice(0, length)
+        .reduce((least, usage) => Math.min(least, usage[kind]), Infinity);
+    const [first, second, third] = [minimum(3), minimum(2), minimum(1)];
+    if (Math.min(second - first, third - second) <= TOLERANCE[kind]) return [];
+    return [
+      `${kind} keeps growing: ${[first, second, third].map((bytes) => Math.round(bytes / MIB)).join(", ")} MiB`,
+    ];
+  });
+}

@@ -1,0 +1,104 @@
+// What happens to a lab's machines, and what can be seen of them without asking Creel.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { join } from "node:path";
+import type { Lab } from "../../tools/src/lab/lab.ts";
+import { isUp, startTimeOf } from "../../tools/src/lab/state.ts";
+import { root } from "../../tools/src/root.ts";
+import { cliOf } from "../src/cli.ts";
+import { pidOf } from "../src/faults.ts";
+import type { Repair } from "../src/partial-faults.ts";
+import { hostProcesses } from "../src/processes.ts";
+import { until } from "../src/wait.ts";
+import type { Usage } from "./invariants.ts";
+
+export const dataRoot = (lab: Lab, node: string): string => join(lab.dir, node, "data");
+
+function daemonPid(lab: Lab, node: string): number {
+  const found = hostProcesses(lab, node).find(({ inside }) => inside === pidOf(lab, node, "creeld"));
+  return found?.pid ?? assert.fail(`creeld is not running on ${node}`);
+}
+
+/** Powers a node off as systemd does with Creel's units: first creeld, then the containers. */
+export async function shutDown(lab: Lab, node: string): Promise<void> {
+  const daemon = daemonPid(lab, node);
+  // The host's init would restart creeld.
+  process.kill(lab.node(node).pid, "SIGSTOP");
+  process.kill(daemon, "SIGTERM");
+  await until(`creeld exits on ${node}`, async () => startTimeOf(daemon) === undefined, 300_000);
+  const [program = "", ...args] = lab.command(node, [
+    join(root, "bin/creeld"),
+    "--stop-containers",
+    `--data-root=${dataRoot(lab, node)}`,
+    `--exec-root=${lab.execRoot(node)}`,
+    `--pidfile=${join(lab.dir, node, "creeld.pid")}`,
+  ]);
+  const { code, stderr } = await cliOf(program, {}).run(args, { timeout: 1_200_000 });
+  assert.equal(code, 0, stderr);
+  await lab.kill(node);
+}
+
+/** Delays every fsync of a node's creeld, and so of its Raft log. */
+export async function slowDisk(lab: Lab, node: string, ms: number): Promise<Repair> {
+  const pid = daemonPid(lab, node);
+  const calls = "fsync,fdatasync";
+  const options = ["-f", "--detach-on=execve", `--trace=${calls}`, `--inject=${calls}:delay_exit=${ms}ms`];
+  const strace = spawn("strace", [...options, "-p", String(pid)], { stdio: "ignore" });
+  await once(strace, "spawn");
+  const exited = once(strace, "exit");
+  await until("strace attaches", async () => /^TracerPid:\s+[1-9]/m.test(procFile(pid, "status")));
+  return async () => {
+    strace.kill();
+    await exited;
+  };
+}
+
+/** Empty if the process has exited. */
+function procFile(pid: number | string, name: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/${name}`, "utf8");
+  } catch {
+    return "";
+  }
+}
+
+/** One node name for each container that mounts the volume and runs a matching process. */
+export function serversOn(lab: Lab, volume: string, command: RegExp): string[] {
+  const found = readdirSync("/proc")
+    .filter((pid) => /^\d+$/.test(pid) && command.test(procFile(pid, "cmdline").replaceAll("\0", " ").trim()))
+    .flatMap((pid) => {
+      const node = new RegExp(`/${lab.cgroup}/(\\w+)/`).exec(procFile(pid, "cgroup"))?.[1];
+      return node && procFile(pid, "mountinfo").includes(`/volumes/${volume}/_data`) ? [{ pid, node }] : [];
+    });
+  // In a second pass, so that a server and its successor are not both counted.
+  const containers = new Map<string, string>();
+  for (const { pid, node } of found) {
+    try {
+      containers.set(readlinkSync(`/proc/${pid}/ns/mnt`), node);
+    } catch {
+      // The process has exited.
+    }
+  }
+  return [...containers.values()];
+}
+
+/** What Creel itself uses on the running nodes. The applications' volumes and processes do not count. */
+export async function usageOf(lab: Lab): Promise<Usage> {
+  const size = async (...args: string[]): Promise<number> => {
+    // du exits with 1 if a file disappears, but still prints the total.
+    const { stdout, stderr } = await cliOf("du", {}).run(["-sxB1", ...args], { timeout: 600_000 });
+    return Number(/^\d+/.exec(stdout)?.[0] ?? assert.fail(stderr));
+  };
+  const usage: Usage = { disk: 0, memory: 0, "Raft log": 0 };
+  for (const { name } of lab.nodes.filter(isUp)) {
+    const data = dataRoot(lab, name);
+    const raft = join(data, "swarm/manager/raft");
+    usage.disk += await size(`--exclude=${join(data, "volumes")}`, `--exclude=${raft}`, data);
+    usage["Raft log"] += await size(raft);
+    for (const { pid } of hostProcesses(lab, name))
+      usage.memory += 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(procFile(pid, "status"))?.[1] ?? 0);
+  }
+  return usage;
+}

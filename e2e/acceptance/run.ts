@@ -1,0 +1,152 @@
+import { cpSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Lab } from "../../tools/src/lab/lab.ts";
+import { buildRelease } from "../release/releases.ts";
+import { FolderRepository } from "../src/database/backups.ts";
+import { StorageServer } from "../src/storage-servers.ts";
+import { Webhooks } from "../src/webhooks.ts";
+import { type Event, type Step, stepName } from "./events/table.ts";
+import { GROWTH_SAMPLES } from "./invariants.ts";
+import { judgeStep } from "./judge.ts";
+import { type Finding, knownAs } from "./known-failures.ts";
+import { ALERTS_PATH, Monitor } from "./monitor.ts";
+import { Timeline } from "./timeline.ts";
+import { Visitor } from "./visitor.ts";
+import { PRODUCTION, type Settings, World } from "./world.ts";
+
+/** 0.4.0 */
+const LAST_RELEASE = "b7a72e95";
+/** A closed port, so that no registry is contacted in the moment between a node's boot and its isolation. */
+const NO_REGISTRIES = "--https-proxy=http://127.0.0.1:1";
+
+export interface RunOptions extends Settings {
+  nodes: number;
+  steps: Iterable<Step>;
+  /** No step begins later than this after the first deployment. */
+  minutes?: number;
+  /** Ends the run and removes its lab. */
+  signal?: AbortSignal;
+}
+
+export interface Outcome {
+  failures: Finding[];
+  /** The subjects of the known failures that occurred. */
+  known: Set<string>;
+  /** The folder with the logs. It is removed unless there are failures. */
+  logs: string;
+}
+
+/** Takes an application through the steps, until one has a violation that is not a known failure. */
+export async function runAcceptance(options: RunOptions): Promise<Outcome> {
+  const { app, nodes, minutes = Infinity, signal } = options;
+  const timeline = new Timeline();
+  const outcome: Outcome = { failures: [], known: new Set(), logs: timeline.dir };
+  const aborted = new Promise<never>((_, reject) =>
+    signal?.addEventListener("abort", () => reject(signal.reason)),
+  );
+  // It is awaited only during steps.
+  aborted.catch(() => {});
+  const steps = Iterator.from(options.steps);
+  let next = steps.next().value;
+  let end: number | undefined;
+  const isOver = (): boolean => outcome.failures.length > 0 || Date.now() > (end ?? Infinity);
+
+  // If a known failure leaves the cluster broken, the remaining steps get a new one.
+  while (next && !isOver()) {
+    timeline.print(`${app.name} on ${nodes} node${nodes > 1 ? "s" : ""}; logs in ${timeline.dir}`);
+    await using cleanup = new AsyncDisposableStack();
+    const installation = next.some(({ name }) => name === "upgrade") ? buildRelease(LAST_RELEASE) : undefined;
+    const { world, monitor } = await createWorld(options, timeline, cleanup, installation);
+    const play = async (step: Step): Promise<boolean> => {
+      const { findings, isIntact } = await Promise.race([judgeStep(world, monitor, step), aborted]);
+      for (const finding of findings) {
+        const subject = knownAs(finding, findings);
+        if (subject) outcome.known.add(subject);
+        else outcome.failures.push(finding);
+        timeline.print(
+          `  ${subject ? `known (${subject})` : "FAILED"} ${finding.invariant}: ${finding.message}`,
+        );
+      }
+      return isIntact;
+    };
+    let isIntact = await play([FIRST_DEPLOYMENT]);
+    end ??= Date.now() + minutes * 60_000;
+    const played: string[] = [];
+    for (; next && isIntact && !isOver(); next = steps.next().value) {
+      played.push(stepName(next));
+      isIntact = await play(next);
+    }
+    if (world.usage.length < GROWTH_SAMPLES)
+      timeline.print(
+        `growth was not judged: that takes ${GROWTH_SAMPLES} deployments, as in the event many-releases`,
+      );
+    if (outcome.failures.length > 0) {
+      const { stdout, stderr } = await world.creel(["stack", "logs", PRODUCTION, "--timestamps"], {
+        quiet: true,
+      });
+      writeFileSync(join(timeline.dir, "services.log"), stdout + stderr);
+      timeline.print(
+        `replay: npm run acceptance -- --app ${app.name} --nodes ${nodes} --events ${played.join() || "release"}`,
+      );
+      timeline.print(`logs: ${timeline.dir}`);
+    }
+  }
+  if (outcome.failures.length === 0) timeline.remove();
+  return outcome;
+}
+
+/** A cluster with the application's images, alerts, backups and a deployer for CI. */
+export async function createWorld(
+  options: RunOptions,
+  timeline: Timeline,
+  cleanup: AsyncDisposableStack,
+  installation?: string,
+): Promise<{ world: World; monitor: Monitor }> {
+  const { app, nodes } = options;
+  const images = await app.images();
+  const dir = cleanup.adopt(mkdtempSync(join(tmpdir(), "ce-")), (path) => rmSync(path, { recursive: true }));
+  const lab = await Lab.up({ dir, nodes, managers: nodes, join: true, installation, flags: [NO_REGISTRIES] });
+  cleanup.defer(() => lab.down());
+  cleanup.defer(() => {
+    for (const log of globSync("node*/{.,run,data,data/proxy}/*.log", { cwd: dir }))
+      cpSync(join(dir, log), join(timeline.dir, log));
+  });
+  const repository = cleanup.adopt(await StorageServer.sftp(lab), (server) => server.kill());
+  const webhooks = cleanup.adopt(await Webhooks.start(lab), (server) => server.stop());
+  const world = cleanup.adopt(new World(lab, options, timeline, repository), ({ audience }) =>
+    audience.stop(),
+  );
+
+  const password = `--password-file=${new FolderRepository(lab).passwordFile}`;
+  const context = join(dir, "ci.context");
+  for (const command of [
+    ...(options.busyMachine ? [["swarm", "update", "--dispatcher-heartbeat=60s"]] : []),
+    ["alert", "add", webhooks.url(ALERTS_PATH)],
+    ["backup", "init", ...repository.initArguments, password],
+    [
+      "user",
+      "add",
+      "ci",
+      "--role=deployer",
+      `--stack=${app.name}`,
+      `--stack=${app.name}-preview-*`,
+      `--output=${context}`,
+    ],
+    ["context", "import", "ci", context],
+  ])
+    await world.ok(command, { quiet: true });
+  await world.publish(images);
+  return { world, monitor: cleanup.adopt(new Monitor(world, webhooks), (monitor) => monitor.stop()) };
+}
+
+export const FIRST_DEPLOYMENT: Event = {
+  name: "first-deployment",
+  async run(world) {
+    const { app, lab, production } = world;
+    await world.deploy((await world.checkOut()).version);
+    await app.setUp?.(production);
+    for (let i = 0; i < Math.max(2, lab.nodes.length); i++)
+      world.audience.add(new Visitor(production.origin, () => lab.node(world.node(i)).address));
+  },
+};
