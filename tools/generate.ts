@@ -1,8 +1,8 @@
-// Writes what is generated from other sources (`--check`: fails when what is checked in is not fresh). Other arguments select the
+// Writes the generated files in docs/ (`--check`: fails when what is checked in is not fresh). Other arguments select the
 // paths that begin with them, such as docs/reference.
 
-import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openApiDocument } from "./src/generate/openapi.ts";
@@ -15,23 +15,13 @@ import { logOptionsPage } from "./src/generate/reference/log-options.ts";
 import { problemsPage } from "./src/generate/reference/problems.ts";
 import { projectFilePage } from "./src/generate/reference/project-file.ts";
 import { settingsPage } from "./src/generate/reference/settings.ts";
-import { requireFields } from "./src/generate/required.ts";
-import { addServiceFacts } from "./src/generate/service-facts.ts";
-import { narrowStrings } from "./src/generate/unions.ts";
 import { root } from "./src/root.ts";
 
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const fresh = mkdtempSync(join(tmpdir(), "creel-gen-"));
 
-/** By the path of each file or folder: writes it to `path`, which is below `fresh`. */
+/** By the path of each file: writes it to `path`, which is below `fresh`. */
 const GENERATORS: Record<string, (path: string) => Promise<void> | void> = {
-  "shared/src/gen": (path) => {
-    const args = ["generate", "--output", join(fresh, "proto")];
-    execFileSync(join(root, "node_modules/.bin/buf"), args, { cwd: join(root, "proto"), stdio: "inherit" });
-    narrowStrings(path);
-    requireFields(path);
-    addServiceFacts(path);
-  },
   "docs/errors.md": (path) => writeFileSync(path, errorsPage()),
   "docs/limits.md": (path) => writeFileSync(path, limitsPage()),
   "docs/reference/commands.md": async (path) => writeFileSync(path, await commandsPage()),
@@ -52,9 +42,9 @@ try {
     const [made, kept] = [join(fresh, path), join(root, path)];
     await generate(made);
     if (!process.argv.includes("--check")) {
-      rmSync(kept, { recursive: true, force: true });
-      cpSync(made, kept, { recursive: true });
-    } else if (spawnSync("diff", ["-r", kept, made], { stdio: "inherit" }).status !== 0) {
+      cpSync(made, kept);
+    } else if (!existsSync(kept) || !readFileSync(kept).equals(readFileSync(made))) {
+      spawnSync("git", ["--no-pager", "diff", "--no-index", kept, made], { stdio: "inherit" });
       console.error(`${path} is not fresh: run \`npm run generate\` and commit the result`);
       process.exitCode = 1;
     }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { bundleClient, bundleDaemon } from "./src/setup/bundles.mjs";
 import { root, SetupError } from "./src/setup/checkout.mjs";
 import { installDependencies } from "./src/setup/dependencies.mjs";
+import { generateCode } from "./src/setup/generated-code.mjs";
 import { isPacking, replaceLinkToClone } from "./src/setup/git-install.mjs";
 import { checkMachine } from "./src/setup/machine.mjs";
 import { buildNative } from "./src/setup/native.mjs";
@@ -27,6 +28,7 @@ async function installTestPackages() {
  */
 async function buildWithNode(plan) {
   await installDependencies();
+  await generateCode();
   await Promise.all([
     bundleClient(),
     plan.server && bundleDaemon(),

@@ -1,6 +1,6 @@
 // The API and the encoded spec carry these facts as labels, which all releases understand. Only this file knows the labels.
 
-/** What Creel has noted about a service: `spec.facts`. */
+/** What Creel has noted about a service. */
 export interface ServiceFacts {
   /** Of a job that `creel stack run` has made: the service that it is a copy of. */
   readonly runOf?: string | undefined;
@@ -12,7 +12,7 @@ export interface ServiceFacts {
   readonly addresses: string[];
 }
 
-/** Reads the facts of a spec that comes from the API or is decoded. */
+/** Reads the facts from a service's labels. */
 export function factsIn(labels: Record<string, string> | null | undefined): ServiceFacts {
   return {
     runOf: labels?.["creel.run"],

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { ServiceSpec } from "../src/gen/creel/cluster/v1/objects.ts";
-import { labelsFor } from "../src/service-facts.ts";
+import { factsIn, labelsFor } from "../src/service-facts.ts";
 
 describe("a service's facts", () => {
-  it("are fields of the spec, and are encoded only as the labels that 0.3.0 reads", () => {
+  it("are stored as the labels that 0.3.0 reads", () => {
     const facts = { runOf: "web", preStartOf: "db", isImpliedJob: true, addresses: ["10.0.0.5", "fd00::5"] };
     const labels = {
       "creel.run": "web",
@@ -13,9 +13,8 @@ describe("a service's facts", () => {
     };
     assert.deepEqual(labelsFor(facts), labels);
     const spec = ServiceSpec.fromPartial({ labels });
-    assert.deepEqual(spec.facts, facts);
+    assert.deepEqual(factsIn(spec.labels), facts);
     const bytes = ServiceSpec.encode(spec).finish();
-    assert.deepEqual(ServiceSpec.decode(bytes).facts, facts);
-    assert.deepEqual(ServiceSpec.encode({ ...ServiceSpec.fromPartial({}), labels }).finish(), bytes);
+    assert.deepEqual(factsIn(ServiceSpec.decode(bytes).labels), facts);
   });
 });

@@ -1,6 +1,6 @@
 import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { labelsFor } from "@creel/shared/service-facts";
+import { factsIn, labelsFor } from "@creel/shared/service-facts";
 import { keepOwnContainerFields } from "./service-container.ts";
 
 /**
@@ -11,7 +11,7 @@ export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: exis
   const [container, before] = [spec.task?.container, existing?.task?.container];
   const sent = body.TaskTemplate?.ContainerSpec ?? {};
   if (container && before) keepOwnContainerFields(container, sent, before);
-  if (existing?.facts.isImpliedJob) keepJob(spec, existing);
+  if (factsIn(existing?.labels).isImpliedJob) keepJob(spec, existing);
   // a policy that the client gives takes its place
   if (existing?.mayEnd && spec.task?.restart?.condition === existing.task?.restart?.condition)
     spec.mayEnd = true;
@@ -28,7 +28,6 @@ function keepJob(spec: ServiceSpec, existing: ServiceSpec): void {
   const asJob = { replicated: "replicatedJob", global: "globalJob" }[(mode?.$case ?? "replicated") as string];
   if (asJob !== existing.mode?.$case || !task?.container) return;
   Object.assign(spec, { mode: existing.mode, update: undefined, rollback: undefined });
-  spec.facts = { ...spec.facts, isImpliedJob: true };
   Object.assign(spec.labels, labelsFor({ isImpliedJob: true }));
   task.restart ??= existing.task?.restart;
   task.container.healthcheck ??= existing.task?.container?.healthcheck;

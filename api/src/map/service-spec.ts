@@ -7,7 +7,6 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withMembers } from "@creel/shared/members";
-import { factsIn } from "@creel/shared/service-facts";
 import { unlessEmpty } from "./empty.ts";
 import { fromReservedGeneric } from "./generic-resources.ts";
 import { restOfMillis, toMillis } from "./nanoseconds.ts";
@@ -27,7 +26,6 @@ export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceS
   return withMembers({
     name: body.Name ?? "",
     labels: body.Labels ?? {},
-    facts: factsIn(body.Labels),
     task: withHostNetwork(fromTemplate(body.TaskTemplate ?? {}, body.Networks), body, hostNetwork),
     mode: modeOf(body.Mode),
     update: fromUpdateConfig(body.UpdateConfig),

@@ -8,6 +8,7 @@ import { FileTree, type SentFiles } from "@creel/shared/gen/cluster/v1/task_opti
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { RECORDING_PATHS, recordOf } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
+import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend.ts";
 
@@ -47,7 +48,7 @@ export function toMemory(view: ClusterView, stack: string): StackMemory {
   const { source, paths = [] } = recordOf(view, stack) ?? {};
   const sent = view
     .services()
-    .filter(({ spec }) => spec?.labels[STACK_LABEL] === stack && spec.facts.runOf === undefined)
+    .filter(({ spec }) => spec?.labels[STACK_LABEL] === stack && factsIn(spec.labels).runOf === undefined)
     .flatMap(({ spec }) => spec?.task?.container?.sent?.files ?? [])
     .filter(({ parts }) => parts.length > 0);
   const sentAt = ({ parts }: SentFiles) => view.of(STACK_VALUES).get(parts[0] ?? "")?.meta?.version ?? 0;

@@ -72,7 +72,6 @@ export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: Se
     imageByTag: true,
     mayEnd: true,
     rolledBackFrom: true,
-    facts: true,
     labels: (labels) => unlistedLabels(scope, Object.fromEntries(Object.entries(labels).filter(isNew))),
     task: (task) => unlistedInTask(scope, task),
     endpoint: (endpoint) =>

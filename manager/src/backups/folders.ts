@@ -8,6 +8,7 @@ import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
+import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { findHome, mountsFolder } from "../locations/folder-homes.ts";
 import { isTemplate } from "../locations/mod.ts";
@@ -87,7 +88,7 @@ export function folderHoldings(view: StoreView): Holding[] {
 
 function findHoldings(view: StoreView): Holding[] {
   const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
-  const lasting = mounting.filter(({ spec }) => spec.facts.runOf === undefined);
+  const lasting = mounting.filter(({ spec }) => factsIn(spec.labels).runOf === undefined);
   const written = lasting.flatMap((service) => ownPaths(view, service, true));
   // a restore of data must not take back the project around it
   const paths = new Set(

@@ -7,6 +7,7 @@ import type { ContainerSpec, Service, ServiceSpec } from "@creel/shared/gen/clus
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_KEYS, withPrefix } from "@creel/shared/labels";
+import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 import { dataMounts, isTemplate } from "../locations/mod.ts";
 
@@ -103,7 +104,11 @@ export function continuousOf(services: Service[], name: string): Continuous | un
     const { [CONTINUOUS]: database = "", [SYNCHRONOUS]: synchronous } = labelsOf(service.spec);
     const mount = databaseMount(service.spec);
     // a run of `creel stack run` has the labels of the service that it copies
-    if (!mount || service.spec.facts.runOf !== undefined || !mountsOf(service, name).includes(mount))
+    if (
+      !mount ||
+      factsIn(service.spec.labels).runOf !== undefined ||
+      !mountsOf(service, name).includes(mount)
+    )
       continue;
     return { database, synchronous: synchronous === "true", container: service.spec.task.container };
   }

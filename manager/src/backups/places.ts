@@ -5,6 +5,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { dataMounts } from "../locations/mod.ts";
 import { runsAnywhere } from "../locations/node-paths.ts";
@@ -29,7 +30,7 @@ export function placesOf(
   const byService = Map.groupBy(anonymous, ({ serviceId }) => serviceId);
   const others = view
     .services()
-    .filter(({ spec }) => spec.facts.runOf === undefined)
+    .filter(({ spec }) => factsIn(spec.labels).runOf === undefined)
     .flatMap((service) => otherPlaces(view, service, holdings, byService.get(service.id) ?? []));
   return [...holdings.map((holding) => placeOf(view, holding)), ...others];
 }

@@ -3,6 +3,7 @@ import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { factsIn } from "@creel/shared/service-facts";
 import { causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
 import type { Replicas } from "../causes/replicas.ts";
@@ -32,7 +33,7 @@ export function jobFinding(
     causes,
   });
   // the user of a one-off task sees how it ends
-  if (job.spec.facts.runOf !== undefined || isResting(job)) return undefined;
+  if (factsIn(job.spec.labels).runOf !== undefined || isResting(job)) return undefined;
   if (hasSchedule(job.spec)) {
     const [cause] = scheduleCauses(job);
     if (cause) return finding(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);

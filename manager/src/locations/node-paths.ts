@@ -5,6 +5,7 @@ import type { Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts"
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import { write } from "@creel/shared/kind";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { factsIn } from "@creel/shared/service-facts";
 import { isLive, isPerNode, occupiesNode, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import { userName } from "./names.ts";
 
@@ -48,7 +49,7 @@ export function usersOfPath(
 
 /** The name under which a path remembers a task. All one-off tasks have the same. */
 export function pathUser(service: Service, task: TaskRecord): string {
-  return service.spec.facts.runOf === undefined ? userName(service, task) : "creel.run";
+  return factsIn(service.spec.labels).runOf === undefined ? userName(service, task) : "creel.run";
 }
 
 /** The actions that tie the users of a node's folder to another node, which has got its data. */

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { invalid, isCreelError, messageOf } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MEMBERS_LABEL, memberLabels, membersIn } from "@creel/shared/members";
+import { factsIn } from "@creel/shared/service-facts";
 
 /** Refuses wrong labels, and returns warnings. A service keeps labels that an earlier release has accepted. */
 export function checkMembers(spec: ServiceSpec, existing: Service | undefined): string[] {
@@ -19,7 +20,7 @@ export function checkMembers(spec: ServiceSpec, existing: Service | undefined): 
 
 function requireValid(spec: ServiceSpec): void {
   // a single run of a service has the labels of its containers
-  if (spec.facts?.runOf || !membersIn(spec) || spec.task.members) return;
+  if (factsIn(spec.labels).runOf || !membersIn(spec) || spec.task.members) return;
   throw invalid(
     spec.mode?.$case === "replicated"
       ? `the label ${MEMBERS_LABEL} has come through an older release, which does not know it: upgrade all nodes, and deploy again`

@@ -9,6 +9,7 @@ import { Operation, Phase, type RepositorySnapshot } from "@creel/shared/gen/clu
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { previewOf, previewSettings } from "@creel/shared/kinds/previews";
+import { factsIn } from "@creel/shared/service-facts";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { recordedHoldings } from "../backups/inventory.ts";
 import { numbered } from "../backups/requests.ts";
@@ -97,7 +98,7 @@ function lastBackup(
 ): RepositorySnapshot | undefined {
   const services = view
     .services()
-    .filter((each) => stackOf(each) === stack && each.spec.facts.runOf === undefined);
+    .filter((each) => stackOf(each) === stack && factsIn(each.spec.labels).runOf === undefined);
   const aliasesOf = ({ task }: ServiceSpec) => task.networks.flatMap(({ aliases }) => aliases);
   // a long name is shortened, but its key in the compose file is an alias too
   const service =

@@ -8,6 +8,7 @@ import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { previewOf } from "@creel/shared/kinds/previews";
 import { hasDriver, matchesStack } from "@creel/shared/owners";
 import { hasSchedule } from "@creel/shared/schedule";
+import { factsIn } from "@creel/shared/service-facts";
 import { joinedServices, STACK_LABEL } from "@creel/shared/stack";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { SECRETS_AND_CONFIGS } from "../secrets-and-configs.ts";
@@ -29,7 +30,8 @@ export function checkIsolation(
   const found = [...new Set([...forbiddenIn(spec, preview.id), ...unsharedIn(spec, preview, view)])];
   if (found.length > 0)
     throw invalid(`service ${spec.name} is a preview's, and cannot have ${found.join("; ")}`);
-  const isExpected = existing || spec.facts.runOf !== undefined || currentDeployment(view, preview.id);
+  const isExpected =
+    existing || factsIn(spec.labels).runOf !== undefined || currentDeployment(view, preview.id);
   return isExpected
     ? []
     : [`stack ${preview.id} is a preview: service ${spec.name} expires with it, and so does its data`];

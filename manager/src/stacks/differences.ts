@@ -52,7 +52,6 @@ function meaningOf(given: ServiceSpec): Plain {
     absentSections: undefined,
     emptySections: undefined,
     imageByTag: undefined,
-    facts: undefined,
     mayEnd: undefined,
     rolledBackFrom: undefined,
     name,

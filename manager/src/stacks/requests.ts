@@ -20,6 +20,7 @@ import {
   STACK_VALUES,
   stackValue,
 } from "@creel/shared/kinds/deployment";
+import { factsIn } from "@creel/shared/service-facts";
 import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
@@ -174,7 +175,8 @@ function scopeOfFiles(
   const names = given.services.map(nameOf);
   const last = partial ? history.findLast(({ state }) => state !== "failed") : undefined;
   const before = contentOf(view, last?.content ?? "");
-  const isHookOfGiven = ({ spec }: Service | StackService) => names.includes(spec.facts.preStartOf ?? "");
+  const isHookOfGiven = ({ spec }: Service | StackService) =>
+    names.includes(factsIn(spec.labels).preStartOf ?? "");
   const others = before.services.filter(
     (each) =>
       !names.includes(nameOf(each)) &&
@@ -185,7 +187,7 @@ function scopeOfFiles(
   const isObsolete = (service: Service) =>
     stackOf(service) === stack &&
     !names.includes(nameOf(service)) &&
-    service.spec.facts.runOf === undefined &&
+    factsIn(service.spec.labels).runOf === undefined &&
     ((prune && !partial) || remove.includes(nameOf(service)) || isHookOfGiven(service));
   const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
   const otherFiles = (kind: "secrets" | "configs") =>

@@ -1,5 +1,5 @@
 import type { NodeSummary, ServiceSummary, TaskSummary } from "@creel/shared/api/overview";
-import { type Node, TaskState, taskStateToJSON } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { failureText, taskName } from "../causes/format.ts";
 import { restartsBefore } from "../loops/restart-policy.ts";
@@ -107,5 +107,6 @@ function taskState(view: StoreView, task: TaskRecord): string {
     if (!isWanted(task)) return "stopping";
     if (task.state === TaskState.TASK_STATE_RUNNING) return task.err === "" ? "running" : "unhealthy";
   }
-  return taskStateToJSON(task.state).slice("TASK_STATE_".length).toLowerCase();
+  const name = Object.entries(TaskState).find(([, value]) => value === task.state)?.[0] ?? "UNRECOGNIZED";
+  return name.slice("TASK_STATE_".length).toLowerCase();
 }

@@ -36,6 +36,7 @@ export function planOf(command, args) {
       return { server: true, program };
     case "build-client":
       return {};
+    case "generate":
     case "package-client":
       return { program };
     default:

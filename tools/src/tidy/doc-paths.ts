@@ -9,10 +9,12 @@ const LINK = /\]\(([^)#\s:]+)(?:#[^)]*)?\)/g;
 /** A source file or a page, by its name or the end of its path. */
 const FILE = /(?<![\w./*{}$<>~-])(?:\.\.\/)*(?:[\w-]+\/)*[\w.-]*\w\.(?:ts|tsx|mjs|rs|proto|md)(?![\w/])/g;
 const FOLDER = /(?<![\w./-])[\w-]+\/(?:src|test)(?:\/[\w-]+)+(?!\/?[\w*{<$-]|\/?\.[\w.])/g;
+/** Setup generates this folder, so git does not list it. */
+const GENERATED = "shared/src/gen";
 
 /** Checks that the files and folders that pages name exist. */
 export function checkPathsInDocs(): string[] {
-  const all = listFiles();
+  const all = [...listFiles(), GENERATED];
   const ends = new Set(
     all.flatMap((path) => {
       const parts = path.split("/");

@@ -21,9 +21,7 @@ export function listFiles(...patterns: string[]): string[] {
 
 /** All TypeScript and Rust sources except generated ones. */
 export function sources(): Source[] {
-  return listFiles("*.ts", "*.tsx", "*.rs", "*.mjs")
-    .filter((path) => !path.includes("/gen/"))
-    .map(read);
+  return listFiles("*.ts", "*.tsx", "*.rs", "*.mjs").map(read);
 }
 
 /** All pages in Markdown. */

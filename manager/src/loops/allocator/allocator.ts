@@ -17,6 +17,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, encryptionObstacle } from "@creel/shared/network-encryption";
 import { subnetsOf, toAllocate } from "@creel/shared/overlay-addresses";
+import { factsIn } from "@creel/shared/service-facts";
 import {
   type ChangeSet,
   formatIp,
@@ -172,7 +173,7 @@ class Round {
     const network = this.networks.get(networkId);
     if (!network) return undefined;
     const kept = network.spec?.auxAddresses[spec.name];
-    const addresses = spec.facts.addresses.map((address) => toAllocate(network, address));
+    const addresses = factsIn(spec.labels).addresses.map((address) => toAllocate(network, address));
     const isUnused = (address: string) =>
       addressOwner(this.view, networkId, address, spec.name) === undefined;
     return addresses.find((address) =>

@@ -4,6 +4,7 @@ import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { factsIn } from "@creel/shared/service-facts";
 import { sentParts } from "@creel/shared/stack";
 import type { Loop } from "../../loops/mod.ts";
 import { type ChangeSet, changesOf, isFinished, isLive, type StoreView, stackOf } from "../../store/mod.ts";
@@ -45,9 +46,9 @@ function concerns(view: StoreView, changed: ChangeSet): boolean {
   if (changed.full || changesOf(STACK_VALUES, changed).length > 0) return true;
   if (changesOf(DEPLOYMENTS, changed).some(({ after }) => !after || hasEnded(after))) return true;
   for (const { after } of changed.services.values())
-    if (!after || after.spec.facts.runOf !== undefined) return true;
+    if (!after || factsIn(after.spec.labels).runOf !== undefined) return true;
   for (const { after } of changed.tasks.values())
-    if (after && view.service(after.serviceId)?.spec.facts.runOf !== undefined) return true;
+    if (after && factsIn(view.service(after.serviceId)?.spec.labels).runOf !== undefined) return true;
   return false;
 }
 
@@ -96,7 +97,7 @@ function unusedValues(view: StoreView, isDue: IsDue) {
 /** One-off tasks that have ended, or have found no node. */
 function abandonedRuns(view: StoreView, isDue: IsDue): string[] {
   return view.services().flatMap(({ id, spec, meta }) => {
-    if (spec.facts.runOf === undefined) return [];
+    if (factsIn(spec.labels).runOf === undefined) return [];
     const tasks = view.recordsOfService(id);
     if (tasks.some((task) => isLive(task) && task.state >= TaskState.TASK_STATE_ASSIGNED)) return [];
     return isDue(

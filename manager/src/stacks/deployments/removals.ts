@@ -7,6 +7,7 @@ import type { Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/st
 import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { validRoutesOf } from "@creel/shared/route-labels";
+import { factsIn } from "@creel/shared/service-facts";
 import { isTaskReady } from "../../causes/progress.ts";
 import type { RequestContext } from "../../control/proposal.ts";
 import { createService } from "../../control/services.ts";
@@ -104,7 +105,9 @@ function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec)
   // it may listen on any port of the node
   if (old.task?.hostNetwork && wanted.task?.hostNetwork && !earlier?.task?.hostNetwork)
     return "ports in the node's network";
-  const address = old.facts.addresses.find((each) => wanted.facts.addresses.includes(each));
+  const address = factsIn(old.labels).addresses.find((each) =>
+    factsIn(wanted.labels).addresses.includes(each),
+  );
   if (address) return `address ${address}`;
   const data = writtenBy(old).find(
     (source) => writtenBy(wanted).includes(source) && !writtenBy(earlier).includes(source),

@@ -2,6 +2,7 @@ import { CreelError, invalid, messageOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { toAllocate } from "@creel/shared/overlay-addresses";
+import { factsIn } from "@creel/shared/service-facts";
 import { withAwaitedPorts } from "../../control/awaited-ports.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
@@ -151,7 +152,7 @@ function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>, r
 
 /** Which of the addresses that it asks for a service does not have. */
 function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
-  const wanted = spec.facts.addresses;
+  const wanted = factsIn(spec.labels).addresses;
   const missing = wanted.filter(
     (each) =>
       !virtualIps.some(({ networkId, address }) => address === toAllocate(view.network(networkId)!, each)),
