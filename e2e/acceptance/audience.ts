@@ -4,6 +4,7 @@ import type { Visit, Write } from "./invariants.ts";
 import type { Visitor } from "./visitor.ts";
 
 const PAUSE_MS = 1500;
+const MAX_PAUSE_MS = 5000;
 
 /** Production's visitors, who view a page and write in turn, and the ledger of their acknowledged writes. */
 export class Audience {
@@ -46,7 +47,8 @@ export class Audience {
       const visit = await this.#visit(visitor, own.length === 0 || own.at(-1)?.error !== undefined);
       own.push(visit);
       this.visits.push(visit);
-      await delay(PAUSE_MS);
+      // Slow responses mean that the machine is short of CPU.
+      await delay(Math.min(PAUSE_MS + 3 * (Date.now() - visit.began), MAX_PAUSE_MS));
     }
     visitor.close();
   }

@@ -2,6 +2,7 @@ import { cpSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Lab } from "../../tools/src/lab/lab.ts";
+import { weighContainers } from "../../tools/src/lab/shares.ts";
 import { buildRelease } from "../release/releases.ts";
 import { FolderRepository } from "../src/database/backups.ts";
 import { StorageServer } from "../src/storage-servers.ts";
@@ -17,6 +18,7 @@ import { PRODUCTION, type Settings, World } from "./world.ts";
 
 /** 0.4.0 */
 const LAST_RELEASE = "b7a72e95";
+const TYPICAL_CONTAINERS = 6;
 /** A closed port, so that no registry is contacted in the moment between a node's boot and its isolation. */
 const NO_REGISTRIES = "--https-proxy=http://127.0.0.1:1";
 
@@ -108,6 +110,7 @@ export async function createWorld(
   const dir = cleanup.adopt(mkdtempSync(join(tmpdir(), "ce-")), (path) => rmSync(path, { recursive: true }));
   const lab = await Lab.up({ dir, nodes, managers: nodes, join: true, installation, flags: [NO_REGISTRIES] });
   cleanup.defer(() => lab.down());
+  weighContainers(lab, TYPICAL_CONTAINERS);
   cleanup.defer(() => {
     for (const log of globSync("node*/{.,run,data,data/proxy}/*.log", { cwd: dir }))
       cpSync(join(dir, log), join(timeline.dir, log));

@@ -32,11 +32,16 @@ export function shrinkConntrack(): () => void {
  */
 export function shareProcessors(lab: Lab, managers: number): void {
   for (const { pid } of lab.nodes.slice(0, managers)) childrenOf(pid).forEach(favour);
+  weighContainers(lab, lab.nodes.length);
+}
+
+/** On a busy machine, gives all containers of the lab together the CPU time of so many processes, instead of one. */
+export function weighContainers(lab: Lab, processes: number): void {
   for (const [hierarchy, file, weight] of WEIGHTS) {
     if (!existsSync(join(hierarchy, "cgroup.procs"))) continue;
     const cgroup = join(hierarchy, lab.cgroup);
     mkdirSync(cgroup, { recursive: true });
-    if (existsSync(join(cgroup, file))) writeFileSync(join(cgroup, file), String(weight * lab.nodes.length));
+    if (existsSync(join(cgroup, file))) writeFileSync(join(cgroup, file), String(weight * processes));
   }
 }
 
