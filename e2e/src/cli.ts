@@ -123,7 +123,7 @@ export function program(
   args: string[],
   options: { cwd?: string; env?: NodeJS.ProcessEnv; uid?: number; timeout?: number } = {},
 ): Result {
-  const result = spawnSync(path, args, { encoding: "utf8", cwd: root, timeout: 300_000, ...options });
+  const result = spawnSync(path, args, { encoding: "utf8", cwd: root, timeout: 600_000, ...options });
   if (result.error !== undefined) throw result.error;
   return { code: result.status ?? 128, stdout: result.stdout, stderr: result.stderr };
 }

@@ -13,30 +13,51 @@ export interface Fixture {
   lab: Lab;
 }
 
-/**
- * Registers mocha hooks that create a lab before the tests, and end it after them. Then nothing of it may be left on
- * this machine: processes, mounts, namespaces, cgroups, interfaces, files. With `disk`, the lab is on that file system.
- */
-export function useLab(options: Partial<Omit<LabOptions, "dir">> & { disk?: Disk } = {}): Fixture {
+/** With `disk`, the lab is on that file system. */
+export type FixtureOptions = Partial<Omit<LabOptions, "dir">> & { disk?: Disk };
+
+/** A lab in a temporary folder. */
+export interface TemporaryLab extends Fixture {
+  /** Removes it. Then nothing of it may be left on this machine: processes, mounts, namespaces, cgroups, interfaces, files. */
+  remove(): Promise<void>;
+}
+
+/** Starts a lab: by default, a cluster of three managers. */
+export async function startLab({ nodes = 3, disk, ...options }: FixtureOptions): Promise<TemporaryLab> {
+  const dir = mkdtempSync(join(tmpdir(), "ce-"));
+  const unmount = disk && mountDisk(dir, disk);
+  const removeFolder = (): void => {
+    unmount?.();
+    rmSync(dir, { recursive: true, force: true });
+  };
+  const lab = await Lab.up({ dir, nodes, managers: Math.min(3, nodes), join: true, ...options }).catch(
+    (error) => {
+      removeFolder();
+      throw error;
+    },
+  );
+  const remove = async (): Promise<void> => {
+    if (process.env.CREEL_KEEP !== undefined) return console.log(`lab kept in ${dir}`);
+    const traces = tracesOf(lab);
+    await lab.down();
+    removeFolder();
+    await assertNothingLeft(traces);
+  };
+  return { lab, remove };
+}
+
+/** Registers mocha hooks that start a lab before the tests, and remove it after them. For one plain node, see shared-lab.ts. */
+export function useLab(options: FixtureOptions = {}): Fixture {
   const fixture = {} as Fixture;
-  const nodes = options.nodes ?? 3;
-  let dir = "";
-  let unmount = () => {};
+  let started: TemporaryLab | undefined;
   globalThis.before(async function () {
-    this.timeout(Math.max(120_000, nodes * 10_000));
-    dir = mkdtempSync(join(tmpdir(), "ce-"));
-    if (options.disk) unmount = mountDisk(dir, options.disk);
-    fixture.lab = await Lab.up({ dir, managers: Math.min(3, nodes), join: true, ...options, nodes });
+    this.timeout(600_000);
+    started = await startLab(options);
+    fixture.lab = started.lab;
   });
   globalThis.after(async function () {
-    this.timeout(Math.max(60_000, nodes * 5_000));
-    const kept = process.env.CREEL_KEEP !== undefined;
-    if (kept) return console.log(`lab kept in ${dir}`);
-    const traces = fixture.lab && tracesOf(fixture.lab);
-    await fixture.lab?.down();
-    unmount();
-    rmSync(dir, { recursive: true, force: true });
-    if (traces) await assertNothingLeft(traces);
+    this.timeout(600_000);
+    await started?.remove();
   });
   return fixture;
 }

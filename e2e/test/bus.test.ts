@@ -24,8 +24,7 @@ interface Event {
   time: number;
 }
 
-describe("events, logs and stats on NATS", function () {
-  this.timeout(300_000);
+describe("events, logs and stats on NATS", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-bus-"));
   const configFile = join(dir, "daemon.json");
   before(() => writeFileSync(configFile, "{}"));
@@ -59,7 +58,7 @@ describe("events, logs and stats on NATS", function () {
     return next;
   }
 
-  it("have each event of the cluster once, all lines of all nodes, and no secret, also if the leader is killed", async () => {
+  it("have each event of the cluster once, all lines of all nodes, and no secret, also if the leader is killed [long]", async () => {
     const { lab } = fixture;
     const server = new NatsServer(lab, "node1", 4222);
     await server.start(server.jetStream());
@@ -146,7 +145,7 @@ describe("events, logs and stats on NATS", function () {
     assert.doesNotMatch(published, /a dump/);
   });
 
-  it("are read over TLS from a server whose authority the system trusts, and from no other", async () => {
+  it("are read over TLS from a server whose authority the system trusts, and from no other [long]", async () => {
     const { lab } = fixture;
     const server = new NatsServer(lab, "node2", 4224);
     await (await TestAuthority.create()).issue(server.dir, "bus", { addresses: [lab.node("node2").address] });
@@ -164,7 +163,7 @@ describe("events, logs and stats on NATS", function () {
     await server.kill();
   });
 
-  it("come back by themselves, and services do not depend on them; the manual's program reads them", async () => {
+  it("come back by themselves, and services do not depend on them; the manual's program reads them [long]", async () => {
     const { lab } = fixture;
     const server = new NatsServer(lab, "node2", 4223);
     const config = 'authorization { user: ann, password: "p@ss" }\nmax_payload: 8192';

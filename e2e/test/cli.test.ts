@@ -6,16 +6,15 @@ import { version } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
 import { removeContainers, removeServices } from "../src/cleanup.ts";
 import { type Cli, completions, creel, docker, program } from "../src/cli.ts";
-import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
+import { useSharedCluster } from "../src/shared-lab.ts";
 import { Terminal } from "../src/terminal.ts";
 import { eventually, until } from "../src/wait.ts";
 
 const bin = join(root, "bin/creel");
 
-describe("creel on one node", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1 });
+describe("creel on one node", () => {
+  const fixture = useSharedCluster();
   let cli: Cli;
   let config = "";
   const withConfig = (...args: string[]) =>
@@ -81,7 +80,7 @@ describe("creel on one node", function () {
     await cli.ok("rm", "-f", "shell");
   });
 
-  it("reads files in UTF-16, and refuses those that are not text", async () => {
+  it("reads files in UTF-16, and refuses those that are not text [long]", async () => {
     const files = { utf16: join(config, "utf16.env"), latin1: join(config, "latin1.env") };
     writeFileSync(files.utf16, "\uFEFFGREETING=Grüße\r\n", "utf16le");
     writeFileSync(files.latin1, "A=1\nGREETING=Grüße\n", "latin1");
@@ -161,7 +160,7 @@ describe("creel on one node", function () {
     }
   });
 
-  it("shows processes and resource usage of containers, and changes their limits", async () => {
+  it("shows processes and resource usage of containers, and changes their limits [long]", async () => {
     await cli.ok(
       "run",
       "-d",
@@ -204,7 +203,7 @@ describe("creel on one node", function () {
     await cli.ok("rm", "-f", "busy");
   });
 
-  it("shows what a service waits for, and reports the cause of a failure", async () => {
+  it("shows what a service waits for, and reports the cause of a failure [long]", async () => {
     const fits = ["service", "create", "--name", "fits", "--replicas", "2", "whoami"];
     assert.match(await cli.ok(...fits), /^[012] of 2 tasks run[\s\S]*verify: Service fits converged$/m);
     const never = [
@@ -291,7 +290,7 @@ describe("creel on one node", function () {
     });
     afterEach(() => terminal?.close());
 
-    it("updates progress in place, and leaves only the last line", async () => {
+    it("updates progress in place, and leaves only the last line [long]", async () => {
       await cli.ok("service", "create", "-d", "--name", "stuck", "--reserve-memory", "900g", "whoami");
       terminal.type("clear; creel service scale stuck=2");
       await terminal.shows(/^0 of 2 tasks run; stuck\.\d waits for a node: no suitable node/m);
@@ -308,7 +307,7 @@ describe("creel on one node", function () {
       );
     });
 
-    it("fits tables into the terminal's width", async () => {
+    it("fits tables into the terminal's width [long]", async () => {
       await cli.ok("service", "create", "-d", "--name", "fine", "--replicas", "2", "whoami");
       await until("both replicas", async () => (await cli.ok("ps", "-q")).split("\n").length === 2);
       const long = "a-container-with-a-name-that-is-so-long-that-no-terminal-of-eighty-columns-holds-it";
@@ -328,7 +327,7 @@ describe("creel on one node", function () {
       await cli.ok("service", "rm", "fine");
     });
 
-    it("updates statistics in place until Ctrl-C", async () => {
+    it("updates statistics in place until Ctrl-C [long]", async () => {
       await cli.ok("run", "-d", "--name", "watched", "busybox", "sleep", "1000");
       terminal.type("clear; creel stats");
       await terminal.shows(/NAME +CPU %[\s\S]*\bwatched +\d+\.\d\d%/m);
@@ -362,9 +361,8 @@ describe("creel on one node", function () {
   });
 });
 
-describe("creel cluster", function () {
-  this.timeout(180_000);
-  it("creates a lab with a context, and removes both", () => {
+describe("creel cluster", () => {
+  it("creates a lab with a context, and removes both [long]", () => {
     const dir = mkdtempSync(join(tmpdir(), "ce-"));
     const name = basename(dir);
     const env = { ...process.env, DOCKER_CONFIG: join(dir, "config") };

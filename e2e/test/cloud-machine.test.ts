@@ -32,8 +32,7 @@ for waiter, file in locks.items():
 END
   setsid python3 hold.py >/dev/null 2>&1 &`;
 
-describe("a new cloud machine", function () {
-  this.timeout(300_000);
+describe("a new cloud machine", () => {
   const started: ChildProcess[] = [];
   // before the lab's own hook, which looks for processes that are left
   after(() => {
@@ -66,7 +65,7 @@ describe("a new cloud machine", function () {
     hosts.configure(`Host cloud\n  HostName 10.255.0.1\n  ${proxy}\n  ControlPath ${hosts.dir}/shared-%r`);
   });
 
-  it("says as which user to log in", async () => {
+  it("says as which user to log in [long]", async () => {
     const key = readFileSync(join(hosts.dir, "other-key.pub"), "utf8").trim();
     const command = String.raw`echo 'Please login as the user \"admin\" rather than root.';echo;exit 142`;
     hosts.sh("node1", `cat >> /etc/ssh/lab-keys <<'END'\ncommand="${command}" ${key}\nEND`);
@@ -95,7 +94,7 @@ describe("a new cloud machine", function () {
     assert.equal(hosts.sh("node1", "/usr/sbin/restic"), "from apt", seen.text);
   });
 
-  it("warns of host names before it is retired, and an open dashboard turns to another manager", async () => {
+  it("warns of host names before it is retired, and an open dashboard turns to another manager [long]", async () => {
     const { lab } = fixture;
     await joinCluster(lab, "node2", "manager");
     await nodesReady(lab);

@@ -11,8 +11,7 @@ import { until } from "../src/wait.ts";
 const node = join(root, "node_modules/.bin/node");
 const setup = join(root, "tools/setup.mjs");
 
-describe("the README's first command", function () {
-  this.timeout(180_000);
+describe("the README's first command", () => {
   /** The lab that `output` says was made has left nothing. */
   const nothingLeft = (output: string) => {
     const [, dir] = /making three hosts in (\S+)/.exec(output)!;
@@ -36,7 +35,7 @@ describe("the README's first command", function () {
     await nothingLeft(result.stdout);
   });
 
-  it("npm start: updates the table and shows commands to try, until Ctrl-C", async () => {
+  it("npm start: updates the table and shows commands to try, until Ctrl-C [long]", async () => {
     const child = spawn(node, [setup, "start"], { env, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";
     child.stdout.on("data", (chunk) => (output += chunk));
@@ -60,7 +59,7 @@ describe("the README's first command", function () {
     await nothingLeft(output);
   });
 
-  it("npm start | head: everything is removed", async () => {
+  it("npm start | head: everything is removed [long]", async () => {
     const result = program("bash", ["-c", '"$0" "$1" start | head -n 2', node, setup], { env });
     await nothingLeft(result.stdout);
   });

@@ -2,12 +2,11 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cli, cliWith, creel, docker } from "../src/cli.ts";
-import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
+import { useSharedCluster } from "../src/shared-lab.ts";
 
-describe("docker's rarer options in creel", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1 });
+describe("docker's rarer options in creel", () => {
+  const fixture = useSharedCluster();
   let cli: Cli;
   before(async () => {
     cli = creel(fixture.lab);

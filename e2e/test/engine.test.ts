@@ -3,13 +3,12 @@ import { readFileSync } from "node:fs";
 import { buildImage, tar } from "../../tools/src/image.ts";
 import { removeContainers } from "../src/cleanup.ts";
 import { type Cli, docker } from "../src/cli.ts";
-import { useLab } from "../src/fixture.ts";
 import { busyboxImage, loadTestImages } from "../src/images.ts";
+import { useSharedEngine } from "../src/shared-lab.ts";
 import { until } from "../src/wait.ts";
 
-describe("one node as a container engine", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("one node as a container engine", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
 
   before(async () => {

@@ -21,8 +21,7 @@ const REPAIR_MS = 5000;
 /** `iptables -F; iptables -X` in one step: a repair between the two would make the second fail. */
 const FLUSH = "printf '*filter\\n-F\\n-X\\nCOMMIT\\n' | iptables-restore --noflush";
 
-describe("a host with a firewall", function () {
-  this.timeout(180_000);
+describe("a host with a firewall", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   const outside = createServer((_, response) => response.end("outside"));
   let url = "";
@@ -110,7 +109,7 @@ describe("a host with a firewall", function () {
     await allWorks();
   });
 
-  it("containers have network access with ufw, also after ufw reload", async () => {
+  it("containers have network access with ufw, also after ufw reload [long]", async () => {
     const ufw = setUpUfw(join(fixture.lab.dir, "ufw"));
     // ufw denies what comes in; docs/firewall.md says which ports nodes need.
     on("node1", `${ufw} allow 2377/tcp; ${ufw} allow 4789/udp; ${ufw} --force enable`);
@@ -123,7 +122,7 @@ describe("a host with a firewall", function () {
     on("node1", `${ufw} disable`);
   });
 
-  it("containers have network access with firewalld, also after its reload and restart", async () => {
+  it("containers have network access with firewalld, also after its reload and restart [long]", async () => {
     const cli = docker(fixture.lab);
     const firewalld = new Firewalld(fixture.lab, "node1");
     const trusted = () => firewalld.command("--zone trusted --list-interfaces");
@@ -155,7 +154,7 @@ describe("a host with a firewall", function () {
     }
   });
 
-  it("containers of dockerd and Creel work on the same host", async () => {
+  it("containers of dockerd and Creel work on the same host [long]", async () => {
     const dir = join(fixture.lab.dir, "dockerd");
     const socket = join(dir, "d.sock");
     const theirs = cliFor("docker", socket, {});
@@ -216,10 +215,8 @@ describe("a host with a firewall", function () {
   });
 });
 
-describe("a machine whose firewall drops forwarded packets", function () {
-  this.timeout(180_000);
-
-  it("runs npm start", () => {
+describe("a machine whose firewall drops forwarded packets", () => {
+  it("runs npm start [long]", () => {
     const machine = `ip link set lo up
       iptables -P FORWARD DROP
       setting=/proc/sys/net/bridge/bridge-nf-call-iptables

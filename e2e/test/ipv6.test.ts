@@ -11,8 +11,7 @@ socket.on("message", (answer) => { console.log(String(answer)); process.exit(); 
 socket.bind(5000, () => socket.connect(port, address, () => socket.send("?")));
 setTimeout(() => process.exit(1), 3000);`;
 
-describe("IPv6 in a cluster", function () {
-  this.timeout(180_000);
+describe("IPv6 in a cluster", () => {
   const fixture = useLab({ nodes: 3, managers: 1 });
   const on = (node: string) => docker(fixture.lab, node);
   const run = (line: string, node = "node1") => on(node).ok(...line.split(" "));
@@ -85,7 +84,7 @@ describe("IPv6 in a cluster", function () {
     });
   });
 
-  it("overlay networks have it alone, also encrypted", async () => {
+  it("overlay networks have it alone, also encrypted [long]", async () => {
     await creel(fixture.lab).ok(
       ..."network create -d overlay --attachable --ipv6 --ipv4=false -o encrypted alone".split(" "),
     );
@@ -127,7 +126,7 @@ describe("IPv6 in a cluster", function () {
     await until("the new task answers", async () => (await udp("fd77::1", 8080)) !== before, 25_000);
   });
 
-  it("a task without a default route answers UDP, and refuses connections to closed ports", async () => {
+  it("a task without a default route answers UDP, and refuses connections to closed ports [long]", async () => {
     await run("network create -d overlay --internal inner");
     await run(`${SERVICE} web --network inner -p 8082:8080/udp -p 8083:9 whoami`);
     for (const address of ["fd77::1", fixture.lab.node("node1").address]) {
@@ -138,13 +137,13 @@ describe("IPv6 in a cluster", function () {
     }
   });
 
-  it("macvlan networks have it", async () => {
+  it("macvlan networks have it [long]", async () => {
     await run("network create -d macvlan -o parent=eth0 --ipv4=false --subnet fd77::/64 lan");
     await run("run -d --name client --network lan --ip6 fd77::70 whoami");
     assert.match(await curl("node3", "[fd77::70]:8080"), /^client: \[fd77::3\]:/m);
   });
 
-  it("impossible subnets and addresses are refused", async () => {
+  it("impossible subnets and addresses are refused [long]", async () => {
     const create = "network create -d overlay --attachable";
     await run(`${create} --subnet 10.67.0.0/24 --subnet fd67::/64 --gateway fd67::1 taken`);
     for (const [line, error] of [

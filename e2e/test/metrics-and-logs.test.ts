@@ -21,8 +21,7 @@ interface Line {
   task?: string;
 }
 
-describe("metrics, logs and signals", function () {
-  this.timeout(180_000);
+describe("metrics, logs and signals", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-op-"));
   const configFile = join(dir, "daemon.json");
   before(() => writeFileSync(configFile, "{}"));
@@ -172,7 +171,7 @@ describe("metrics, logs and signals", function () {
     assert.deepEqual((warning as { settings: string[] }).settings, ["default-runtime"]);
   });
 
-  it("a restarted creeld replaces creel-engine if another one is installed; containers keep running", async () => {
+  it("a restarted creeld replaces creel-engine if another one is installed; containers keep running [long]", async () => {
     for (const name of ["creel-engine", "creel-shim"]) copyFileSync(native(name), join(dir, name));
     const engine = () => readFileSync(join(fixture.lab.execRoot("node2"), "engine.pid"), "utf8");
     await on("node2").ok("run", "-d", "--name", "kept", "busybox", "sleep", "1000");
@@ -224,7 +223,7 @@ describe("metrics, logs and signals", function () {
     assert.equal(await on("node2").ok("version", "--format", "{{.Server.Platform.Name}}"), "Creel");
   });
 
-  it("CPU profiles and heap snapshots are available", async () => {
+  it("CPU profiles and heap snapshots are available [long]", async () => {
     const rest = fixture.lab.rest("node3");
     const profile = await rest.get<{ nodes: unknown[] }>("/debug/profile?seconds=1");
     assert.ok(profile.nodes.length > 0);
@@ -233,7 +232,7 @@ describe("metrics, logs and signals", function () {
     await assert.rejects(rest.get("/debug/profile?seconds=9999"), /seconds must be 1 to 300/);
   });
 
-  it("a leader that is stopped transfers leadership, and no request to a service fails", async () => {
+  it("a leader that is stopped transfers leadership, and no request to a service fails [long]", async () => {
     await createWeb();
     const old = (await leader("node1"))!;
     const other = names.find((name) => name !== old)!;
@@ -324,7 +323,7 @@ describe("metrics, logs and signals", function () {
     assert.equal(modes.stdout.trim(), "700");
   });
 
-  it("data of a newer version is refused with an error", async () => {
+  it("data of a newer version is refused with an error [long]", async () => {
     const data = join(fixture.lab.dir, "node3/data");
     assert.equal(readFileSync(join(data, "format"), "utf8").trim(), "1");
     assert.ok(readdirSync(join(data, "swarm")).includes("state.json"));

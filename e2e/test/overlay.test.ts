@@ -12,8 +12,7 @@ import { hostProcesses } from "../src/processes.ts";
 import { until } from "../src/wait.ts";
 import { recordWire } from "../src/wire.ts";
 
-describe("overlay networks between nodes", function () {
-  this.timeout(180_000);
+describe("overlay networks between nodes", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   const on = (node: string) => docker(fixture.lab, node);
   const wget = (from: string, url: string) =>
@@ -83,7 +82,7 @@ describe("overlay networks between nodes", function () {
     await removePair("private");
   });
 
-  it("get new keys from the managers with the root CA, and lose no packet", async () => {
+  it("get new keys from the managers with the root CA, and lose no packet [long]", async () => {
     const cli = on("node1");
     const id = await cli.ok(..."network create -d overlay --attachable --opt encrypted rotated".split(" "));
     await runPair("rotated");
@@ -149,7 +148,7 @@ describe("overlay networks between nodes", function () {
     }
   });
 
-  it("have the requested MTU and addresses, and pass full packets even if the MTU is too large", async () => {
+  it("have the requested MTU and addresses, and pass full packets even if the MTU is too large [long]", async () => {
     const cli = on("node1");
     const create = ["network", "create", "-d", "overlay", "--attachable"];
     const mtu = (bytes: number) => ["--opt", `com.docker.network.driver.mtu=${bytes}`];
@@ -199,7 +198,7 @@ describe("overlay networks between nodes", function () {
       assert.match((await cli.fails(...create, ...words, "refused")).stderr, error);
   });
 
-  it("are pruned unless a service or a container uses them", async () => {
+  it("are pruned unless a service or a container uses them [long]", async () => {
     const run = (line: string, node = "node1") => on(node).ok(...line.split(" "));
     for (const name of ["unused", "served", "attached"])
       await run(`network create -d overlay --attachable --label prune ${name}`);
@@ -217,7 +216,7 @@ describe("overlay networks between nodes", function () {
     });
   });
 
-  it("get their gateway bridge again after its removal, and their ports are refused to containers", async () => {
+  it("get their gateway bridge again after its removal, and their ports are refused to containers [long]", async () => {
     const run = (line: string) => on("node1").ok(...line.split(" "));
     await until("it is removed", () => run("network rm creel_gwbridge"));
     await run("service create -q --name front -p 8087:8080 --constraint node.hostname==node1 whoami");
@@ -227,7 +226,7 @@ describe("overlay networks between nodes", function () {
     await run("service rm front");
   });
 
-  it("are replaced on a node that has missed their removal", async () => {
+  it("are replaced on a node that has missed their removal [long]", async () => {
     const run = (line: string) => on("node1").ok(...line.split(" "));
     const deploy = async () => {
       await run("network create -d overlay again");
@@ -249,7 +248,7 @@ describe("overlay networks between nodes", function () {
     await run("service rm again");
   });
 
-  it("stay encrypted and connected when the engine and the whole node restart", async () => {
+  it("stay encrypted and connected when the engine and the whole node restart [long]", async () => {
     await on("node1").ok(
       "network",
       "create",

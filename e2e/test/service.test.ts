@@ -11,8 +11,7 @@ import { until } from "../src/wait.ts";
 
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
 
-describe("a service on three nodes", function () {
-  this.timeout(180_000);
+describe("a service on three nodes", () => {
   const fixture = useLab({ nodes: 3 });
   const on = (node = "node1") => docker(fixture.lab, node);
   before(() => loadTestImages(fixture.lab));
@@ -195,7 +194,7 @@ describe("a service on three nodes", function () {
     );
   });
 
-  it("is updated to another spec and rolled back", async () => {
+  it("is updated to another spec and rolled back [long]", async () => {
     await createWeb(2);
     await on().ok("service", "update", "-q", "--env-add", "ROUND=2", "web");
     const answer = async () => (await fetch(`http://${hosts()[1]!.address}:8080/env/ROUND`)).text();
@@ -247,7 +246,7 @@ describe("a service on three nodes", function () {
     await fixture.lab.restart(old);
   });
 
-  it("refuses invalid input with Docker's errors, and leaves nothing", async () => {
+  it("refuses invalid input with Docker's errors, and leaves nothing [long]", async () => {
     await createWeb(1);
     const cli = on();
     const said = async (...args: string[]) => (await cli.fails(...args)).stderr;
@@ -291,7 +290,7 @@ describe("a service on three nodes", function () {
     await cli.ok("service", "rm", "unknown");
   });
 
-  it("is inspected without the sections that its client has left out", async () => {
+  it("is inspected without the sections that its client has left out [long]", async () => {
     const rest = fixture.lab.rest("node1");
     for (const given of [{}, { Resources: {} }, { Resources: { Limits: {} }, Placement: {} }]) {
       const TaskTemplate = { ContainerSpec: { Image: "whoami" }, ...given };
@@ -309,7 +308,7 @@ describe("a service on three nodes", function () {
     }
   });
 
-  it("is managed by creel with the same options", async () => {
+  it("is managed by creel with the same options [long]", async () => {
     const cli = creel(fixture.lab, "node2");
     assert.match(
       await cli.ok(

@@ -13,8 +13,7 @@ import { busyboxImage, loadEverywhere } from "../src/images.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
 import { until } from "../src/wait.ts";
 
-describe("ssh:// as the daemon's address", function () {
-  this.timeout(180_000);
+describe("ssh:// as the daemon's address", () => {
   const fixture = useLab({ nodes: 2, managers: 2 });
   let hosts: SshHosts;
   const NODE1 = ["-H", "ssh://root@node1"];
@@ -63,7 +62,7 @@ describe("ssh:// as the daemon's address", function () {
     assert.equal(hosts.calls().length, 1);
   });
 
-  it("builds, enters and reads logs through a jump host, whatever login scripts print", async () => {
+  it("builds, enters and reads logs through a jump host, whatever login scripts print [long]", async () => {
     hosts.configure(
       `Host far\n  HostName ${fixture.lab.node("node1").address}\n  User root\n  ProxyJump root@node2`,
     );
@@ -114,7 +113,7 @@ describe("ssh:// as the daemon's address", function () {
     await hosts.creel.ok(...NODE1, "service", "rm", "far");
   });
 
-  it("passes Ctrl-C on to the container", async () => {
+  it("passes Ctrl-C on to the container [long]", async () => {
     const script = "trap 'exit 9' INT; echo ready; while :; do sleep 0.1; done";
     const { child, seen, closed } = start(...NODE1, "run", "--rm", "busybox", "sh", "-c", script);
     await until("the container", async () => seen.text.includes("ready"));
@@ -122,7 +121,7 @@ describe("ssh:// as the daemon's address", function () {
     assert.deepEqual(await closed, [9, null], seen.text);
   });
 
-  it("reports a lost connection, and not success", async () => {
+  it("reports a lost connection, and not success [long]", async () => {
     const { seen, closed } = start(...NODE1, "run", "--rm", "busybox", "sh", "-c", "echo ready; sleep 1000");
     await until("the container", async () => seen.text.includes("ready"));
     hosts.dropSessions("node1");
@@ -141,7 +140,7 @@ describe("ssh:// as the daemon's address", function () {
     assert.equal(stdout, "4\n", stderr);
   });
 
-  it("serves a key that may only run dial-stdio, and names the user in the audit log", async () => {
+  it("serves a key that may only run dial-stdio, and names the user in the audit log [long]", async () => {
     const key = readFileSync(join(hosts.dir, "other-key.pub"), "utf8").trim();
     hosts.sh("node1", `echo 'restrict,command="creel system dial-stdio" ${key}' >> /etc/ssh/lab-keys`);
     const { address } = fixture.lab.node("node1");
@@ -151,7 +150,7 @@ describe("ssh:// as the daemon's address", function () {
     assert.match(await hosts.creel.ok(...NODE1, "audit"), /root.*ssh.*by-key/i);
   });
 
-  it("tells SSH, permissions and a stopped creeld apart", async () => {
+  it("tells SSH, permissions and a stopped creeld apart [long]", async () => {
     assert.match(await refusal("ssh://root@node1:2222"), /root@node1:2222 does not answer on its SSH port/);
     assert.match(await refusal("ssh://nobody-here@node1"), /nobody-here@node1 refuses the SSH login/);
     assert.match(
@@ -178,7 +177,7 @@ describe("ssh:// as the daemon's address", function () {
     }
   });
 
-  it("takes the manager of a context that answers, and remembers it for docker", async () => {
+  it("takes the manager of a context that answers, and remembers it for docker [long]", async () => {
     const dead = "host=ssh://root@node1:2222,host=ssh://root@node1/run/none.sock,host=unix:///run/none.sock";
     await hosts.creel.ok("context", "create", "several", "--docker", `${dead},host=ssh://root@node2`);
     const name = ["-c", "several", "info", "--format", "{{.Name}}"];
@@ -194,7 +193,7 @@ describe("ssh:// as the daemon's address", function () {
     );
   });
 
-  it("examines the node with doctor, also if its creeld is stopped", async () => {
+  it("examines the node with doctor, also if its creeld is stopped [long]", async () => {
     const dataRoot = async (address: string) => {
       const { findings } = JSON.parse((await hosts.creel.run(["-H", address, "doctor", "--json"])).stdout);
       const named = (name: string) => findings.findLast((each: { name: string }) => each.name === name);
@@ -211,7 +210,7 @@ describe("ssh:// as the daemon's address", function () {
     assert.deepEqual([code, /not examined/.test(stdout), /kernel/.test(stdout)], [1, true, false], stdout);
   });
 
-  it("works from the client's own package, on the oldest Node", async () => {
+  it("works from the client's own package, on the oldest Node [long]", async () => {
     const archive = packClient(hosts.dir);
     assert.ok(statSync(archive).size < 2 << 20);
     const prefix = join(hosts.dir, "prefix");
@@ -262,7 +261,7 @@ describe("ssh:// as the daemon's address", function () {
     client("down");
   });
 
-  it("exchanges contexts with docker as files", async () => {
+  it("exchanges contexts with docker as files [long]", async () => {
     const file = (name: string) => join(hosts.dir, name);
     const subject = ["-subj", "/CN=me", "-keyout", file("key.pem"), "-out", file("cert.pem")];
     program("openssl", ["req", "-x509", "-newkey", "ed25519", "-nodes", ...subject]);

@@ -14,8 +14,7 @@ interface NodeLine {
   Self: boolean;
 }
 
-describe("docker swarm", function () {
-  this.timeout(180_000);
+describe("docker swarm", () => {
   const fixture = useLab({ nodes: 3, join: false });
   const on = (node: string) => docker(fixture.lab, node);
   const address = (node: string) => fixture.lab.node(node).address;
@@ -91,7 +90,7 @@ describe("docker swarm", function () {
     assert.match(await fails(worker), /join token was refused/);
   });
 
-  it("expired tokens are refused, and new ones accepted", async () => {
+  it("expired tokens are refused, and new ones accepted [long]", async () => {
     await createCluster(fixture.lab, { node2: "manager" });
     const to = `${address("node1")}:2377`;
     const before = (await on("node1").ok("node", "ls", "-q")).split("\n").sort();
@@ -163,7 +162,7 @@ describe("docker swarm", function () {
     await until("node3 is a worker", async () => (await nodes()).get("node3")?.ManagerStatus === "");
   });
 
-  it("a manager leaves only with --force, and can create a new cluster", async () => {
+  it("a manager leaves only with --force, and can create a new cluster [long]", async () => {
     await createCluster(fixture.lab, { node2: "manager", node3: "worker" });
     // the cluster knows that a node is a worker before the node itself does
     const leaves = (node: string) =>
@@ -183,12 +182,11 @@ describe("docker swarm", function () {
   });
 });
 
-describe("overlay networks", function () {
-  this.timeout(180_000);
+describe("overlay networks", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   before(() => loadTestImages(fixture.lab));
 
-  it("are created, listed, inspected, and removed unless they are in use", async () => {
+  it("are created, listed, inspected, and removed unless they are in use [long]", async () => {
     const cli = docker(fixture.lab);
     await cli.ok("network", "create", "-d", "overlay", "app");
     assert.match((await cli.fails("network", "create", "-d", "overlay", "app")).stderr, /already exists/);

@@ -10,8 +10,7 @@ import { loadTestImages } from "../src/images.ts";
 
 const creeld = join(root, "bin/creeld");
 
-describe("creeld over TCP", function () {
-  this.timeout(180_000);
+describe("creeld over TCP", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-tls-"));
   const certificates = join(dir, "daemon");
   // the lab's flags name files that are made before it starts
@@ -119,8 +118,7 @@ describe("creeld over TCP", function () {
   const readCa = () => readFileSync(join(certificates, "ca.pem"));
 });
 
-describe("creeld's configuration", function () {
-  this.timeout(180_000);
+describe("creeld's configuration", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-conf-"));
   after(() => rmSync(dir, { recursive: true, force: true }));
 

@@ -9,8 +9,7 @@ import { creel, docker } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { until } from "../src/wait.ts";
 
-describe("data of format 1, written by commit 9cc26e4", function () {
-  this.timeout(120_000);
+describe("data of format 1, written by commit 9cc26e4", () => {
   const fixture = useLab({ nodes: 1, managers: 1, join: false });
   const run = (...args: string[]) => docker(fixture.lab).ok(...args);
   /** The content of a file in a container. */

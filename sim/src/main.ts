@@ -7,7 +7,7 @@ import { type SimulationResult, simulate } from "./run.ts";
 
 const { values } = parseArgs({
   options: {
-    seed: { type: "string", default: "1" },
+    seed: { type: "string", default: process.env.CREEL_TEST_SEED ?? "1" },
     seeds: { type: "string", default: "1" },
     minutes: { type: "string", default: "5" },
     releases: { type: "boolean", default: false },

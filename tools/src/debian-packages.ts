@@ -139,7 +139,7 @@ export function librariesIn(depends: string[]): string[] {
   return [...new Set(needs.filter((each) => /^lib(?!llvm)/.test(each)))];
 }
 
-/** Unpacks packages of this machine's release into the new folder `dir`, and installs the libraries that the machine lacks for them. */
+/** Unpacks packages of this machine's release into `dir`, and installs the libraries that the machine lacks for them. */
 export function unpackWithLibraries(dir: string, packages: string[]): void {
   mkdirSync(dirname(dir), { recursive: true });
   const work = mkdtempSync(`${dir}-`);
@@ -150,8 +150,7 @@ export function unpackWithLibraries(dir: string, packages: string[]): void {
       "satisfy",
       librariesIn(files.map((file) => run("dpkg-deb", ["--field", file, "Depends"]))),
     );
-    for (const file of files) run("dpkg", ["-x", file, join(work, "root")]);
-    renameSync(join(work, "root"), dir);
+    for (const file of files) run("dpkg", ["-x", file, dir]);
   } finally {
     removeTreeSync(work);
   }

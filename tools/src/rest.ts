@@ -1,4 +1,15 @@
-import { request } from "node:http";
+import { Agent, request } from "node:http";
+
+const agent = new Agent({ keepAlive: true, timeout: 5_000 });
+const MAX_IDLE_MS = 2_000;
+let lastRequestAt = 0;
+
+/** Synchronous work can keep this process from seeing that a daemon has closed an idle connection, so none is reused after a pause. */
+function closeStaleConnections(): void {
+  if (performance.now() - lastRequestAt > MAX_IDLE_MS)
+    for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+  lastRequestAt = performance.now();
+}
 
 /** An error response of the daemon. */
 export class RestError extends Error {
@@ -36,7 +47,8 @@ export class Rest {
         headers["content-type"] = bytes ? "application/x-tar" : "application/json";
         headers["content-length"] = payload.length;
       }
-      const req = request({ socketPath: this.socket, method, path, headers, timeout }, (res) => {
+      closeStaleConnections();
+      const req = request({ agent, socketPath: this.socket, method, path, headers, timeout }, (res) => {
         const chunks: Buffer[] = [];
         res.on("data", (chunk: Buffer) => chunks.push(chunk));
         res.on("error", reject);

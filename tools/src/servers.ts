@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { root } from "./root.ts";
 
 export const UNPACKED = join(root, "build/debian");
+/** Copies of the scripts in tools/servers, which give a server what its installation would. */
+export const WRAPPERS = join(root, "build/servers");
 /** actionlint and shellcheck, which `npm run test:long` fetches. */
 export const LINTERS = join(root, "build/linters");
 /** Last on the PATH: tests prefer the machine's own, newer client. */
@@ -16,12 +18,11 @@ export const unpacked = (path: string): string => (existsSync(UNPACKED) ? join(U
 export const asInstalled = (path: string): string => path.replace(`${UNPACKED}/`, "/");
 
 const path = process.env.PATH ?? "";
-if (existsSync(UNPACKED) && !path.includes(UNPACKED))
+if ([UNPACKED, LINTERS].some(existsSync) && !path.includes(UNPACKED))
   process.env.PATH = [
-    // Scripts that give a server what its installation would.
-    join(root, "tools/servers"),
-    ...["usr/sbin", "usr/bin"].map(unpacked),
+    WRAPPERS,
+    ...["usr/sbin", "usr/bin"].map((folder) => join(UNPACKED, folder)),
     path,
     join(LINTERS, "bin"),
-    unpacked(join(DOCKER_CLIENT, "..")),
+    join(UNPACKED, DOCKER_CLIENT, ".."),
   ].join(":");

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { countTests, failuresIn, timedOutFiles } from "../src/results.ts";
+import { countTests, failuresIn } from "../src/results.ts";
 import { root } from "../src/root.ts";
 
 const MOCHA = `
@@ -69,17 +69,5 @@ describe("results of test runners", () => {
 
   it("list the failures", () => {
     assert.match(failuresIn(CARGO), /^failures:\n {4}lifecycle::starts/);
-  });
-
-  it("allow a second try only after time-outs of plain end-to-end tests", () => {
-    const timeOuts = MOCHA.replace("AssertionError: 1 !== 2", "Error: a network: not within 60 s");
-    const files = (output: string, source = "") => timedOutFiles(output, () => source);
-    assert.deepEqual(files(timeOuts), ["/src/e2e/test/networks.test.ts", "/src/e2e/test/volumes.test.ts"]);
-    assert.deepEqual(files(MOCHA), []);
-    assert.deepEqual(files(timeOuts, "process.env.CREEL_TEST_SEED"), []);
-    assert.deepEqual(files(timeOuts.replace("before all", "after all")), []);
-    assert.deepEqual(files(timeOuts.replace("e2e/test/volumes", "e2e/test/security/volumes")), []);
-    assert.deepEqual(files(timeOuts.replace("e2e/test/volumes", "manager/test/volumes")), []);
-    assert.deepEqual(files(CARGO), []);
   });
 });

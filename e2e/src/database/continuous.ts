@@ -91,7 +91,7 @@ export class Shop {
   /** Runs such a client to its end. */
   async run(program: string, ...args: string[]): Promise<string> {
     const child = this.client(program, args);
-    const code = new Promise((resolve) => child.once("close", resolve));
+    const code = new Promise<number | null>((resolve) => child.once("close", resolve));
     const [output, errors] = await Promise.all([child.stdout.toArray(), child.stderr.toArray()]);
     requireStatus(await code, 0, errors.join(""));
     return output.join("").trim();

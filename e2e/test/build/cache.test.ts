@@ -2,14 +2,13 @@ import assert from "node:assert/strict";
 import { utimesSync } from "node:fs";
 import { join } from "node:path";
 import { TestBuilds } from "../../src/builds.ts";
-import { useLab } from "../../src/fixture.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const cachedSteps = (output: string) => output.split("Using cache").length - 1;
 
-describe("the build cache", function () {
-  this.timeout(120_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("the build cache", () => {
+  const fixture = useSharedEngine();
   let builds: TestBuilds;
   before(async () => {
     builds = await TestBuilds.create(fixture.lab);

@@ -3,9 +3,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Cli, cliFor, creel, docker } from "../../src/cli.ts";
-import { sdks, useClient } from "../../src/clients.ts";
-import { useLab } from "../../src/fixture.ts";
+import { useClient } from "../../src/clients.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedCluster } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const DOCKERFILE = `FROM busybox
@@ -16,9 +16,8 @@ CMD ["cat", "/greeting", "/message"]
 `;
 const ID = /^sha256:[0-9a-f]{64}$/;
 
-describe("POST /build", function () {
-  this.timeout(300_000);
-  const fixture = useLab({ nodes: 1 });
+describe("POST /build", () => {
+  const fixture = useSharedCluster();
   const dir = mkdtempSync(join(tmpdir(), "ce-b-"));
   /** docker without buildx. */
   let classic: Cli;
@@ -27,7 +26,6 @@ describe("POST /build", function () {
     classic = cliFor("docker", fixture.lab.socket("node1"), { DOCKER_BUILDKIT: "0" });
     writeFileSync(join(dir, "Dockerfile"), DOCKERFILE);
     writeFileSync(join(dir, "message"), "from the context\n");
-    sdks();
   });
   after(() => rmSync(dir, { recursive: true }));
 
@@ -127,7 +125,7 @@ describe("POST /build", function () {
     await classic.ok("network", "rm", "backend");
   });
 
-  it("builds for docker-py, which reads the output", () => {
+  it("builds for docker-py, which reads the output [long]", () => {
     interface Result {
       tags: string[];
       same: boolean;
@@ -150,7 +148,7 @@ describe("POST /build", function () {
     assert.ok(result.pruned > 0, "the cache had nothing to prune");
   });
 
-  it("builds for dockerode, also with BuildKit's progress", () => {
+  it("builds for dockerode, also with BuildKit's progress [long]", () => {
     type Built = { id: string; messages: { stream?: string; id?: string }[] };
     const { classic: first, buildkit } = useClient<{ classic: Built; buildkit: Built }>(
       fixture.lab,
@@ -163,7 +161,7 @@ describe("POST /build", function () {
     assert.equal(buildkit.id, first.id);
   });
 
-  it("builds for Testcontainers", () => {
+  it("builds for Testcontainers [long]", () => {
     const outputs = useClient<string[]>(fixture.lab, "node1", "build-testcontainers.cjs", [dir]);
     assert.ok(outputs.length > 0);
     for (const output of outputs) assert.equal(output, "test\n");

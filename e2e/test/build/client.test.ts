@@ -20,8 +20,7 @@ const LINES = [
   { stream: "Successfully built cccccccccccc\n" },
 ];
 
-describe("what clients send for a build", function () {
-  this.timeout(120_000);
+describe("what clients send for a build", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-b-"));
   const context = join(dir, "context");
   let recorder: BuildRecorder;

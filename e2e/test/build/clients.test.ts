@@ -5,8 +5,8 @@ import { dirname, join } from "node:path";
 import { type Cli, cliFor } from "../../src/cli.ts";
 import { newestDocker } from "../../src/clients.ts";
 import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 
 const FILES = {
   Dockerfile: `
@@ -68,8 +68,7 @@ if (process.env.CREEL_TEST_LONG !== undefined) {
 
 /** `client` returns the client's environment; it gets a directory for its configuration. */
 function testClients(this: Mocha.Suite, client: (config: string) => NodeJS.ProcessEnv): void {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+  const fixture = useSharedEngine();
   let cli: Cli;
   let dir: string;
 

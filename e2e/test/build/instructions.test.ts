@@ -1,13 +1,12 @@
 import { TestBuilds } from "../../src/builds.ts";
-import { useLab } from "../../src/fixture.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { COMMANDS } from "./rows/commands.ts";
 import { CONFIG } from "./rows/config.ts";
 import { FILES } from "./rows/files.ts";
 import { testRows } from "./rows/row.ts";
 
-describe("instructions of a Dockerfile", function () {
-  this.timeout(120_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("instructions of a Dockerfile", () => {
+  const fixture = useSharedEngine();
   let builds: TestBuilds;
 
   before(async () => {

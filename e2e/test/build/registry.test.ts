@@ -3,15 +3,14 @@ import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { TestBuilds } from "../../src/builds.ts";
 import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { useLab } from "../../src/fixture.ts";
 import { TestRegistry } from "../../src/registry.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const RANDOM = "cat /proc/sys/kernel/random/uuid";
 
-describe("builds with images of a registry", function () {
-  this.timeout(120_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("builds with images of a registry", () => {
+  const fixture = useSharedEngine();
   let builds: TestBuilds;
 
   before(async () => {

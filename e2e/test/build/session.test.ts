@@ -22,8 +22,7 @@ import { until } from "../../src/wait.ts";
 import { testRows } from "./rows/row.ts";
 import { SESSION } from "./rows/session.ts";
 
-describe("builds with a session of the client", function () {
-  this.timeout(120_000);
+describe("builds with a session of the client", () => {
   const fixture = useLab({ nodes: 1, managers: 1, join: false, flags: ["--allow-insecure-builds"] });
   let builds: TestBuilds;
   let config: string;

@@ -12,8 +12,7 @@ const KEY = /SWMKEY-1-[A-Za-z0-9+/]{43}/;
 const MANAGERS = ["node1", "node2", "node3"];
 const ROLES = { node2: "manager", node3: "manager", node4: "worker" } as const;
 
-describe("autolock, and loss of the quorum", function () {
-  this.timeout(180_000);
+describe("autolock, and loss of the quorum", () => {
   const fixture = useLab({ nodes: 4, join: false });
   const on = (node: string) => docker(fixture.lab, node);
   const state = (node: string) => on(node).ok("info", "--format", "{{.Swarm.LocalNodeState}}");
@@ -63,7 +62,7 @@ describe("autolock, and loss of the quorum", function () {
   before(() => loadTestImages(fixture.lab));
   beforeEach(() => leaveCluster(fixture.lab));
 
-  it("managers have no unlock key by default", async () => {
+  it("managers have no unlock key by default [long]", async () => {
     await createCluster(fixture.lab);
     assert.match((await unlock("node1", "SWMKEY-1-x")).stderr, /swarm is not locked/);
     assert.match((await on("node1").fails("swarm", "unlock-key")).stderr, /no unlock key is set/i);
@@ -75,7 +74,7 @@ describe("autolock, and loss of the quorum", function () {
       assert.ok(disk("node1").includes(key), "the search finds what is there");
   });
 
-  it("autolock encrypts the keys of managers, but not of workers", async () => {
+  it("autolock encrypts the keys of managers, but not of workers [long]", async () => {
     await createCluster(fixture.lab, ROLES);
     const keys = ["node1", "node2"].flatMap(keysOf);
     const said = await on("node2").ok("swarm", "update", "--autolock=true");
@@ -123,7 +122,7 @@ describe("autolock, and loss of the quorum", function () {
     assert.deepEqual(await processIds(fixture.lab, "node2"), before);
   });
 
-  it("the unlock key can be rotated, and autolock disabled", async () => {
+  it("the unlock key can be rotated, and autolock disabled [long]", async () => {
     await createCluster(fixture.lab, ROLES);
     await enableAutolock();
     const old = await on("node1").ok("swarm", "unlock-key", "-q");
@@ -149,7 +148,7 @@ describe("autolock, and loss of the quorum", function () {
     await until("node2 is back", async () => (await state("node2")) === "active");
   });
 
-  it("a manager without a quorum prunes its own networks", async () => {
+  it("a manager without a quorum prunes its own networks [long]", async () => {
     await createCluster(fixture.lab, ROLES);
     await on("node2").ok("network", "create", "-d", "overlay", "shared");
     await on("node2").ok("network", "create", "own");
@@ -157,7 +156,7 @@ describe("autolock, and loss of the quorum", function () {
     assert.equal(await on("node2").ok("network", "prune", "-f"), "Deleted Networks:\nown");
   });
 
-  it("--force-new-cluster keeps the cluster's state when the other managers are lost", async () => {
+  it("--force-new-cluster keeps the cluster's state when the other managers are lost [long]", async () => {
     await createCluster(fixture.lab, ROLES);
     await createWeb();
     await on("node1").ok("node", "update", "--label-add", "zone=a", "node4");

@@ -9,8 +9,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
-describe("backup, and the loss of all managers", function () {
-  this.timeout(180_000);
+describe("backup, and the loss of all managers", () => {
   const fixture = useLab({ nodes: 3, join: false });
   const on = (node: string) => docker(fixture.lab, node);
   const file = (name: string) => join(fixture.lab.dir, name);
@@ -72,7 +71,7 @@ describe("backup, and the loss of all managers", function () {
     await createCluster(fixture.lab, { node2: "manager", node3: "worker" });
   });
 
-  it("is a private file, encrypted if the managers are locked", async () => {
+  it("is a private file, encrypted if the managers are locked [long]", async () => {
     assert.equal(await creel(fixture.lab, "node2").ok("cluster", "backup", file("plain")), file("plain"));
     assert.equal(statSync(file("plain")).mode & 0o777, 0o600);
     await backUpLocked();
@@ -83,7 +82,7 @@ describe("backup, and the loss of all managers", function () {
     assert.throws(() => statSync(file("none")));
   });
 
-  it("a file that cannot be restored changes nothing", async () => {
+  it("a file that cannot be restored changes nothing [long]", async () => {
     await createObjects(0);
     await creel(fixture.lab, "node2").ok("cluster", "backup", file("plain"));
     const key = await backUpLocked();

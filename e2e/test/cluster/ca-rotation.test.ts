@@ -26,8 +26,7 @@ interface NodeTls {
   Description: { TLSInfo: TlsInfo };
 }
 
-describe("rotation of the root CA", function () {
-  this.timeout(180_000);
+describe("rotation of the root CA", () => {
   const fixture = useLab({ nodes: 4, managers: 2 });
   const cli = () => docker(fixture.lab, "node2");
   const swarm = () => fixture.lab.rest("node1").get<Swarm>("/swarm");
@@ -97,7 +96,7 @@ describe("rotation of the root CA", function () {
     await removeLeft(fixture.lab, "node2", "node3");
   });
 
-  it("waits for a node that is down; nodes can join with the current token in the meantime", async () => {
+  it("waits for a node that is down; nodes can join with the current token in the meantime [long]", async () => {
     await fixture.lab.kill("node4");
     await cli().ok("swarm", "ca", "--rotate", "--detach", "--cert-expiry", "2h");
     await until("all but node4 have moved", async () => {
@@ -129,7 +128,7 @@ describe("rotation of the root CA", function () {
     await nodeState(fixture.lab, "node1", "node4", "ready");
   });
 
-  it("to the user's root: requires a valid certificate and key", async () => {
+  it("to the user's root: requires a valid certificate and key [long]", async () => {
     await (await TestAuthority.create()).writeRoot(dir);
     const [certificate, key] = [join(dir, "ca.pem"), join(dir, "ca-key.pem")];
     const nonsense = join(dir, "nonsense.pem");
@@ -156,11 +155,10 @@ describe("rotation of the root CA", function () {
   });
 });
 
-describe("a root that is given at init", function () {
-  this.timeout(120_000);
+describe("a root that is given at init", () => {
   const fixture = useLab({ nodes: 1, join: false });
 
-  it("is the cluster's, and a bad one leaves no cluster behind", async () => {
+  it("is the cluster's, and a bad one leaves no cluster behind [long]", async () => {
     const { lab } = fixture;
     await (await TestAuthority.create()).writeRoot(lab.dir);
     const [SigningCACert, SigningCAKey] = ["ca.pem", "ca-key.pem"].map((name) =>

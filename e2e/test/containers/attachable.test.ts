@@ -6,8 +6,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
-describe("single containers on cluster networks", function () {
-  this.timeout(180_000);
+describe("single containers on cluster networks", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   const on = (node: string) => docker(fixture.lab, node);
   const addressOf = (node: string, name: string) =>

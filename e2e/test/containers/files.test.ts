@@ -20,8 +20,7 @@ import { until } from "../../src/wait.ts";
 /** Lists every file of a root with what must survive a move: kind, mode, owner, size, links, content. */
 const LOOK = `cd /made && busybox find . -exec busybox stat -c '%n %F %a %u:%g %h %s' {} + | busybox sort; busybox md5sum text; busybox readlink link`;
 
-describe("a container's files", function () {
-  this.timeout(180_000);
+describe("a container's files", () => {
   const fixture = useLab({ nodes: 2, managers: 1, join: false });
   let cli: Cli;
   let other: Cli;

@@ -3,8 +3,8 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { type Cli, creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 import { check, flagsOf, type Json, type Row, type Seen } from "../services/flags/row.ts";
 import { REFUSED } from "./flags/refused.ts";
@@ -23,9 +23,8 @@ function loopDisk(file: string): string {
   return disk;
 }
 
-describe("docker's flags for containers", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("docker's flags for containers", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   let dir = "";
   let disk = "";

@@ -4,9 +4,9 @@ import { json } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Cli, docker } from "../../src/cli.ts";
 import { killProgram } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
 import { findLeaks } from "../../src/host-leaks.ts";
 import { busyboxImage } from "../../src/images.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 interface Health {
@@ -30,9 +30,8 @@ interface Inspected {
 const OFTEN = ["--health-interval", "100ms", "--health-retries", "2"];
 const START_PERIOD = ["--health-start-period", "1h", "--health-start-interval", "100ms"];
 
-describe("health checks, restarts and wait", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("health checks, restarts and wait", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   const inspect = async (name: string) => (JSON.parse(await cli.ok("inspect", name)) as [Inspected])[0];
   const health = async (name: string) => (await inspect(name)).State.Health!;

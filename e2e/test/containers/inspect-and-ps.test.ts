@@ -1,15 +1,14 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { raw } from "../../src/raw.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 import type { Json } from "../services/flags/row.ts";
 
-describe("information about containers", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("information about containers", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   const inspect = async (name: string): Promise<Json> => JSON.parse(await cli.ok("inspect", name))[0];
 

@@ -7,9 +7,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { bashImage, loadEverywhere, loadTestImages } from "../../src/images.ts";
 import { openConnection } from "../../src/raw.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { Terminal } from "../../src/terminal.ts";
 import { until } from "../../src/wait.ts";
 
@@ -18,9 +18,8 @@ const MIB = 1 << 20;
 const burst = (mebibytes: number) =>
   `dd if=/dev/zero bs=64k count=${mebibytes * 16} 2>/dev/null | tr '\\0' x`;
 
-describe("standard streams and terminals of containers", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, join: false });
+describe("standard streams and terminals of containers", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   before(async () => {
     await loadTestImages(fixture.lab);

@@ -4,16 +4,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Cli, cliFor, docker } from "../../src/cli.ts";
 import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 import type { Json } from "../services/flags/row.ts";
 
 const SLEEP = ["busybox", "sleep", "1000"];
 
-describe("links between containers", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("links between containers", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   const inspect = async (name: string): Promise<Json> => JSON.parse(await cli.ok("inspect", name))[0];
   const hosts = (name: string) => cli.ok("exec", name, "cat", "/etc/hosts");

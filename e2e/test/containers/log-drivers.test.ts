@@ -9,8 +9,7 @@ import { until } from "../../src/wait.ts";
 
 const REFUSED = /failed to initialize logging driver: cannot connect to .*: connection refused/;
 
-describe("log drivers that send to another program", function () {
-  this.timeout(180_000);
+describe("log drivers that send to another program", () => {
   const fixture = useLab({ nodes: 1 });
   let cli: Cli;
   let syslog: LogReceiver;

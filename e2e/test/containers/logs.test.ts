@@ -7,8 +7,7 @@ import { findLeaks } from "../../src/host-leaks.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
-describe("logs", function () {
-  this.timeout(180_000);
+describe("logs", () => {
   const fixture = useLab({
     nodes: 1,
     join: false,

@@ -11,8 +11,7 @@ function addressesOf(output: string): string[] {
   return [...output.matchAll(/^Name:.*\nAddress: (\S+)/gm)].map(([, address]) => address!);
 }
 
-describe("names in containers", function () {
-  this.timeout(180_000);
+describe("names in containers", () => {
   const fixture = useLab({ nodes: 1, managers: 1, join: false });
   let cli: Cli;
   const lookUp = async (...command: string[]) => {

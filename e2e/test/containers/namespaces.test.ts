@@ -11,8 +11,7 @@ import { until } from "../../src/wait.ts";
 const FIRST = 100_000;
 const configFile = join(tmpdir(), `creel-namespaces-${process.pid}.json`);
 
-describe("namespaces of containers", function () {
-  this.timeout(180_000);
+describe("namespaces of containers", () => {
   writeFileSync(configFile, "{}");
   const fixture = useLab({ nodes: 1, managers: 1, join: false, flags: ["--config-file", configFile] });
   let cli: Cli;

@@ -8,8 +8,7 @@ import { until } from "../../src/wait.ts";
 /** A server for IPv4 and IPv6. */
 const SERVE = "while :; do printf 'HTTP/1.0 200 OK\\r\\n\\r\\nhello' | nc -l -p 8080; done";
 
-describe("networks of single containers", function () {
-  this.timeout(180_000);
+describe("networks of single containers", () => {
   const fixture = useLab({ nodes: 1, managers: 1, join: false });
   let cli: Cli;
   const start = (name: string, ...flags: string[]) =>

@@ -2,13 +2,12 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
-describe("resource limits and statistics", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("resource limits and statistics", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   const host = async (name: string) =>
     JSON.parse(await cli.ok("inspect", "-f", "{{json .HostConfig}}", name)) as Record<string, unknown>;

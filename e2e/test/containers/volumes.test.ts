@@ -12,13 +12,12 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { rootOf, treeOf } from "../../src/tree.ts";
 
-describe("volumes", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, join: false });
+describe("volumes", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   let dir: string;
   const run = (...args: string[]) => cli.ok("run", "--rm", ...args);

@@ -13,9 +13,6 @@ import { StorageServer } from "../../src/storage-servers.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
 
-/** Declares a test of the long run. */
-const long = (title: string, test: () => Promise<void>) => process.env.CREEL_TEST_LONG && it(title, test);
-
 describe("backups that succeed can be relied on", function () {
   this.timeout(900_000);
   // node2 is a spare machine
@@ -94,7 +91,7 @@ describe("backups that succeed can be relied on", function () {
     assert.match(await ok("backup", "status"), /^\/data\/pg .* left out by the label creel.backup.exclude/m);
   });
 
-  long("a restore takes a task's volume and folder together, and is undone", async () => {
+  it("a restore takes a task's volume and folder together, and is undone [long]", async () => {
     mkdirSync(path("own"));
     await service("pair", [
       "--label",
@@ -121,7 +118,7 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await read(), "new\nold");
   });
 
-  long("an undo changes no volume if what another has had is gone", async () => {
+  it("an undo changes no volume if what another has had is gone [long]", async () => {
     await service("left", ["--mount", "source=right,target=/right"]);
     const write = (text: string) =>
       ok("exec", "left", "sh", "-c", `echo ${text} | busybox tee /data/file /right/file`);
@@ -134,7 +131,7 @@ describe("backups that succeed can be relied on", function () {
     for (const volume of ["left", "right"]) assert.equal(readFileSync(fileOf(volume), "utf8"), "new\n");
   });
 
-  long("what a repeated restore has replaced the first time can be brought back", async () => {
+  it("what a repeated restore has replaced the first time can be brought back [long]", async () => {
     await service("twice");
     const write = (text: string) => ok("exec", "twice", "sh", "-c", `echo ${text} > /data/file`);
     const read = () => ok("exec", "twice", "cat", "/data/file");
@@ -152,42 +149,39 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await read(), "new");
   });
 
-  long(
-    "a folder that is a mount point is restored in it, and one with a mount point in it is left alone",
-    async () => {
-      sh("mkdir -p real bound outer/inner; mount --bind real bound; mount -t tmpfs none outer/inner");
-      const binds = ["bound", "outer"].flatMap((name) => [
-        "--mount",
-        `type=bind,source=${path(name)},target=/${name}`,
-      ]);
-      await service("mounted", ["--label", "creel.backup=true", ...binds]);
-      const write = (text: string) => sh(`echo ${text} | tee bound/file bound/.creel-notes outer/inner/file`);
-      write("old");
-      await ok("backup", "run", "mounted");
-      write("new");
-      const task = await ok("ps", "-q");
-      assert.match(
-        await fails("backup", "restore", "mounted"),
-        /outer cannot be exchanged while \S+inner is a mount point/,
-      );
-      assert.equal(await ok("ps", "-q"), task);
-      await ok("backup", "restore", path("outer"), "--to", path("beside"));
-      await ok("backup", "restore", "--only", path("bound"));
-      assert.equal(
-        sh("cat real/file real/.creel-notes beside/inner/file outer/inner/file | xargs"),
-        "old old old new",
-      );
-      await ok("backup", "run", "mounted");
-      assert.doesNotMatch(
-        repository.restic("ls", "latest", "--tag", `volume=${path("bound")}`),
-        /creel-replaced/,
-      );
-      await ok("backup", "undo", path("bound"));
-      assert.equal(sh("cat real/file"), "new");
-    },
-  );
+  it("a folder that is a mount point is restored in it, and one with a mount point in it is left alone [long]", async () => {
+    sh("mkdir -p real bound outer/inner; mount --bind real bound; mount -t tmpfs none outer/inner");
+    const binds = ["bound", "outer"].flatMap((name) => [
+      "--mount",
+      `type=bind,source=${path(name)},target=/${name}`,
+    ]);
+    await service("mounted", ["--label", "creel.backup=true", ...binds]);
+    const write = (text: string) => sh(`echo ${text} | tee bound/file bound/.creel-notes outer/inner/file`);
+    write("old");
+    await ok("backup", "run", "mounted");
+    write("new");
+    const task = await ok("ps", "-q");
+    assert.match(
+      await fails("backup", "restore", "mounted"),
+      /outer cannot be exchanged while \S+inner is a mount point/,
+    );
+    assert.equal(await ok("ps", "-q"), task);
+    await ok("backup", "restore", path("outer"), "--to", path("beside"));
+    await ok("backup", "restore", "--only", path("bound"));
+    assert.equal(
+      sh("cat real/file real/.creel-notes beside/inner/file outer/inner/file | xargs"),
+      "old old old new",
+    );
+    await ok("backup", "run", "mounted");
+    assert.doesNotMatch(
+      repository.restic("ls", "latest", "--tag", `volume=${path("bound")}`),
+      /creel-replaced/,
+    );
+    await ok("backup", "undo", path("bound"));
+    assert.equal(sh("cat real/file"), "new");
+  });
 
-  long("a volume with a mount point is backed up with it, and not restored over it", async () => {
+  it("a volume with a mount point is backed up with it, and not restored over it [long]", async () => {
     await service("nested");
     const inner = fileOf("nested", "inner");
     sh(`mkdir ${inner}; mount -t tmpfs none ${inner}; echo mounted > ${inner}/file`);
@@ -203,7 +197,7 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await ok("exec", "nested", "cat", "/data/inner/file"), "mounted");
   });
 
-  long("a rehearsal runs no schedule and sends nothing, while production does", async () => {
+  it("a rehearsal runs no schedule and sends nothing, while production does [long]", async () => {
     const [spare, hooks] = [on("node2"), await Webhooks.start(fixture.lab)];
     try {
       const call = `wget -qO- ${hooks.url("/")}$NODE`;
@@ -259,30 +253,23 @@ describe("backups that succeed can be relied on", function () {
     }
   });
 
-  long(
-    "a trial fails if the service does not start on the copy, and says so if it needs the network",
-    async () => {
-      const check = ["--health-cmd", "test -e /tmp/up", "--health-interval", "1s", "--health-retries", "60"];
-      await service(
-        "picky",
-        check,
-        "[ -e /data/bad ] && echo PANIC && exit 3; touch /tmp/up; exec sleep 9999",
-      );
-      await service("needy", [], "[ -e /sys/class/net/eth0 ] || exit 4; exec sleep 9999");
-      writeFileSync(fileOf("picky", "bad"), "");
-      await ok("backup", "run", "picky", "needy");
-      assert.match(
-        await fails("backup", "verify", "picky"),
-        /picky does not start on the restored copy .* exit 3: PANIC/,
-      );
-      assert.match(
-        await ok("backup", "verify", "needy"),
-        /only its files were compared, as needy is not ready without a network/,
-      );
-    },
-  );
+  it("a trial fails if the service does not start on the copy, and says so if it needs the network [long]", async () => {
+    const check = ["--health-cmd", "test -e /tmp/up", "--health-interval", "1s", "--health-retries", "60"];
+    await service("picky", check, "[ -e /data/bad ] && echo PANIC && exit 3; touch /tmp/up; exec sleep 9999");
+    await service("needy", [], "[ -e /sys/class/net/eth0 ] || exit 4; exec sleep 9999");
+    writeFileSync(fileOf("picky", "bad"), "");
+    await ok("backup", "run", "picky", "needy");
+    assert.match(
+      await fails("backup", "verify", "picky"),
+      /picky does not start on the restored copy .* exit 3: PANIC/,
+    );
+    assert.match(
+      await ok("backup", "verify", "needy"),
+      /only its files were compared, as needy is not ready without a network/,
+    );
+  });
 
-  long("a volume that is suddenly nearly empty is a problem, and its large backup stays", async () => {
+  it("a volume that is suddenly nearly empty is a problem, and its large backup stays [long]", async () => {
     await service("shrunk");
     writeFileSync(fileOf("shrunk"), randomBytes(5 << 20));
     await ok(
@@ -316,7 +303,7 @@ describe("backups that succeed can be relied on", function () {
     await ok("backup", "status");
   });
 
-  long("an image that no node has any more is a problem until it is back", async () => {
+  it("an image that no node has any more is a problem until it is back [long]", async () => {
     const image = await busyboxImage("registry.invalid/own:1", [
       { path: "own", content: Buffer.from("own") },
     ]);
@@ -335,7 +322,7 @@ describe("backups that succeed can be relied on", function () {
     await ok("backup", "status");
   });
 
-  long("a snapshot without its confirmation is no backup", async () => {
+  it("a snapshot without its confirmation is no backup [long]", async () => {
     await service("unsure");
     await ok("backup", "run", "unsure");
     const good = await ok("backup", "ls", "-q", "unsure");
@@ -345,7 +332,7 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await ok("backup", "ls", "-q", "unsure"), good);
   });
 
-  long("files and a dump that are stored as release 0.3.0 did restore", async () => {
+  it("files and a dump that are stored as release 0.3.0 did restore [long]", async () => {
     await service("elder", [
       "--label",
       "creel.backup.dump=true",
@@ -368,7 +355,7 @@ describe("backups that succeed can be relied on", function () {
     }
   });
 
-  long("after a damaged pack, the next backup restores", async () => {
+  it("after a damaged pack, the next backup restores [long]", async () => {
     await service("hurt", ["--label", "creel.backup.verify=files"]);
     const content = randomBytes(300_000);
     writeFileSync(fileOf("hurt"), content);
@@ -384,32 +371,29 @@ describe("backups that succeed can be relied on", function () {
     assert.deepEqual(readFileSync(fileOf("healed")), content);
   });
 
-  long(
-    "a dump is restored by its own command, a hanging one holds up no backup, and a label schedules them",
-    async () => {
-      const restore = (command: string) => `creel.backup.restore=${command}`;
-      await service("dumper", [
-        "--label",
-        "creel.backup.dump=cat /data/file",
-        "--label",
-        restore("cat > /data/old"),
-      ]);
-      await ok("backup", "run", "dumper");
-      await ok("service", "update", "-q", "--label-add", restore("sleep 9999"), "dumper");
-      await ok("backup", "restore", "dumper", "--to", "again");
-      assert.equal(readFileSync(fileOf("again", "old"), "utf8"), "first");
-      await ok("backup", "run", "dumper");
-      const hanging = await ok("backup", "verify", "-d", "dumper");
-      await ok("service", "update", "-q", "--label-add", "creel.backup.schedule=*/30 * * * * *", "dumper");
-      const three = async () =>
-        (await ok("operation", "ls")).match(/backup +dumper .* succeeded/g)!.length >= 3;
-      await until("a backup by the label", three, 300_000, 2_000);
-      await ok("operation", "cancel", hanging);
-      await ok("service", "update", "-q", "--label-rm", "creel.backup.schedule", "dumper");
-    },
-  );
+  it("a dump is restored by its own command, a hanging one holds up no backup, and a label schedules them [long]", async () => {
+    const restore = (command: string) => `creel.backup.restore=${command}`;
+    await service("dumper", [
+      "--label",
+      "creel.backup.dump=cat /data/file",
+      "--label",
+      restore("cat > /data/old"),
+    ]);
+    await ok("backup", "run", "dumper");
+    await ok("service", "update", "-q", "--label-add", restore("sleep 9999"), "dumper");
+    await ok("backup", "restore", "dumper", "--to", "again");
+    assert.equal(readFileSync(fileOf("again", "old"), "utf8"), "first");
+    await ok("backup", "run", "dumper");
+    const hanging = await ok("backup", "verify", "-d", "dumper");
+    await ok("service", "update", "-q", "--label-add", "creel.backup.schedule=*/30 * * * * *", "dumper");
+    const three = async () =>
+      (await ok("operation", "ls")).match(/backup +dumper .* succeeded/g)!.length >= 3;
+    await until("a backup by the label", three, 300_000, 2_000);
+    await ok("operation", "cancel", hanging);
+    await ok("service", "update", "-q", "--label-rm", "creel.backup.schedule", "dumper");
+  });
 
-  long("a password that restic has changed fails the trial, until the cluster has it too", async () => {
+  it("a password that restic has changed fails the trial, until the cluster has it too [long]", async () => {
     await ok("backup", "run");
     for (const name of ["second", "third"]) writeFileSync(path(name), name);
     repository.restic("key", "passwd", "--new-password-file", path("second"));
@@ -424,55 +408,52 @@ describe("backups that succeed can be relied on", function () {
     await ok("backup", "status");
   });
 
-  long(
-    "a spare machine does not touch production's backups, and is noticed unless it rehearses",
-    async () => {
-      const spare = on("node2");
-      await service("prod");
-      await ok(
-        "backup",
-        "update",
-        "--keep-last",
-        "1",
-        "--keep-daily",
-        "0",
-        "--keep-weekly",
-        "0",
-        "--keep-monthly",
-        "0",
-      );
-      await ok("backup", "run");
-      repository.restic("restore", "latest", "--tag", "state", "--target", path("state"));
-      const restore = [
-        "cluster",
-        "restore",
-        path("state/cluster.backup"),
-        "--password-file",
-        repository.passwordFile,
-      ];
-      await spare.ok(...restore, "--rehearse");
-      assert.match(await spare.fails("backup", "run"), /is a rehearsal, and only reads/);
-      await spare.ok("backup", "restore", "--lost");
-      assert.equal(await spare.ok("exec", "prod", "cat", "/data/file"), "first");
-      await spare.ok("swarm", "leave", "--force");
+  it("a spare machine does not touch production's backups, and is noticed unless it rehearses [long]", async () => {
+    const spare = on("node2");
+    await service("prod");
+    await ok(
+      "backup",
+      "update",
+      "--keep-last",
+      "1",
+      "--keep-daily",
+      "0",
+      "--keep-weekly",
+      "0",
+      "--keep-monthly",
+      "0",
+    );
+    await ok("backup", "run");
+    repository.restic("restore", "latest", "--tag", "state", "--target", path("state"));
+    const restore = [
+      "cluster",
+      "restore",
+      path("state/cluster.backup"),
+      "--password-file",
+      repository.passwordFile,
+    ];
+    await spare.ok(...restore, "--rehearse");
+    assert.match(await spare.fails("backup", "run"), /is a rehearsal, and only reads/);
+    await spare.ok("backup", "restore", "--lost");
+    assert.equal(await spare.ok("exec", "prod", "cat", "/data/file"), "first");
+    await spare.ok("swarm", "leave", "--force");
 
-      await spare.ok(...restore);
-      await spare.ok("backup", "restore", "--lost");
-      writeFileSync(fileOf("prod"), "second");
-      await ok("backup", "run", "prod");
-      assert.match(
-        await spare.ok("backup", "run"),
-        /WARNING: .* made on node1 by another cluster with this id/,
-      );
-      await ok("backup", "restore", "prod");
-      assert.equal(readFileSync(fileOf("prod"), "utf8"), "second");
-      await ok("backup", "prune");
-      assert.match(await fails("backup", "status"), /made on node2 by another cluster with this id/);
-      await spare.ok("swarm", "leave", "--force");
-    },
-  );
+    await spare.ok(...restore);
+    await spare.ok("backup", "restore", "--lost");
+    writeFileSync(fileOf("prod"), "second");
+    await ok("backup", "run", "prod");
+    assert.match(
+      await spare.ok("backup", "run"),
+      /WARNING: .* made on node1 by another cluster with this id/,
+    );
+    await ok("backup", "restore", "prod");
+    assert.equal(readFileSync(fileOf("prod"), "utf8"), "second");
+    await ok("backup", "prune");
+    assert.match(await fails("backup", "status"), /made on node2 by another cluster with this id/);
+    await spare.ok("swarm", "leave", "--force");
+  });
 
-  long("an append-only repository works, and its password may need a newer restic", async () => {
+  it("an append-only repository works, and its password may need a newer restic [long]", async () => {
     const server = await StorageServer.appendOnly(fixture.lab);
     try {
       const init = (location: string) => [

@@ -22,10 +22,7 @@ import { CREATE_FILES } from "../../src/sample-files.ts";
 import { treeOf } from "../../src/tree.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
-const LONG = process.env.CREEL_TEST_LONG !== undefined;
-
-describe("jobs by schedule, and moves and backups of volumes", function () {
-  this.timeout(600_000);
+describe("jobs by schedule, and moves and backups of volumes", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   let repository: FolderRepository;
   const run = (...args: string[]) => creel(fixture.lab).run(args, { timeout: 400_000 });
@@ -194,7 +191,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     assert.equal(readFileSync(join(dataOf("node2", "again"), "read"), "utf8"), "of dumped\n");
   });
 
-  it("undo does not give a service an older copy that a restore has found on another node", async () => {
+  it("undo does not give a service an older copy that a restore has found on another node [long]", async () => {
     await service("roams", ["roams"]);
     await ok("backup", "run", "roams");
     await ok("backup", "restore", "roams", "--node", "node2");
@@ -203,14 +200,14 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     await fails(/the former data is on node2; .*undo roams\.replaced-/, "backup", "undo", "roams");
   });
 
-  it("the backups of a global service's volumes name their nodes", async () => {
+  it("the backups of a global service's volumes name their nodes [long]", async () => {
     const each = ["--name", "each", "--mode", "global", "--mount", "source=each,target=/data"];
     await ok("service", "create", "-q", ...each, "busybox", "sh", "-c", `echo a > /data/file; ${stopping}`);
     const lines = (await ok("backup", "run", "each")).match(/^each on node\d: backed up/gm);
     assert.deepEqual(lines?.sort(), ["each on node1: backed up", "each on node2: backed up"]);
   });
 
-  it("a wrong password, or a repository that is gone, is an error with its cause", async () => {
+  it("a wrong password, or a repository that is gone, is an error with its cause [long]", async () => {
     const wrong = join(fixture.lab.dir, "wrong");
     writeFileSync(wrong, "battery\n");
     await fails(
@@ -230,7 +227,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     }
   });
 
-  it("a damaged backup fails its trial and its restore, which leaves the volume as it is", async () => {
+  it("a damaged backup fails its trial and its restore, which leaves the volume as it is [long]", async () => {
     await service("hurt", ["hurt"]);
     const packs = () =>
       readdirSync(join(repository.path, "data"), { recursive: true, encoding: "utf8" }).filter((name) =>
@@ -256,9 +253,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     }
   });
 
-  if (!LONG) return;
-
-  it("backups come by their schedule, without excluded volumes, and only as many are kept as the retention says", async () => {
+  it("backups come by their schedule, without excluded volumes, and only as many are kept as the retention says [long]", async () => {
     await service("nightly", ["nightly"]);
     await service("cache", ["cache"], ["--label", "creel.backup=false"]);
     const keep = ["--keep-last", "2", "--keep-daily", "0", "--keep-weekly", "0", "--keep-monthly", "0"];
@@ -308,7 +303,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     "creeld is killed": () => killProgram(fixture.lab, "node1", "creeld"),
   };
   for (const [i, [name, disturb]] of Object.entries(disturbances).entries())
-    it(`${name} during the pause: that pass is no backup, and the task goes on`, () =>
+    it(`${name} during the pause: that pass is no backup, and the task goes on [long]`, () =>
       withLongPauses(async () => {
         const { lab } = fixture;
         await service("still", [`still${i}`]);
@@ -322,7 +317,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
         assert.equal(await paused(), undefined);
       }));
 
-  it("a pause ends at its limit", async () => {
+  it("a pause ends at its limit [long]", async () => {
     await service("slow", ["slow"]);
     await ok("backup", "update", "--max-pause", "1s");
     try {
@@ -335,7 +330,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     }
   });
 
-  it("a move whose task does not start keeps the source", async () => {
+  it("a move whose task does not start keeps the source [long]", async () => {
     await service(
       "picky",
       ["picky"],
@@ -355,7 +350,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     await ok("service", "scale", "picky=1");
   });
 
-  it("a volume that was removed under its service is not backed up empty, and why offers its backup", async () => {
+  it("a volume that was removed under its service is not backed up empty, and why offers its backup [long]", async () => {
     await service("bereft", ["bereft"]);
     await ok("backup", "run", "bereft");
     await ok("service", "scale", "bereft=0");

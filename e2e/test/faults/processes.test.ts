@@ -33,8 +33,7 @@ function waitFor(socketPath: string, name: string): Promise<{ result: Promise<un
   });
 }
 
-describe("killed programs on a node", function () {
-  this.timeout(180_000);
+describe("killed programs on a node", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   const hosts = () => [...fixture.lab.nodes];
   const ready = async () => {
@@ -98,7 +97,7 @@ describe("killed programs on a node", function () {
     assert.equal(await cli.ok("exec", "stays", "echo", "still here"), "still here");
   });
 
-  it("a task's process while creeld and creel-engine are down: the task is replaced", async () => {
+  it("a task's process while creeld and creel-engine are down: the task is replaced [long]", async () => {
     const { lab } = fixture;
     const before = ids(await runningTasks(lab, "node1"));
     const [name, pid] = [...(await processIds(lab, "node2"))][0]!;
@@ -117,7 +116,7 @@ describe("killed programs on a node", function () {
     );
   });
 
-  it("creeld and creel-engine on a manager: the cluster loses nothing", async () => {
+  it("creeld and creel-engine on a manager: the cluster loses nothing [long]", async () => {
     const { lab } = fixture;
     const [tasks, pids] = [ids(await runningTasks(lab, "node1")), await processIds(lab, "node1")];
     const engine = pidOf(lab, "node1", "engine");
@@ -128,7 +127,7 @@ describe("killed programs on a node", function () {
     assert.deepEqual(ids(await runningTasks(lab, "node1")), tasks);
   });
 
-  it("a suspended creel-engine: its node is down until it responds again", async () => {
+  it("a suspended creel-engine: its node is down until it responds again [long]", async () => {
     const { lab } = fixture;
     await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "1s");
     const engine = String(pidOf(lab, "node2", "engine"));

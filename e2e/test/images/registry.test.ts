@@ -22,8 +22,7 @@ interface Info {
   RegistryConfig: { Mirrors: string[]; InsecureRegistryCIDRs: string[] };
 }
 
-describe("pull, push and login", function () {
-  this.timeout(300_000);
+describe("pull, push and login", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-registry-"));
   const configFile = join(dir, "daemon.json");
   // The first mirror is not there: the next one is asked.

@@ -8,6 +8,7 @@ import { buildImage, tar } from "../../../tools/src/image.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 /** Compresses the input with a program. */
@@ -23,9 +24,8 @@ function bytes(text: string): number {
   return Number(number) * 1000 ** ["B", "kB", "MB", "GB"].indexOf(unit!);
 }
 
-describe("the image store", function () {
-  this.timeout(120_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("the image store", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   let own: Cli;
   let dir: string;
@@ -153,8 +153,7 @@ describe("the image store", function () {
   });
 });
 
-describe("the image store with image-gc", function () {
-  this.timeout(120_000);
+describe("the image store with image-gc", () => {
   const flags = ["--image-gc", "max-age=4s", "--image-gc", "interval=1s"];
   const fixture = useLab({ nodes: 1, managers: 1, join: false, flags });
 

@@ -10,8 +10,7 @@ import { takeOffline } from "../../src/offline.ts";
 import { TestRegistry } from "../../src/registry.ts";
 import { until } from "../../src/wait.ts";
 
-describe("what runs is what the user has named", function () {
-  this.timeout(180_000);
+describe("what runs is what the user has named", () => {
   const fixture = useLab({ nodes: 3, managers: 2, flags: ["--insecure-registry", "10.213.0.0/16"] });
   let registry: TestRegistry;
   before(async () => {
@@ -57,7 +56,7 @@ describe("what runs is what the user has named", function () {
     await cli(node).ok("push", tag);
   }
 
-  it("up takes a pushed image over an older build, and a newer build over that, and says which", async () => {
+  it("up takes a pushed image over an older build, and a newer build over that, and says which [long]", async () => {
     const image = `${registry.address}/app:1`;
     const file = write(
       "compose.yaml",
@@ -81,7 +80,7 @@ describe("what runs is what the user has named", function () {
     assert.equal(await versionOf("s_app"), "built");
   });
 
-  it("a forced update takes what the tag means now, with both clients, but keeps a digest that the user has typed", async () => {
+  it("a forced update takes what the tag means now, with both clients, but keeps a digest that the user has typed [long]", async () => {
     await build("node1", "forced:1", "1");
     await docker(fixture.lab).ok("service", "create", "-d", "--name", "tag", ...QUICK, "forced:1");
     const pinned = await cli().ok(
@@ -103,7 +102,7 @@ describe("what runs is what the user has named", function () {
     assert.equal(await versionOf("typed"), "1");
   });
 
-  it("without a digest each task pulls its tag, and scaling replaces no task", async () => {
+  it("without a digest each task pulls its tag, and scaling replaces no task [long]", async () => {
     const image = `${registry.address}/unpinned:1`;
     await push("node1", image, "1");
     await create("web", "--no-resolve-image", "--constraint", "node.hostname==node1", image);
@@ -125,7 +124,7 @@ describe("what runs is what the user has named", function () {
     assert.match(await create("none", "-d", "nowhere:1"), /no node has nowhere:1/);
   });
 
-  it("a service keeps to its image's platform", async () => {
+  it("a service keeps to its image's platform [long]", async () => {
     const other = process.arch === "arm64" ? "amd64" : "arm64";
     const file = write("Dockerfile", 'FROM scratch\nCMD ["/none"]');
     await cli().ok("build", "-q", "--platform", `linux/${other}`, "-t", "foreign:1", join(file, ".."));
@@ -141,7 +140,7 @@ describe("what runs is what the user has named", function () {
     assert.match(pushed, new RegExp(`node3: foreign:1 is for ${other}, and this node is`));
   });
 
-  it("a service that is not restarted runs once, also after a rotation; lists show failures and addresses", async () => {
+  it("a service that is not restarted runs once, also after a rotation; lists show failures and addresses [long]", async () => {
     const once = 'once: {image: busybox, command: "true", restart: "no", secrets: [key]}';
     const job = 'job: {image: busybox, command: "true", secrets: [key], deploy: {mode: replicated-job}}';
     await succeeds(

@@ -11,8 +11,7 @@ import { takeOffline } from "../../src/offline.ts";
 import { eventually, until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
 
-describe("creel status and alerts", function () {
-  this.timeout(360_000);
+describe("creel status and alerts", () => {
   const fixture = useLab({ nodes: 3, disk: { kind: "ext4", megabytes: 1000 } });
   let hooks: Webhooks;
   const cli = (node = "node1") => creel(fixture.lab, node);
@@ -82,7 +81,7 @@ describe("creel status and alerts", function () {
     assert.match((await cli().fails("alert", "rm", "none")).stderr, /receiver none not found/);
   });
 
-  it("tells of a crash loop and a lost leader once when they begin and once when they end", async () => {
+  it("tells of a crash loop and a lost leader once when they begin and once when they end [long]", async () => {
     const { lab } = fixture;
     hooks.faults.set("/hangs", "hang").set("/refuses", 503);
     for (const name of ["ops", "hangs", "refuses"]) await add(name);
@@ -143,9 +142,7 @@ describe("creel status and alerts", function () {
     }
   });
 
-  if (process.env.CREEL_TEST_LONG === undefined) return;
-
-  it("tells of a disk that is nearly full", async () => {
+  it("tells of a disk that is nearly full [long]", async () => {
     await add("disk", "--format", "ntfy");
     const filler = join(fixture.lab.dir, "filler");
     const { bavail, blocks, bsize } = statfsSync(fixture.lab.dir);
@@ -164,7 +161,7 @@ describe("creel status and alerts", function () {
     await hooks.receives("/disk", /Resolved: the disk of node/);
   });
 
-  it("tells that there is no leader", async () => {
+  it("tells that there is no leader [long]", async () => {
     await add("last");
     await until("node1 knows the receiver", async () => /last/.test(await cli().ok("alert", "ls")));
     for (const node of ["node2", "node3"]) await fixture.lab.kill(node);

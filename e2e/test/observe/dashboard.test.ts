@@ -16,8 +16,7 @@ import { until } from "../../src/wait.ts";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 
-describe("creel dashboard", function () {
-  this.timeout(300_000);
+describe("creel dashboard", () => {
   const { fixture, now, start, open, view, shows, press, confirm, assertAccessible } = useDashboard();
   let admin: Dashboard;
   let page: Page;
@@ -124,7 +123,7 @@ describe("creel dashboard", function () {
     await page.setViewportSize({ width: 1280, height: 800 });
   });
 
-  it("shows the cluster's name and its risks", async () => {
+  it("shows the cluster's name and its risks [long]", async () => {
     await cli().ok("swarm", "update", "--name", "Küche");
     assert.match((await cli().fails("swarm", "update", "--name", "a\nb")).stderr, /on one line/);
     await create("keeps", "--mount", "source=kept,target=/data", "whoami");
@@ -135,7 +134,7 @@ describe("creel dashboard", function () {
     await cli().ok("service", "rm", "keeps");
   });
 
-  it("is used by keyboard, and searches logs", async () => {
+  it("is used by keyboard, and searches logs [long]", async () => {
     await view("");
     await shows("All tasks");
     await page.keyboard.type("gt");
@@ -150,7 +149,7 @@ describe("creel dashboard", function () {
     await page.locator(".log mark", { hasText: "needle" }).waitFor();
   });
 
-  it("searches the logs of removed tasks, by pattern and time", async () => {
+  it("searches the logs of removed tasks, by pattern and time [long]", async () => {
     const script = "seq 1 300; echo last night; sleep 1000";
     await create("again", "busybox", "sh", "-c", script);
     await until("its lines", async () => /last night/.test(await cli().ok("service", "logs", "again")));
@@ -175,7 +174,7 @@ describe("creel dashboard", function () {
     await cli().ok("service", "rm", "again");
   });
 
-  it("says how many lines of a flood it leaves out", async () => {
+  it("says how many lines of a flood it leaves out [long]", async () => {
     await create("flood", "busybox", "sh", "-c", "while :; do seq 1 10000; sleep 1; done");
     await view("services/flood/logs");
     await until("a remark", async () =>
@@ -217,7 +216,7 @@ describe("creel dashboard", function () {
     await until("the tasks run again", async () => (await tasks()).length === 2);
   });
 
-  it("has the user's role", async () => {
+  it("has the user's role [long]", async () => {
     const config = join(fixture.lab.dir, "config");
     mkdirSync(config);
     const buttons: Record<string, number[]> = {};
@@ -254,7 +253,7 @@ describe("creel dashboard", function () {
     assert.deepEqual(buttons, { viewer: [0, 0, 0], deployer: [2, 0, 0] });
   });
 
-  it("says when its stream is lost", async () => {
+  it("says when its stream is lost [long]", async () => {
     const own = await start();
     const theirs = await open(own);
     await shows("All tasks", theirs);
@@ -263,9 +262,7 @@ describe("creel dashboard", function () {
     await theirs.close();
   });
 
-  if (process.env.CREEL_TEST_LONG === undefined) return;
-
-  it("works over SSH, also after that has lost its connection", async () => {
+  it("works over SSH, also after that has lost its connection [long]", async () => {
     const hosts = new SshHosts(fixture.lab);
     const socket = `mkdir /run/creel; ln -s ${fixture.lab.socket("node1")} /run/creel/creel.sock`;
     hosts.sh("node1", `${socket}; ln -s ${root}/bin/creel /usr/bin/creel`);
@@ -280,7 +277,7 @@ describe("creel dashboard", function () {
     await remote.close();
   });
 
-  it("notices a manager that hangs, and comes back by itself", async () => {
+  it("notices a manager that hangs, and comes back by itself [long]", async () => {
     const { lab } = fixture;
     await view("");
     await shows("Live");

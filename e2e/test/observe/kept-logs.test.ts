@@ -11,8 +11,7 @@ import { addUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 import { QUICK, useWorld, WAIT_MS } from "../users/world.ts";
 
-describe("logs that outlast their tasks", function () {
-  this.timeout(600_000);
+describe("logs that outlast their tasks", () => {
   const world = useWorld({ managers: 1 });
   const folder = (node: string) => join(world.lab.dir, node, "data/kept-logs");
   const files = (node: string) => readdirSync(folder(node));
@@ -68,7 +67,7 @@ describe("logs that outlast their tasks", function () {
     assert.match((await admin.fails("service", "logs", "wbe")).stderr, /service wbe not found/);
   });
 
-  it("are followed into new tasks, until the service is removed", async () => {
+  it("are followed into new tasks, until the service is removed [long]", async () => {
     const args = ["service", "logs", "--raw", "-f", "--tail", "1", "--grep", "late", "followed"];
     await create("followed", "node2", "echo late 0; echo late $N; echo other", "-e", "N=1");
     await shows(world.admin, ["service", "logs", "followed"], /other/);
@@ -87,7 +86,7 @@ describe("logs that outlast their tasks", function () {
     }
   });
 
-  it("are those of a one-off task only if it is detached", async () => {
+  it("are those of a one-off task only if it is detached [long]", async () => {
     const { admin, project } = world;
     const file = project("tool", { services: { web: { ...QUICK, command: ["sleep", "1000"] } } });
     await admin.ok("up", ...file);
@@ -109,7 +108,7 @@ describe("logs that outlast their tasks", function () {
     assert.match((await admin.fails("service", "logs", attached)).stderr, /not found/);
   });
 
-  it("outlast a stack, and are shown to a deployer only if they were written in one of theirs", async () => {
+  it("outlast a stack, and are shown to a deployer only if they were written in one of theirs [long]", async () => {
     const { admin, lab, dir, project } = world;
     await create("shop_web", "node1", "echo of an admin");
     await shows(admin, ["service", "logs", "shop_web"], /of an admin/);
@@ -143,7 +142,7 @@ describe("logs that outlast their tasks", function () {
     assert.equal(await texts(ci, ...stackLogs, "--tail", "1", "--grep", "ir"), "web.1 third");
   });
 
-  it("name a node that cannot be asked, and are there after its crash unless they are too old", async () => {
+  it("name a node that cannot be asked, and are there after its crash unless they are too old [long]", async () => {
     const { admin, lab } = world;
     await create("stale", "node2", "echo long ago");
     await shows(admin, ["service", "logs", "stale"], /long ago/);
@@ -166,11 +165,10 @@ describe("logs that outlast their tasks", function () {
   });
 });
 
-describe("the limit of kept logs", function () {
-  this.timeout(600_000);
+describe("the limit of kept logs", () => {
   const fixture = useLab({ nodes: 1, flags: ["--kept-logs-size", "300k"] });
 
-  it("leaves the newest lines of a long log", async () => {
+  it("leaves the newest lines of a long log [long]", async () => {
     const cli = creel(fixture.lab);
     takeOffline(fixture.lab);
     await loadEverywhere(fixture.lab, [await busyboxImage()]);

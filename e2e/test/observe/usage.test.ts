@@ -16,8 +16,7 @@ import { until } from "../../src/wait.ts";
 const MONITORING = join(root, "deploy/monitoring");
 const MIB = 2 ** 20;
 
-describe("the usage of a cluster", function () {
-  this.timeout(240_000);
+describe("the usage of a cluster", () => {
   const fixture = useLab({ nodes: 2, managers: 1, flags: ["--metrics-addr", "0.0.0.0:9323"] });
   const cli = () => creel(fixture.lab);
   const jsonLines = async (...args: string[]) =>
@@ -90,7 +89,7 @@ describe("the usage of a cluster", function () {
     await assert.rejects(history("minutes=361"), /from 1 to 360/);
   });
 
-  it("names a node that does not answer, and shows the rest", async () => {
+  it("names a node that does not answer, and shows the rest [long]", async () => {
     const { lab } = fixture;
     const pid = String(pidOf(lab, "node2", "engine"));
     lab.exec("node2", ["kill", "-STOP", pid]);
@@ -152,7 +151,7 @@ describe("the usage of a cluster", function () {
     }
   });
 
-  it("is in metrics that promtool accepts", async () => {
+  it("is in metrics that promtool accepts [long]", async () => {
     const [manager, worker] = await until("web has two replicas", async () => {
       const texts = [await metrics("node1"), await metrics("node2")] as const;
       return texts[0].includes('creel_service_running_replicas{stack="",service="web"} 2') && texts;
@@ -167,7 +166,7 @@ describe("the usage of a cluster", function () {
     for (const text of [manager, worker]) assertValidMetrics(text);
   });
 
-  it("has rules that pass their tests", () => {
+  it("has rules that pass their tests [long]", () => {
     for (const args of [
       ["check", "config", "prometheus.yml"],
       ["test", "rules", "rules.test.yml"],
@@ -177,9 +176,7 @@ describe("the usage of a cluster", function () {
     }
   });
 
-  if (process.env.CREEL_TEST_LONG === undefined) return;
-
-  it("reaches Prometheus, which answers the queries of the Grafana dashboard", async () => {
+  it("reaches Prometheus, which answers the queries of the Grafana dashboard [long]", async () => {
     const { lab } = fixture;
     const dir = join(lab.dir, "prometheus");
     cpSync(MONITORING, dir, { recursive: true });

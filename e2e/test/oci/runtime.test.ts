@@ -66,8 +66,7 @@ function leftovers(ids: string[]): string[] {
   return [...cgroups, ...state, ...mounts];
 }
 
-describe("the OCI runtime command", function () {
-  this.timeout(180_000);
+describe("the OCI runtime command", () => {
   afterEach(() => {
     for (const id of existsSync(root) ? readdirSync(root) : [])
       if (!id.startsWith(".")) call("delete", "-f", id);

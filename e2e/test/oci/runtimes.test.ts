@@ -21,8 +21,7 @@ writeFileSync(
   },
 );
 
-describe("containers with other OCI runtimes", function () {
-  this.timeout(180_000);
+describe("containers with other OCI runtimes", () => {
   const fixture = useLab({
     nodes: 1,
     managers: 1,

@@ -13,8 +13,7 @@ import { eventually, until } from "../../src/wait.ts";
 
 const WAIT_MS = 120_000;
 
-describe("plugins for authorization and secrets", function () {
-  this.timeout(300_000);
+describe("plugins for authorization and secrets", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-authz-"));
   const configFile = join(dir, "daemon.json");
   before(() => writeFileSync(configFile, "{}"));

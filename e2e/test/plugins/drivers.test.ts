@@ -6,8 +6,7 @@ import { logCases } from "./drivers/logs.ts";
 import { networkCases } from "./drivers/networks.ts";
 import { volumeCases } from "./drivers/volumes.ts";
 
-describe("plugins as drivers", function () {
-  this.timeout(180_000);
+describe("plugins as drivers", () => {
   const fixture = useLab({ nodes: 1, join: false });
   before(() => loadTestImages(fixture.lab));
   afterEach(() => removeContainers(fixture.lab));

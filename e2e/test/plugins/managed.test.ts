@@ -11,8 +11,7 @@ import { raw } from "../../src/raw.ts";
 import { TestRegistry } from "../../src/registry.ts";
 import { eventually, until } from "../../src/wait.ts";
 
-describe("managed plugins", function () {
-  this.timeout(180_000);
+describe("managed plugins", () => {
   const fixture = useLab({ nodes: 1, join: false, flags: ["--insecure-registry", "10.213.0.0/16"] });
   let cli: Cli;
   let own: Cli;
@@ -178,7 +177,7 @@ describe("managed plugins", function () {
     assert.equal(events.replaceAll("\n", " "), "pull set enable disable pull pull enable");
   });
 
-  it("outlive creeld and the engine, are restarted, and start before the containers that need them", async () => {
+  it("outlive creeld and the engine, are restarted, and start before the containers that need them [long]", async () => {
     const { lab } = fixture;
     await enabled();
     const script = "echo run >> /v/runs; exec sleep 1000";
@@ -214,7 +213,7 @@ describe("managed plugins", function () {
     assert.equal((await calls("mount")).length, 2);
   });
 
-  it("cannot give a path outside of their propagated mount, or hold up a start", async () => {
+  it("cannot give a path outside of their propagated mount, or hold up a start [long]", async () => {
     await enabled("--timeout", "6");
     const run = (name: string) => [
       "run",
@@ -234,7 +233,7 @@ describe("managed plugins", function () {
     assert.deepEqual((await calls("unmount")).sort(), (await calls("mount")).sort());
   });
 
-  it("are removed while in use only by force, which containers survive", async () => {
+  it("are removed while in use only by force, which containers survive [long]", async () => {
     await enabled();
     await cli.ok(
       "run",
@@ -257,7 +256,7 @@ describe("managed plugins", function () {
     assert.equal(await cli.ok("volume", "ls", "--format", "{{.Driver}} {{.Name}}"), "disks:latest data");
   });
 
-  it("are refused with the reason if they are damaged, unsupported, or do not start", async () => {
+  it("are refused with the reason if they are damaged, unsupported, or do not start [long]", async () => {
     const create = (message: RegExp, dir: string) => refused(message, "plugin", "create", "disks", dir);
     await create(/CSI/, volumePlugin({ interface: { socket: "csi.sock", types: ["docker.csinode/1.0"] } }));
     await create(
@@ -291,7 +290,7 @@ describe("managed plugins", function () {
     await refused(/plugin "none" not found/, "plugin", "enable", "none");
   });
 
-  it("of a kind that Creel never calls run too", async () => {
+  it("of a kind that Creel never calls run too [long]", async () => {
     await cli.ok(
       "plugin",
       "create",

@@ -126,7 +126,7 @@ export function balancers(edge: Edge): void {
       assert.equal((await seen(first(), "http://plain.internal/")).site, "site");
     });
 
-    it("lose no request that it sends to a node which Docker's client drains", async () => {
+    it("lose no request that it sends to a node which Docker's client drains [long]", async () => {
       const [one, two] = edge.addresses;
       const labels = { hosts: "moving.internal", https: "optional" };
       const tasksOnTwo = () => docker(edge.lab, "node2").ok("ps", "-q", "--filter", "name=moving");
@@ -151,32 +151,31 @@ export function balancers(edge: Edge): void {
       await docker(edge.lab).ok("node", "update", "--availability", "active", "node2");
     });
 
-    if (process.env.CREEL_TEST_LONG)
-      it("turn it away before the dashboard drains a node", async () => {
-        const host = `unix://${edge.lab.socket("node1")}`;
-        const { address, origin, stop } = await startDashboard(["-H", host, "dashboard", "--no-open"]);
-        const node = (field: string) => own().ok("node", "inspect", "-f", `{{.${field}}}`, "node2");
-        const ID = await node("ID");
-        const post = async (path: string, Version?: number): Promise<string> => {
-          const headers = { authorization: `Bearer ${address.split("=")[1]}` };
-          const body = JSON.stringify({ Kind: "drain", ID, Version });
-          return await (await fetch(`${origin}/api/${path}`, { method: "POST", headers, body })).text();
-        };
-        try {
-          await readiness(edge.addresses[1], 200);
-          await until("the plan tells of the wait", async () => /first gets 30 s/.test(await post("plan")));
-          const applied = post("apply", JSON.parse(await post("plan")).Version);
-          await readiness(edge.addresses[1], 503);
-          assert.equal(await node("Spec.Availability"), "active");
-          assert.deepEqual(JSON.parse(await applied), { Warnings: [] });
-          assert.equal(await node("Spec.Availability"), "drain");
-        } finally {
-          await stop();
-        }
-        await own().ok("node", "update", "--availability", "active", "node2");
-      });
+    it("turn it away before the dashboard drains a node [long]", async () => {
+      const host = `unix://${edge.lab.socket("node1")}`;
+      const { address, origin, stop } = await startDashboard(["-H", host, "dashboard", "--no-open"]);
+      const node = (field: string) => own().ok("node", "inspect", "-f", `{{.${field}}}`, "node2");
+      const ID = await node("ID");
+      const post = async (path: string, Version?: number): Promise<string> => {
+        const headers = { authorization: `Bearer ${address.split("=")[1]}` };
+        const body = JSON.stringify({ Kind: "drain", ID, Version });
+        return await (await fetch(`${origin}/api/${path}`, { method: "POST", headers, body })).text();
+      };
+      try {
+        await readiness(edge.addresses[1], 200);
+        await until("the plan tells of the wait", async () => /first gets 30 s/.test(await post("plan")));
+        const applied = post("apply", JSON.parse(await post("plan")).Version);
+        await readiness(edge.addresses[1], 503);
+        assert.equal(await node("Spec.Availability"), "active");
+        assert.deepEqual(JSON.parse(await applied), { Warnings: [] });
+        assert.equal(await node("Spec.Availability"), "drain");
+      } finally {
+        await stop();
+      }
+      await own().ok("node", "update", "--availability", "active", "node2");
+    });
 
-    it("turn it away during a pause, and before a node is drained or retired", async () => {
+    it("turn it away during a pause, and before a node is drained or retired [long]", async () => {
       const [one, two] = edge.addresses;
       const node = () =>
         curl(one, "http://unknown.example:8084/").then((it) => /^x-node: (\w+)/m.exec(it)?.[1]);

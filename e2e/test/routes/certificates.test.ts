@@ -13,8 +13,7 @@ import { until } from "../../src/wait.ts";
 
 const DAY = 86_400;
 
-describe("certificates from an authority with lifetimes of a day and external accounts", function () {
-  this.timeout(300_000);
+describe("certificates from an authority with lifetimes of a day and external accounts", () => {
   // node2 is no member: it has the DNS, the authority, and nginx as a CDN that always redirects to HTTPS
   const fixture = useLab({ nodes: 2, join: false });
   const key = randomBytes(32).toString("base64url");
@@ -104,7 +103,7 @@ describe("certificates from an authority with lifetimes of a day and external ac
     assert.match(await cli().ok("why", "route", "two.example.org"), /\.99, where port 80 does not answer/);
   });
 
-  it("are renewed on request, more than five times a week, and the old one is revoked", async () => {
+  it("are renewed on request, more than five times a week, and the old one is revoked [long]", async () => {
     let last = await until("the first certificate", () => served("shop.internal"), 120_000);
     const renew = async (...options: string[]) => {
       const before = last;
@@ -124,7 +123,7 @@ describe("certificates from an authority with lifetimes of a day and external ac
     );
   });
 
-  it("are ordered on request for a name that only the manager cannot reach", async () => {
+  it("are ordered on request for a name that only the manager cannot reach [long]", async () => {
     await addSite("hidden", "hidden.example.org");
     await cli().ok("route", "renew", "hidden.example.org");
     await until("it is served", () => served("hidden.example.org"));

@@ -9,8 +9,7 @@ import { type Pebble, startPebble } from "../../src/sites/pebble.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 
-describe("sites that have come from Traefik, with certificates by DNS", function () {
-  this.timeout(400_000);
+describe("sites that have come from Traefik, with certificates by DNS", () => {
   // node2 is no member: it has the name server and the authority
   const fixture = useLab({ nodes: 2, join: false });
   let pebble: Pebble;
@@ -66,7 +65,7 @@ RFC2136_SEQUENCE_INTERVAL=1\nRFC2136_POLLING_INTERVAL=1\n`,
     assert.equal(pebble.count("accounts in memory"), 1, "lego uses the cluster's account");
   });
 
-  it("say why a provider refuses, keep their certificate, and never show the credentials", async () => {
+  it("say why a provider refuses, keep their certificate, and never show the credentials [long]", async () => {
     const wrong = Buffer.from("another secret").toString("base64");
     await addDomain("docs.example.org", secret);
     await addSite("docs", "docs.example.org");
@@ -94,7 +93,7 @@ RFC2136_SEQUENCE_INTERVAL=1\nRFC2136_POLLING_INTERVAL=1\n`,
     );
   });
 
-  it("are served with the labels that route convert prints, and certified by HTTP outside of those domains", async () => {
+  it("are served with the labels that route convert prints, and certified by HTTP outside of those domains [long]", async () => {
     project.write({
       ".env": "DOMAIN=shop.example.org",
       "compose.yaml": `services:

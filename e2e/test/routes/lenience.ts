@@ -30,7 +30,7 @@ export function lenience(edge: Edge): void {
       edge.addresses.flatMap((address) => PROTOCOLS.map(([flag, origin]) => check(address, flag, origin))),
     );
 
-  describe("pass", () => {
+  describe("pass [long]", () => {
     it("URLs with quotes and brackets, by each protocol", async () => {
       await eachWay(async (address, flag, origin) => {
         const output = await curl(address, flag, `${origin}/a<b>/long/enough/to/be/packed?query=up{job="x"}`);
@@ -117,10 +117,9 @@ export function lenience(edge: Edge): void {
         });
     });
 
-    if (process.env.CREEL_TEST_LONG)
-      it("the end of an answer by TLS to such a client, if it has little room", () => {
-        // Node cannot set a socket's buffer
-        const script = `import contextlib, socket, ssl, sys, time
+    it("the end of an answer by TLS to such a client, if it has little room", () => {
+      // Node cannot set a socket's buffer
+      const script = `import contextlib, socket, ssl, sys, time
 for size in range(40000, 400000, 20000):
     plain = socket.socket()
     plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
@@ -140,9 +139,9 @@ for size in range(40000, 400000, 20000):
     plain.sendall(sent.read())
     time.sleep(0.1)
     print(max(0, size - len(plain.makefile("rb").read())))`;
-        const { stdout, stderr } = program("python3", ["-c", script, edge.addresses[1], edge.ca]);
-        assert.equal(stdout.trim().split("\n").join(""), "0".repeat(18), stdout + stderr);
-      });
+      const { stdout, stderr } = program("python3", ["-c", script, edge.addresses[1], edge.ca]);
+      assert.equal(stdout.trim().split("\n").join(""), "0".repeat(18), stdout + stderr);
+    });
 
     it("early hints and hundreds of fields", () =>
       eachWay(async (address, flag, origin) => {
@@ -257,66 +256,63 @@ for size in range(40000, 400000, 20000):
       assert.equal(await site("https://a.wild.internal/"), "site");
     });
 
-    if (process.env.CREEL_TEST_LONG)
-      it("a slow download and a typed header, but keep no request of a client that has gone or never reads", async function () {
-        this.timeout(600_000);
-        const bytes = 30 << 20;
-        const read = async (address: string) => {
-          const socket = connect(80, address).pause();
-          socket[address === edge.addresses[0] ? "end" : "write"](
-            `GET /large?bytes=${bytes} HTTP/1.1\r\nHost: plain.internal\r\nConnection: close\r\n\r\n`,
-          );
-          let got = 0;
-          for (let second = 0; second < 200; second++) {
-            await delay(1000);
-            got += socket.read(4096)?.length ?? 0;
-          }
-          for await (const chunk of socket) got += chunk.length;
-          assert.ok(got > bytes, `${got} bytes`);
-        };
-        // the buffers of the two kernels can hold all of the first answer
-        const pause = async () => {
-          const socket = connect(80, edge.addresses[0]).pause();
-          socket.write(request("GET /large?bytes=6000000"));
-          await delay(200_000);
-          socket.write(request("GET /", "Connection: close\r\n"));
-          assert.ok((await text(socket)).indexOf("\0HTTP/1.1 200 ") > 6_000_000);
-        };
-        const isOver = (address: string, url: string) => async () =>
-          (await ask(address, `http://plain.internal/calls?of=closed:${encodeURIComponent(url)}`)).body ===
-          "1";
-        const neverRead = async (address: string, route: string, withinMs: number) => {
-          const url = `/large?bytes=${2 * bytes}&${address}${route}`;
-          const socket = connect(80, address).pause();
-          socket.write(`GET ${url} HTTP/1.1\r\nHost: ${route}.internal\r\n\r\n`);
-          await until(`the task is rid of ${url}`, isOver(address, url), withinMs);
-          assert.ok((await text(socket)).length < 2 * bytes);
-        };
-        const type = async () => {
-          const socket = connect(80, edge.addresses[0]);
-          for (const letter of "GET / HTTP/1.0\r\nHost: plain.internal\r\n\r\n")
-            await delay(1000, socket.write(letter));
-          assert.match(await text(socket), /^HTTP\/1.0 200/);
-        };
-        const waitHalfClosed = async () => {
-          const socket = connect(80, edge.addresses[0]).end(request("GET /?wait=100000"));
-          assert.match(await text(socket), /^HTTP\/1.1 504 .*keep both sides of the connection open/s);
-        };
-        const leave = async (address: string, more: string) => {
-          const url = `/stream?${address}${more}`;
-          const socket = connect(80, address);
-          socket.write(request(`GET ${url}`) + more);
-          await once(socket, "data");
-          socket.destroy();
-          await until(`the task is rid of ${url}`, isOver(address, url), 300_000);
-        };
-        const left = edge.addresses.flatMap((address) => [
-          leave(address, ""),
-          leave(address, "GET"),
-          neverRead(address, "limits", 300_000),
-          neverRead(address, "plain", 550_000),
-        ]);
-        await Promise.all([...edge.addresses.map(read), pause(), type(), waitHalfClosed(), ...left]);
-      });
+    it("a slow download and a typed header, but keep no request of a client that has gone or never reads", async () => {
+      const bytes = 30 << 20;
+      const read = async (address: string) => {
+        const socket = connect(80, address).pause();
+        socket[address === edge.addresses[0] ? "end" : "write"](
+          `GET /large?bytes=${bytes} HTTP/1.1\r\nHost: plain.internal\r\nConnection: close\r\n\r\n`,
+        );
+        let got = 0;
+        for (let second = 0; second < 200; second++) {
+          await delay(1000);
+          got += socket.read(4096)?.length ?? 0;
+        }
+        for await (const chunk of socket) got += chunk.length;
+        assert.ok(got > bytes, `${got} bytes`);
+      };
+      // the buffers of the two kernels can hold all of the first answer
+      const pause = async () => {
+        const socket = connect(80, edge.addresses[0]).pause();
+        socket.write(request("GET /large?bytes=6000000"));
+        await delay(200_000);
+        socket.write(request("GET /", "Connection: close\r\n"));
+        assert.ok((await text(socket)).indexOf("\0HTTP/1.1 200 ") > 6_000_000);
+      };
+      const isOver = (address: string, url: string) => async () =>
+        (await ask(address, `http://plain.internal/calls?of=closed:${encodeURIComponent(url)}`)).body === "1";
+      const neverRead = async (address: string, route: string, withinMs: number) => {
+        const url = `/large?bytes=${2 * bytes}&${address}${route}`;
+        const socket = connect(80, address).pause();
+        socket.write(`GET ${url} HTTP/1.1\r\nHost: ${route}.internal\r\n\r\n`);
+        await until(`the task is rid of ${url}`, isOver(address, url), withinMs);
+        assert.ok((await text(socket)).length < 2 * bytes);
+      };
+      const type = async () => {
+        const socket = connect(80, edge.addresses[0]);
+        for (const letter of "GET / HTTP/1.0\r\nHost: plain.internal\r\n\r\n")
+          await delay(1000, socket.write(letter));
+        assert.match(await text(socket), /^HTTP\/1.0 200/);
+      };
+      const waitHalfClosed = async () => {
+        const socket = connect(80, edge.addresses[0]).end(request("GET /?wait=100000"));
+        assert.match(await text(socket), /^HTTP\/1.1 504 .*keep both sides of the connection open/s);
+      };
+      const leave = async (address: string, more: string) => {
+        const url = `/stream?${address}${more}`;
+        const socket = connect(80, address);
+        socket.write(request(`GET ${url}`) + more);
+        await once(socket, "data");
+        socket.destroy();
+        await until(`the task is rid of ${url}`, isOver(address, url), 300_000);
+      };
+      const left = edge.addresses.flatMap((address) => [
+        leave(address, ""),
+        leave(address, "GET"),
+        neverRead(address, "limits", 300_000),
+        neverRead(address, "plain", 550_000),
+      ]);
+      await Promise.all([...edge.addresses.map(read), pause(), type(), waitHalfClosed(), ...left]);
+    });
   });
 }

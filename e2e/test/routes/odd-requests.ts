@@ -128,7 +128,7 @@ export function oddRequests(fixture: Fixture, ca: () => string): void {
   const http2 = (servername: string) =>
     connectHttp2(`https://${address()}`, { ca: ca(), servername }).on("error", () => {});
 
-  describe("and odd requests", () => {
+  describe("and odd requests [long]", () => {
     before(async () => {
       const labels = [
         "odd.hosts=odd.internal",

@@ -55,8 +55,7 @@ function nginxConfig(text: string): string {
   return `daemon off; user root; pid /tmp/pid; events {} http { access_log off; ${folders.join(" ")} ${server} }`;
 }
 
-describe("routes", function () {
-  this.timeout(240_000);
+describe("routes", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   const cli = () => docker(fixture.lab);
   const own = () => creel(fixture.lab);
@@ -321,7 +320,7 @@ describe("routes", function () {
       assert.equal(await tasks(), before, "labels replace no task");
     });
 
-    it("repeat a request on another task only if that is safe", async () => {
+    it("repeat a request on another task only if that is safe [long]", async () => {
       const { task } = await seen(first(), "https://shop.internal/api", { ca });
       const url = `https://shop.internal/api?hangup=${task}`;
       for (const address of [first(), first(), second(), second()])
@@ -375,7 +374,7 @@ describe("routes", function () {
       await everywhere(fixture.lab, url, 200, as("ada:second"));
     });
 
-    it("are served by a process without privileges or files, which lets only proxies in on its own port", async () => {
+    it("are served by a process without privileges or files, which lets only proxies in on its own port [long]", async () => {
       const { pid } = proxiesOf(fixture.lab, "node2")[0]!;
       const state = readFileSync(`/proc/${pid}/status`, "utf8");
       for (const line of [/^Uid:(\t65530){4}$/m, /^CapPrm:\t0+$/m, /^CapBnd:\t0+$/m, /^NoNewPrivs:\t1$/m])
@@ -398,7 +397,7 @@ describe("routes", function () {
     oddRequests(fixture, () => ca);
   });
 
-  it("come from a compose file, with its secrets, for nginx", async () => {
+  it("come from a compose file, with its secrets, for nginx [long]", async () => {
     const { lab } = fixture;
     const files = [...busyboxFiles(), ...withLibraries(unpacked("/usr/sbin/nginx"))];
     await loadEverywhere(lab, [await buildImage({ tag: "nginx:latest", files, exposedPorts: ["80/tcp"] })]);
@@ -430,7 +429,7 @@ describe("routes", function () {
     await removeServices(lab);
   });
 
-  it("open ports only while there are some, leave them to others, and say what is missing", async () => {
+  it("open ports only while there are some, leave them to others, and say what is missing [long]", async () => {
     const { lab } = fixture;
     await removeServices(lab);
     const isClosed = (address: string) =>

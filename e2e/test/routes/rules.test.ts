@@ -43,8 +43,7 @@ const ROUTES: Record<string, Record<string, string>> = {
   paged: { "error-page": "http://side/pages/{status}.html?from={url}", "error-statuses": "404,500-599" },
 };
 
-describe("routes with rules", function () {
-  this.timeout(240_000);
+describe("routes with rules", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   const own = () => creel(fixture.lab);
   let ca = "";
@@ -226,7 +225,7 @@ describe("routes with rules", function () {
     await everywhere(fixture.lab, "http://plain.internal/", 200);
   });
 
-  it("put a host into maintenance with the paths that its wildcard serves, and no other host", async () => {
+  it("put a host into maintenance with the paths that its wildcard serves, and no other host [long]", async () => {
     assert.match(
       await own().ok("route", "maintenance", "on", "a.wild.internal"),
       /^a.wild.internal\/ is in/m,
@@ -240,12 +239,12 @@ describe("routes with rules", function () {
       await everywhere(fixture.lab, `https://a.wild.internal${path}`, 200, { ca });
   });
 
-  it("refuse a provider of DNS that lego does not have", async () => {
+  it("refuse a provider of DNS that lego does not have [long]", async () => {
     const { stderr } = await own().fails("route", "dns", "add", "a.example", "--provider", "hetznr");
     assert.match(stderr, /has no provider "hetznr": did you mean hetzner/);
   });
 
-  it("let a deployer ask only services that are theirs or shared, and not take all hosts", async () => {
+  it("let a deployer ask only services that are theirs or shared, and not take all hosts [long]", async () => {
     const { lab } = fixture;
     const dir = join(lab.dir, "node1");
     const ci = (await addUser(lab, dir, "ci", "--role", "deployer", "--stack", "shop")).creel;

@@ -20,16 +20,13 @@ import {
 } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 
-const LONG = process.env.CREEL_TEST_LONG !== undefined;
-const long = LONG ? it : it.skip;
 const RELEASE = "/creel/e2e/src/sites/release.ts";
 /** No slow machine makes a request wait for so long. */
 const SLEEPS = { "creel.scale.min": "0", "creel.scale.idle": "1s", "creel.scale.wait": "95s" };
 
 type Task = { ID: string; CreatedAt: string; Status: { State: string; Timestamp: string } };
 
-describe("a service that sleeps", function () {
-  this.timeout(600_000);
+describe("a service that sleeps", () => {
   const fixture = useLab({ nodes: 3 });
   before(() => prepareSites(fixture.lab));
   // so that a slow machine does not count as the loss of a node
@@ -115,22 +112,19 @@ describe("a service that sleeps", function () {
     await asleep("docs");
   });
 
-  long(
-    "loses no request at the moment of stopping, and none that outlasts the time for stopping",
-    async () => {
-      await create("edge", {}, "--stop-grace-period", "1s");
-      await asleep("edge");
-      const tasks = new Set<string>();
-      for (let i = 0; i < 30; i++) {
-        const url = `http://edge.internal/${i % 10 === 5 ? "?wait=3000" : ""}`;
-        tasks.add((await seen(address(i), url, { method: "POST", body: "order" })).task);
-        await delay(980 + 5 * i);
-      }
-      note(`${tasks.size} tasks have answered`);
-    },
-  );
+  it("loses no request at the moment of stopping, and none that outlasts the time for stopping [long]", async () => {
+    await create("edge", {}, "--stop-grace-period", "1s");
+    await asleep("edge");
+    const tasks = new Set<string>();
+    for (let i = 0; i < 30; i++) {
+      const url = `http://edge.internal/${i % 10 === 5 ? "?wait=3000" : ""}`;
+      tasks.add((await seen(address(i), url, { method: "POST", body: "order" })).task);
+      await delay(980 + 5 * i);
+    }
+    note(`${tasks.size} tasks have answered`);
+  });
 
-  long("wakes its database first, and goes through the probation of a deployment", async () => {
+  it("wakes its database first, and goes through the probation of a deployment [long]", async () => {
     const project = new Project(fixture.lab, "shop");
     const program = (environment: object, labels: object, more: object = {}) => ({
       image: "site",
@@ -200,7 +194,7 @@ describe("a service that sleeps", function () {
     await cli.ok("rm", holder);
   }
 
-  it("keeps its volume and image through all prunes on a worker, and says when it cannot wake", async () => {
+  it("keeps its volume and image through all prunes on a worker, and says when it cannot wake [long]", async () => {
     const { lab } = fixture;
     const worker = docker(lab, "node3");
     await own().ok("node", "demote", "node3");
@@ -239,7 +233,7 @@ describe("a service that sleeps", function () {
     await own().ok("node", "promote", "node3");
   });
 
-  long("keeps its moved volume through a prune on a node that has restarted without a leader", async () => {
+  it("keeps its moved volume through a prune on a node that has restarted without a leader [long]", async () => {
     const { lab } = fixture;
     await createRare("moved", "node1", "--constraint", "node.hostname!=node1");
     const from = (await docker(lab, "node2").ok("volume", "ls", "-q")).includes("moved") ? "node2" : "node3";
@@ -258,7 +252,7 @@ describe("a service that sleeps", function () {
     assert.equal((await ask(address(0), "http://moved.internal/")).body, "start\n".repeat(2));
   });
 
-  long("answers 503 with the cause if it crashes when woken, until an update mends it", async () => {
+  it("answers 503 with the cause if it crashes when woken, until an update mends it [long]", async () => {
     await createFragile("frail", {}, "process.exit(7)");
     const { status, body, headers } = await ask(address(1), "http://frail.internal/");
     assert.deepEqual([status, headers["retry-after"]], [503, "10"]);
@@ -271,23 +265,20 @@ describe("a service that sleeps", function () {
     assert.equal((await ask(address(2), "http://frail.internal/")).status, 200);
   });
 
-  long(
-    "holds a bounded number of requests for a bounded time if it never gets ready, and starts one task",
-    async () => {
-      await createFragile("deaf", { "creel.scale.wait": "20s" }, "setInterval(() => {}, 1000)");
-      const answers = await Promise.all(
-        Array.from({ length: 2_100 }, () => ask(address(1), "http://deaf.internal/")),
-      );
-      const texts = new Set(answers.map(({ status, body }: Answer) => `${status} ${body.trim()}`));
-      assert.deepEqual([...texts].sort(), [
-        "503 This site is waking up, and too many requests wait for it.",
-        "503 This site was asleep, and has not become ready in time.",
-      ]);
-      assert.equal((await tasksOf("deaf")).length, 1);
-    },
-  );
+  it("holds a bounded number of requests for a bounded time if it never gets ready, and starts one task [long]", async () => {
+    await createFragile("deaf", { "creel.scale.wait": "20s" }, "setInterval(() => {}, 1000)");
+    const answers = await Promise.all(
+      Array.from({ length: 2_100 }, () => ask(address(1), "http://deaf.internal/")),
+    );
+    const texts = new Set(answers.map(({ status, body }: Answer) => `${status} ${body.trim()}`));
+    assert.deepEqual([...texts].sort(), [
+      "503 This site is waking up, and too many requests wait for it.",
+      "503 This site was asleep, and has not become ready in time.",
+    ]);
+    assert.equal((await tasksOf("deaf")).length, 1);
+  });
 
-  long("is given its rule, woken, stopped and kept awake by the commands of the manual", async () => {
+  it("is given its rule, woken, stopped and kept awake by the commands of the manual [long]", async () => {
     const route = { hosts: "hand.internal", https: "off" };
     await docker(fixture.lab).ok(...siteArguments("hand", route, "--detach"));
     await own().ok("service", "scale", "hand", "--min", "0", "--idle", "20s");
@@ -304,7 +295,7 @@ describe("a service that sleeps", function () {
     await until("it runs", async () => (await replicasOf("hand")) === "1/1");
   });
 
-  long("gets and renews its certificate without waking", async () => {
+  it("gets and renews its certificate without waking [long]", async () => {
     const pebble = await startPebble(fixture.lab);
     await create("paper", { "creel.http.hosts": "paper.example.org" });
     await asleep("paper");
@@ -319,7 +310,7 @@ describe("a service that sleeps", function () {
     await seen(address(0), "https://paper.example.org/", { ca: pebble.root });
   });
 
-  long("holds a request while there is no leader, and the next one wakes it", async () => {
+  it("holds a request while there is no leader, and the next one wakes it [long]", async () => {
     await create("night", {});
     await asleep("night");
     const old = await until("there is a leader", () => leader(fixture.lab, "node1"));

@@ -7,7 +7,7 @@ import { native } from "../../../tools/src/root.ts";
 import { answers, attackFiles, attackImage } from "../../src/attacks.ts";
 import { busyboxBundle, ociRuntime } from "../../src/bundle.ts";
 import { type Cli, docker, program } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const HIDDEN = [
@@ -16,9 +16,8 @@ const HIDDEN = [
   ...["/sys/firmware", "/sys/devices/virtual/powercap"],
 ];
 
-describe("a container cannot escape through", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("a container cannot escape through", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   let dir: string;
   const sleeper = async (name: string, ...more: string[]) => {

@@ -5,12 +5,11 @@ import { join } from "node:path";
 import { type Header, pack } from "tar-stream";
 import { attackImage } from "../../src/attacks.ts";
 import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
-describe("a container that replaces files by links", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("a container that replaces files by links", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   let dir: string;
   let outside: string;

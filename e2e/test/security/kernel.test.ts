@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { answers, attackImage } from "../../src/attacks.ts";
 import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { hostProcesses, memoryHolds } from "../../src/processes.ts";
+import { useSharedEngine } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const UNWRITABLE = [
@@ -28,9 +28,8 @@ const UNWRITABLE = [
   ...["/sys/fs/cgroup/devices/devices.allow", "/sys/fs/cgroup/cgroup.procs", "/sys/fs/cgroup/release_agent"],
 ];
 
-describe("a container's rights in the kernel", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+describe("a container's rights in the kernel", () => {
+  const fixture = useSharedEngine();
   let cli: Cli;
   const attack = (...args: string[]) => ["attack", "/attack", ...args];
 

@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { audit, differences } from "../../src/audit.ts";
 import { docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedCluster } from "../../src/shared-lab.ts";
 
-describe("the audit", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1 });
+describe("the audit", () => {
+  const fixture = useSharedCluster();
   before(() => loadTestImages(fixture.lab));
 
   it("reports differences between the API and the nodes, and nothing else", async () => {

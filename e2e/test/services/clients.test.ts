@@ -10,8 +10,7 @@ const RAFT = { LogEntriesForSlowFollowers: 1234, ElectionTick: 10, HeartbeatTick
 const GPUS = ["gpu=a", "gpu=b", "gpu=c"].flatMap((entry) => ["--node-generic-resource", entry]);
 
 /** Requests as docker 29 and docker-py send them. */
-describe("what clients send for services and clusters", function () {
-  this.timeout(120_000);
+describe("what clients send for services and clusters", () => {
   const fixture = useLab({ nodes: 1, managers: 1, join: false, flags: GPUS });
   const rest = () => fixture.lab.rest("node1");
   const cli = () => docker(fixture.lab);

@@ -27,8 +27,7 @@ function stripped(value: unknown): unknown {
 }
 const filled = (value: object) => (Object.keys(value).length > 0 ? value : undefined);
 
-describe("docker stack and creel with compose files", function () {
-  this.timeout(180_000);
+describe("docker stack and creel with compose files", () => {
   let dir = "";
   let recorder: Recorder;
   let docker: Cli;

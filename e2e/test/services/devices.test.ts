@@ -16,8 +16,7 @@ root=$(sed 's/.*"root":{"path":"\\([^"]*\\)".*/\\1/' "$bundle/config.json")
 test -s "$root/usr/lib/$3" && ln -sf "$3" "$root/usr/lib/libcuda.so"
 `;
 
-describe("devices by CDI", function () {
-  this.timeout(300_000);
+describe("devices by CDI", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-cdi-"));
   const specs = join(dir, "cdi");
   before(() => mkdirSync(specs));
@@ -134,7 +133,7 @@ ${gpus.map((n) => device(`"${n}"`, [n]) + device(`GPU-8f6a-${n}`, [n])).join("")
     assert.match(unknown.stderr, /unresolvable CDI devices acme.example\/fpga=0: this node has nvidia/);
   });
 
-  it("reads the spec again at each start, and names what an outdated one lacks", async () => {
+  it("reads the spec again at each start, and names what an outdated one lacks [long]", async () => {
     assert.equal(
       await cli().ok("run", "--name", "again", "--gpus", "1", "busybox", "cat", "/usr/lib/libcuda.so"),
       "driver 535.1",
@@ -149,7 +148,7 @@ ${gpus.map((n) => device(`"${n}"`, [n]) + device(`GPU-8f6a-${n}`, [n])).join("")
     await cli().ok("rm", "again");
   });
 
-  it("names damaged specs, and serves the other devices and containers", async () => {
+  it("names damaged specs, and serves the other devices and containers [long]", async () => {
     const fpga = (name: string, edits: object) =>
       JSON.stringify({
         cdiVersion: "0.6.0",
@@ -232,7 +231,7 @@ ${gpus.map((n) => device(`"${n}"`, [n]) + device(`GPU-8f6a-${n}`, [n])).join("")
     assert.equal((await placed("train", 4)).at(-1), "node2 /dev/nvidia1");
   });
 
-  it("reserves the devices of a compose file: by UUID, all of a node, or a number", async () => {
+  it("reserves the devices of a compose file: by UUID, all of a node, or a number [long]", async () => {
     const file = join(dir, "compose.yaml");
     const service = "image: busybox, command: sleep 1000, stop_grace_period: 1s";
     const reserving = (request: string) =>
@@ -255,7 +254,7 @@ ${gpus.map((n) => device(`"${n}"`, [n]) + device(`GPU-8f6a-${n}`, [n])).join("")
     assert.match(await cli().ok("service", "inspect", "ml_whole"), /"Kind": "\*\/gpu",\s+"Value": "all"/);
   });
 
-  it("lets services share a device that they name without reserving it", async () => {
+  it("lets services share a device that they name without reserving it [long]", async () => {
     await creel(fixture.lab).ok("swarm", "update", "--host-access=true");
     const options = [
       "--name",

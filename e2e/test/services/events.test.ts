@@ -17,8 +17,7 @@ interface Event {
   timeNano: number;
 }
 
-describe("docker events", function () {
-  this.timeout(180_000);
+describe("docker events", () => {
   const dir = mkdtempSync(join(tmpdir(), "ce-ev-"));
   const configFile = join(dir, "daemon.json");
   before(() => writeFileSync(configFile, "{}"));
@@ -143,7 +142,7 @@ describe("docker events", function () {
     }
   });
 
-  it("report that the configuration was reloaded", async () => {
+  it("report that the configuration was reloaded [long]", async () => {
     writeFileSync(configFile, JSON.stringify({ "log-level": "debug" }));
     const { code } = fixture.lab.exec("node1", [
       "kill",
@@ -155,7 +154,7 @@ describe("docker events", function () {
     assert.equal(event?.Actor.Attributes["log-level"], "debug");
   });
 
-  it("arrive in order and without delay, and end at --until", async () => {
+  it("arrive in order and without delay, and end at --until [long]", async () => {
     for (const name of ["first", "second"]) {
       await on().ok("volume", "create", name);
       assert.equal((await on().run(["config", "create", name, "-"], { input: "value" })).code, 0);
@@ -181,7 +180,7 @@ describe("docker events", function () {
     await on().ok("volume", "prune", "-af");
   });
 
-  it("report nodes that change their role, leave and join", async () => {
+  it("report nodes that change their role, leave and join [long]", async () => {
     const worker = docker(fixture.lab, "node2");
     const id = await on().ok("node", "inspect", "-f", "{{.ID}}", "node2");
     const role = (event: Event) => [event.Actor.Attributes["role.old"], event.Actor.Attributes["role.new"]];

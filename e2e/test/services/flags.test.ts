@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { removeAll, removeServices } from "../../src/cleanup.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedCluster } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 import { CREATE, USER } from "./flags/create.ts";
 import { check, flagsOf, lines, type Seen } from "./flags/row.ts";
@@ -23,9 +23,8 @@ const ONE_BY_ONE = [
   ...["--with-registry-auth"],
 ];
 
-describe("docker's flags for services", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1 });
+describe("docker's flags for services", () => {
+  const fixture = useSharedCluster();
   let cli: Cli;
   let dir = "";
   before(async () => {

@@ -6,8 +6,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
-describe("jobs", function () {
-  this.timeout(180_000);
+describe("jobs", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));
@@ -33,7 +32,7 @@ describe("jobs", function () {
     assert.equal(stdout.trim().split("\n").length, 10, "what they printed is kept");
   });
 
-  it("run more tasks when scaled, and all tasks again with --force", async () => {
+  it("run more tasks when scaled, and all tasks again with --force [long]", async () => {
     await create(
       ...["--name", "count", "--mode", "replicated-job", "--replicas", "5", "--max-concurrent", "2"],
       ...["busybox", "true"],
@@ -48,7 +47,7 @@ describe("jobs", function () {
     assert.equal(service.JobStatus.JobIteration.Index, 2);
   });
 
-  it("retry failed tasks as often as the restart policy allows", async () => {
+  it("retry failed tasks as often as the restart policy allows [long]", async () => {
     await create(
       ...["--detach", "--name", "fails", "--mode", "replicated-job"],
       ...["--restart-max-attempts", "2", "busybox", "sh", "-c", "exit 7"],
@@ -72,7 +71,7 @@ describe("jobs", function () {
     assert.equal(await listed("each"), "global job 0/0 (2/2 completed)");
   });
 
-  it("are managed by creel with the same options", async () => {
+  it("are managed by creel with the same options [long]", async () => {
     const said = await creel(fixture.lab).ok(
       ...[
         "service",

@@ -19,8 +19,7 @@ const PROGRAM = [
   "exec busybox httpd -f -p 80 -h /data",
 ].join("; ");
 
-describe("members of a cluster", function () {
-  this.timeout(300_000);
+describe("members of a cluster", () => {
   const fixture = useLab({ nodes: 3 });
   /** The nodes of db-1, db-2 and db-3. */
   let homes: string[] = [];
@@ -104,9 +103,7 @@ describe("members of a cluster", function () {
     assert.deepEqual(ids(await tasks()), ids(before));
   });
 
-  if (process.env.CREEL_TEST_LONG === undefined) return;
-
-  it("are updated one at a time, the primary last", async () => {
+  it("are updated one at a time, the primary last [long]", async () => {
     promote(3);
     await leadsTo("db-3");
     const before = ids(await tasks());
@@ -136,7 +133,7 @@ describe("members of a cluster", function () {
     await leadsTo("db-3");
   });
 
-  it("have one primary behind the address although the old one is cut off and goes on", async () => {
+  it("have one primary behind the address although the old one is cut off and goes on [long]", async () => {
     const { lab } = fixture;
     promote(1);
     await leadsTo("db-1");
@@ -159,7 +156,7 @@ describe("members of a cluster", function () {
     await leadsTo("db-2");
   });
 
-  it("keep a drain waiting while one is missing, and say so", async () => {
+  it("keep a drain waiting while one is missing, and say so [long]", async () => {
     const { lab } = fixture;
     const setNode = (slot: number, availability: string) =>
       docker(lab).ok("node", "update", "--availability", availability, home(slot));
@@ -178,7 +175,7 @@ describe("members of a cluster", function () {
     await until("all run again", async () => (await slots()) === "1,2,3");
   });
 
-  it("are deployed by a deployer with Docker's client, and others do not see the check", async () => {
+  it("are deployed by a deployer with Docker's client, and others do not see the check [long]", async () => {
     const { lab } = fixture;
     const config = join(lab.dir, "users");
     mkdirSync(config, { recursive: true });

@@ -11,8 +11,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
-describe("services and the resources of their nodes", function () {
-  this.timeout(120_000);
+describe("services and the resources of their nodes", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));

@@ -14,8 +14,7 @@ interface Generic {
 }
 type Placed = ClusterTask & { GenericResources?: Generic[]; AssignedGenericResources?: Generic[] };
 
-describe("placement, drain and rebalance", function () {
-  this.timeout(180_000);
+describe("placement, drain and rebalance", () => {
   const fixture = useLab({ nodes: 3, flags: [...GENERIC, "--label", "tier=gold"] });
   afterEach(() => audit(fixture.lab));
   const cli = () => docker(fixture.lab);
@@ -118,7 +117,7 @@ describe("placement, drain and rebalance", function () {
     }
   });
 
-  it("respects reservations, host ports and generic resources, and shows what is missing", async () => {
+  it("respects reservations, host ports and generic resources, and shows what is missing [long]", async () => {
     const [node] = await fixture.lab
       .rest("node1")
       .get<{ Description: { Resources: { MemoryBytes: number; GenericResources: unknown[] } } }[]>("/nodes");
@@ -160,7 +159,7 @@ describe("placement, drain and rebalance", function () {
     assert.match(await inspected("pair", "{{json .Config.Env}}"), /"DOCKER_RESOURCE_GPU=g1,g2"/);
   });
 
-  it("assigns nothing to paused nodes, and avoids a node where a service keeps failing", async () => {
+  it("assigns nothing to paused nodes, and avoids a node where a service keeps failing [long]", async () => {
     await create("still", "--replicas", "3");
     await placed("still", 3);
     await cli().ok("node", "update", "--availability", "pause", "node3");
@@ -214,7 +213,7 @@ describe("placement, drain and rebalance", function () {
     assert.deepEqual([traffic.total > 50, traffic.failures], [true, []]);
   });
 
-  it("drain stops the old task first if the service's label says so", async () => {
+  it("drain stops the old task first if the service's label says so [long]", async () => {
     await create("lone", "--label", "creel.drain=stop-first", "--stop-grace-period", "1s");
     const [first] = await placed("lone", 1);
     await drain(first!);

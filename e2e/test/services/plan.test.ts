@@ -22,8 +22,7 @@ interface Plan {
   WithoutANode: { Fits: boolean; Losses: { Node: { Hostname: string } }[] };
 }
 
-describe("the plan of a change", function () {
-  this.timeout(180_000);
+describe("the plan of a change", () => {
   const fixture = useLab({ nodes: 3 });
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));
@@ -69,7 +68,7 @@ describe("the plan of a change", function () {
     });
   };
 
-  it("matches the result for new services, scaling, constraints, drains and removals", async () => {
+  it("matches the result for new services, scaling, constraints, drains and removals [long]", async () => {
     const create = ["--name", "web", "--replicas", "5", "--update-parallelism", "0"];
     await plan("service", "create", "--with-registry-auth", ...create, "whoami");
     let made = await plan("service", "create", ...create, "whoami");
@@ -110,7 +109,7 @@ describe("the plan of a change", function () {
     await on().ok("service", "rm", "web");
   });
 
-  it("matches the result for tasks that fit on no node, and shows the cause", async () => {
+  it("matches the result for tasks that fit on no node, and shows the cause [long]", async () => {
     const options = ["--name", "few", "--replicas", "4", "--replicas-max-per-node", "1"];
     const made = await plan("service", "create", ...options, "whoami");
     assert.deepEqual(
@@ -190,7 +189,7 @@ ${more}networks: { inner: { driver: overlay } }
     }
   });
 
-  it("fails with the same errors as the change itself", async () => {
+  it("fails with the same errors as the change itself [long]", async () => {
     const refused = ["service", "create", "--name", "x", "--constraint", "node.rle==manager", "whoami"];
     const [plan, done] = await Promise.all([
       creel(fixture.lab).fails("plan", ...refused),
@@ -201,7 +200,7 @@ ${more}networks: { inner: { driver: overlay } }
     assert.match(stderr, /none/);
   });
 
-  it("refuses requests that cannot be planned", async () => {
+  it("refuses requests that cannot be planned [long]", async () => {
     const rest = fixture.lab.rest("node1");
     const body = { Requests: [{ Method: "POST", Path: "/containers/create" }] };
     await assert.rejects(rest.post("/creel/plan", body), /POST \/containers\/create cannot be planned/);

@@ -87,8 +87,7 @@ class Shop {
   }
 }
 
-describe("services that scale by their load", function () {
-  this.timeout(600_000);
+describe("services that scale by their load", () => {
   const fixture = useLab({ nodes: 2 });
   before(async () => {
     await prepareSites(fixture.lab);
@@ -178,9 +177,7 @@ describe("services that scale by their load", function () {
     for (const result of results) if (result.status === "rejected") throw result.reason;
   });
 
-  if (!IS_LONG) return;
-
-  it("follow processor use, and tell of a number that is missing", async () => {
+  it("follow processor use, and tell of a number that is missing [long]", async () => {
     const { lab } = fixture;
     const cli = creel(lab);
     const create = ["service", "create", "--no-resolve-image", "--stop-grace-period", "0s", "--name"];
@@ -211,25 +208,23 @@ describe("services that scale by their load", function () {
   });
 });
 
-if (IS_LONG)
-  describe("the dashboard of a service that scales", function () {
-    this.timeout(300_000);
-    const { fixture, now, view, shows, assertAccessible } = useDashboard();
+describe("the dashboard of a service that scales [long]", () => {
+  const { fixture, now, view, shows, assertAccessible } = useDashboard();
 
-    it("plots its replicas beside its load", async () => {
-      const { lab } = fixture;
-      takeOffline(lab);
-      await loadTestImages(lab);
-      const shop = new Shop(lab);
-      await creel(lab).ok(...shop.deploy, "--probation", "1s");
-      await view("services/shop_worker");
-      const plotted = (title: string, value: string) =>
-        now.page.locator("figure", { hasText: title }).getByText(value, { exact: true }).waitFor();
-      await plotted("Ready replicas", "2");
-      shop.report(350);
-      await plotted("Ready replicas", "4");
-      await plotted("Reported number", "350");
-      await shows(/was scaled from \d to 4: 350 reported by the service/);
-      await assertAccessible();
-    });
+  it("plots its replicas beside its load", async () => {
+    const { lab } = fixture;
+    takeOffline(lab);
+    await loadTestImages(lab);
+    const shop = new Shop(lab);
+    await creel(lab).ok(...shop.deploy, "--probation", "1s");
+    await view("services/shop_worker");
+    const plotted = (title: string, value: string) =>
+      now.page.locator("figure", { hasText: title }).getByText(value, { exact: true }).waitFor();
+    await plotted("Ready replicas", "2");
+    shop.report(350);
+    await plotted("Ready replicas", "4");
+    await plotted("Reported number", "350");
+    await shows(/was scaled from \d to 4: 350 reported by the service/);
+    await assertAccessible();
   });
+});

@@ -19,8 +19,7 @@ const QUICK = ["--update-monitor", "300ms", "--restart-delay", "100ms", "--stop-
 const ON_NODE2 = ["--constraint", "node.hostname==node2"];
 const now = () => (Date.now() / 1000).toFixed(3);
 
-describe("secrets and configs", function () {
-  this.timeout(180_000);
+describe("secrets and configs", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
   afterEach(() => audit(fixture.lab));
   const client = (node = "node1") => docker(fixture.lab, node);
@@ -176,7 +175,7 @@ describe("secrets and configs", function () {
     await refused(/config 'conf' is in use by the following service: app/, ["config", "rm", "conf"]);
   });
 
-  it("are kept when daemon and engine restart, and disappear when they are removed from a service", async () => {
+  it("are kept when daemon and engine restart, and disappear when they are removed from a service [long]", async () => {
     const before = await startApp();
     await killProgram(fixture.lab, "node2", "creeld");
     await killProgram(fixture.lab, "node2", "engine");
@@ -199,7 +198,7 @@ describe("secrets and configs", function () {
     await client().ok("config", "rm", "templ");
   });
 
-  it("are available to the replacement of a killed task", async () => {
+  it("are available to the replacement of a killed task [long]", async () => {
     await createKey();
     await client().ok(
       ...["service", "create", "-d", "--name", "app", ...QUICK, ...ON_NODE2],
@@ -243,7 +242,7 @@ describe("secrets and configs", function () {
     assert.equal(await containerOf("app"), after, "a client that knows of no revisions changes nothing");
   });
 
-  it("return to the previous revision if a service's update fails, and show the cause", async () => {
+  it("return to the previous revision if a service's update fails, and show the cause [long]", async () => {
     const own = creel(fixture.lab);
     const script = `grep -q bad /etc/rules && exit 7; ${SLEEP}`;
     await create("config", "rules", "good");
@@ -269,7 +268,7 @@ describe("secrets and configs", function () {
     await client().ok("service", "rm", "picky");
   });
 
-  it("with an invalid template reject the task without showing a value", async () => {
+  it("with an invalid template reject the task without showing a value [long]", async () => {
     await createKey();
     await create("config", "wrong", '{{range secret "key"}}{{end}}', "--template-driver", "golang");
     await client().ok(
@@ -308,7 +307,7 @@ describe("secrets and configs", function () {
     assert.ok(code === 0 && stdout !== "", "grep finds other text on the disks");
   });
 
-  it("are deleted from a node with the last task that uses them", async () => {
+  it("are deleted from a node with the last task that uses them [long]", async () => {
     await startApp();
     assert.equal(tmpfs("node2").length, 1);
     await client().ok("service", "rm", "app");

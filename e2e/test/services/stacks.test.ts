@@ -14,8 +14,7 @@ import { until } from "../../src/wait.ts";
 const stack = (name: string) => join(root, "e2e/stacks", name);
 const WAIT = ["--timeout", "20s", "-q"];
 
-describe("stacks", function () {
-  this.timeout(180_000);
+describe("stacks", () => {
   const fixture = useLab({ nodes: 3 });
   let dir = "";
   let cli: Cli;
@@ -184,7 +183,7 @@ describe("stacks", function () {
       assert.match((await cli.run(["down", "-p", "agent"])).stderr, /Nothing found in stack: agent/);
     }
 
-    it("is planned, runs on every node, does not change when it is deployed again, and is removed", async () => {
+    it("is planned, runs on every node, does not change when it is deployed again, and is removed [long]", async () => {
       await planAndDeploy();
       await audit(fixture.lab);
       await redeployAndRemove();
@@ -222,7 +221,7 @@ describe("stacks", function () {
       await until("the stack is gone", async () => (await leftOf("jobs")).length === 0);
     }
 
-    it("run to completion, which creel waits for, and do not run again without changes", async () => {
+    it("run to completion, which creel waits for, and do not run again without changes [long]", async () => {
       await runToCompletion();
       await audit(fixture.lab);
       await redeployAndRemove();
@@ -230,7 +229,7 @@ describe("stacks", function () {
   });
 
   describe("of one service", () => {
-    it("are waited for, pruned and removed by docker", async () => {
+    it("are waited for, pruned and removed by docker [long]", async () => {
       const on = docker(fixture.lab, "node3");
       const one = (name: string) =>
         file("one.yaml", `services: {${name}: {image: busybox, command: sleep 1000, stop_signal: SIGKILL}}`);
@@ -260,7 +259,7 @@ describe("stacks", function () {
       );
     };
 
-    it("exchange their ports, and get new versions of files, with creel and docker", async () => {
+    it("exchange their ports, and get new versions of files, with creel and docker [long]", async () => {
       await cli.ok("up", "-p", "edited", "-f", edited(8191, 8192, "a", "b"), ...WAIT);
       const ports = async (name: string) =>
         cli.ok("service", "inspect", "--format", "{{(index .Endpoint.Ports 0).PublishedPort}}", name);
@@ -302,7 +301,7 @@ describe("stacks", function () {
   });
 
   describe("with invalid files", () => {
-    it("leave nothing, whether the client or the API finds the error", async () => {
+    it("leave nothing, whether the client or the API finds the error [long]", async () => {
       const cases: [string, string, RegExp][] = [
         [
           "a key",
@@ -342,7 +341,7 @@ describe("stacks", function () {
       }
     });
 
-    it("fail with the cause if their tasks cannot run", async () => {
+    it("fail with the cause if their tasks cannot run [long]", async () => {
       const compose = file(
         "never.yaml",
         "services: {a: {image: 'nobody:1', deploy: {restart_policy: {delay: 100ms}}}}",

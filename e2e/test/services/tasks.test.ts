@@ -4,13 +4,12 @@ import { audit } from "../../src/audit.ts";
 import { removeAll, removeServices } from "../../src/cleanup.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { useSharedCluster } from "../../src/shared-lab.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
-describe("tasks of services", function () {
-  this.timeout(180_000);
-  const fixture = useLab({ nodes: 1 });
+describe("tasks of services", () => {
+  const fixture = useSharedCluster();
   afterEach(() => audit(fixture.lab));
   let cli: Cli;
   before(async () => {
@@ -25,7 +24,7 @@ describe("tasks of services", function () {
   const container = (name: string) =>
     cli.ok("ps", "-q", "--filter", `label=com.docker.swarm.service.name=${name}`);
 
-  it("are found by their service's name, although a container's id begins with it", async () => {
+  it("are found by their service's name, although a container's id begins with it [long]", async () => {
     const sleeper = ["--stop-signal", "KILL", "busybox", "sh", "-c", "echo $WHO; exec sleep 1000"];
     const id = await cli.ok("run", "-d", "-e", "WHO=container", ...sleeper);
     const name = id.slice(0, 8);
@@ -102,14 +101,14 @@ describe("tasks of services", function () {
         return lines.length === states.length && states.every((state, i) => state.test(lines[i]!));
       });
 
-    it("are not replaced with condition none, nor after success with on-failure", async () => {
+    it("are not replaced with condition none, nor after success with on-failure [long]", async () => {
       await ends("never", "exit 3", "--restart-condition", "none");
       await ends("good", "exit 0", "--restart-condition", "on-failure");
       await settled("never", [/^Failed .*non-zero exit \(3\)/]);
       await settled("good", [/^Complete /]);
     });
 
-    it("are replaced as often as the restart policy allows", async () => {
+    it("are replaced as often as the restart policy allows [long]", async () => {
       await ends("thrice", "exit 4", "--restart-max-attempts", "2");
       await settled("thrice", [/^Failed/, /^Failed/, /^Failed/]);
       assert.equal(
@@ -118,7 +117,7 @@ describe("tasks of services", function () {
       );
     });
 
-    it("are kept as history up to the limit", async () => {
+    it("are kept as history up to the limit [long]", async () => {
       const limit = await cli.ok(
         "info",
         "-f",
@@ -237,7 +236,7 @@ describe("tasks of services", function () {
       );
     });
 
-    it("service ls and ps support each of their filters", async () => {
+    it("service ls and ps support each of their filters [long]", async () => {
       const id = await cli.ok("service", "inspect", "--format", "{{.ID}}", "talks");
       const ls = async (...filters: string[]) =>
         (
@@ -291,7 +290,7 @@ describe("tasks of services", function () {
       assert.match(await cli.ok("service", "inspect", "--pretty", "talks"), /Service Mode:\s+Replicated/);
     });
 
-    it("creel lists jobs and services like docker", async () => {
+    it("creel lists jobs and services like docker [long]", async () => {
       assert.match(await creel(fixture.lab).ok("service", "ls"), /talks-too +global +1\/1/);
     });
   });

@@ -18,8 +18,7 @@ const CLIENT = `
     n=$((n+1)); [ $((n%20)) = 0 ] && echo asked $n
   done`;
 
-describe("updates", function () {
-  this.timeout(180_000);
+describe("updates", () => {
   const fixture = useLab({ nodes: 3 });
   before(async () => {
     takeOffline(fixture.lab);
@@ -40,7 +39,7 @@ describe("updates", function () {
   const ids = async (name: string) =>
     (await runningTasks(fixture.lab, "node1", name)).map(({ ID }) => ID).sort();
 
-  it("accept a version from before the cluster recorded their progress, but not from before another update", async () => {
+  it("accept a version from before the cluster recorded their progress, but not from before another update [long]", async () => {
     const service = ["--name", "watched", "--update-monitor", "200ms", "busybox", "sleep", "1000"];
     await cli().ok("service", "create", "-q", ...service);
     await cli().ok("service", "update", "-d", "--force", "watched");
@@ -124,7 +123,7 @@ describe("updates", function () {
       assert.equal((await inspect("web")).UpdateStatus.Message, "update completed");
     });
 
-    it("an update with start-first replaces all tasks without a failed request", async () => {
+    it("an update with start-first replaces all tasks without a failed request [long]", async () => {
       await cli().ok(
         "service",
         "update",
@@ -138,7 +137,7 @@ describe("updates", function () {
       assert.equal((await ids("web")).length, 6);
     });
 
-    it("scaling down causes no failed request", async () => {
+    it("scaling down causes no failed request [long]", async () => {
       await cli().ok("service", "scale", "web=3");
       assert.equal((await ids("web")).length, 3);
       await until("the others are gone", async () => {
@@ -148,7 +147,7 @@ describe("updates", function () {
       });
     });
 
-    it("draining a node causes no failed request, and its tasks run on other nodes", async () => {
+    it("draining a node causes no failed request, and its tasks run on other nodes [long]", async () => {
       const [client] = await runningTasks(fixture.lab, "node1", "client");
       const task = (await runningTasks(fixture.lab, "node1", "web")).find(
         ({ NodeID }) => NodeID !== client!.NodeID,
@@ -168,7 +167,7 @@ describe("updates", function () {
       await cli().ok("node", "update", "--availability", "active", name);
     });
 
-    it("a rollback causes no failed request", async () => {
+    it("a rollback causes no failed request [long]", async () => {
       await cli().ok("service", "scale", "-d", "web=3");
       await replicas(3);
       await cli().ok("service", "rollback", "-q", "web");
@@ -176,7 +175,7 @@ describe("updates", function () {
       assert.equal((await ids("web")).length, 6, "the spec before the scaling");
     });
 
-    it("changes of labels, replicas, settings and satisfied constraints replace no task", async () => {
+    it("changes of labels, replicas, settings and satisfied constraints replace no task [long]", async () => {
       const before = await ids("web");
       await cli().ok(
         ...["service", "update", "-q", "--label-add", "a=b", "--update-delay", "1s", "--replicas", "5"],
@@ -200,7 +199,7 @@ describe("updates", function () {
     const fail = (name: string, ...more: string[]) =>
       cli().run(["service", "update", "-q", "--args", "false", ...more, name]);
 
-    it("pause at the first failure with docker's message, and continue with the next update", async () => {
+    it("pause at the first failure with docker's message, and continue with the next update [long]", async () => {
       await create("pauses");
       const before = await ids("pauses");
       const { code, stderr } = await fail("pauses");
@@ -236,7 +235,7 @@ describe("updates", function () {
       assert.equal(after.filter((id) => before.includes(id)).length, 2);
     });
 
-    it("continue if the failure ratio allows it", async () => {
+    it("continue if the failure ratio allows it [long]", async () => {
       await create("goes-on", "--update-failure-action", "continue", "--restart-condition", "none");
       await cli().ok("service", "update", "-d", "--args", "false", "goes-on");
       await until("the end", async () => (await inspect("goes-on")).UpdateStatus?.CompletedAt);
@@ -247,7 +246,7 @@ describe("updates", function () {
       assert.deepEqual(await ids("goes-on"), []);
     });
 
-    it("stop no old task if the image is not available", async () => {
+    it("stop no old task if the image is not available [long]", async () => {
       await create("stays");
       const before = await ids("stays");
       await cli().ok("service", "update", "-d", "--no-resolve-image", "--image", "no-such-image:1", "stays");

@@ -13,8 +13,7 @@ interface Why {
   Causes: { Code: string; At?: string; Until?: string; Text: string; Tasks?: string[]; Count?: number }[];
 }
 
-describe("creel why", function () {
-  this.timeout(180_000);
+describe("creel why", () => {
   const fixture = useLab({ nodes: 3 });
   afterEach(() => audit(fixture.lab));
   let killed: string | undefined;
@@ -48,7 +47,7 @@ describe("creel why", function () {
   const errors = async (name: string) =>
     (await on().ok("service", "ps", "--no-trunc", "--format", "{{.Error}}", name)).replaceAll('"', "");
 
-  it("takes a stack's name before the start of an id, and leads to a task that is not ready, in which commands run", async () => {
+  it("takes a stack's name before the start of an id, and leads to a task that is not ready, in which commands run [long]", async () => {
     const name = (await on().ok("info", "--format", "{{.Swarm.NodeID}}")).slice(0, 2);
     const healthcheck = { test: ["CMD", "ls", "/ready"], interval: "1s", retries: 1000 };
     const services = { web: { image: "busybox", init: true, command: "sleep 1000", healthcheck } };
@@ -95,7 +94,7 @@ describe("creel why", function () {
     await on().ok("service", "rm", "big");
   });
 
-  it("explains restarts by a lack of memory, an exit code or a failed health check", async () => {
+  it("explains restarts by a lack of memory, an exit code or a failed health check [long]", async () => {
     const eat = "x=$(head -c 200000000 /dev/zero | tr '\\0' x); sleep 100";
     const often = ["--restart-delay", "100ms"];
     await on().ok(
@@ -137,7 +136,7 @@ describe("creel why", function () {
     await on().ok("service", "rm", "hungry", "exits", "ill");
   });
 
-  it("explains unavailable images, and updates that are paused because of a task", async () => {
+  it("explains unavailable images, and updates that are paused because of a task [long]", async () => {
     await on().ok("service", "create", "-q", "--name", "web", "--replicas", "2", "whoami");
     const none = ["--image", "none.invalid/none:1", "--no-resolve-image", "--update-failure-action", "pause"];
     await on().run(["service", "update", "-d", ...none, "web"]);
@@ -150,7 +149,7 @@ describe("creel why", function () {
     await on().ok("service", "rm", "web");
   });
 
-  it("docker and creel report the cause when a service cannot reach its desired state", async () => {
+  it("docker and creel report the cause when a service cannot reach its desired state [long]", async () => {
     const create = (name: string) => [
       ...["service", "create", "--name", name],
       ...["--replicas", "2", "--reserve-memory", "900G", "whoami"],
@@ -182,7 +181,7 @@ describe("creel why", function () {
     await on().ok("service", "rm", ...(await on().ok("service", "ls", "-q")).split("\n"));
   });
 
-  it("explains that a task moved because its node is down", async () => {
+  it("explains that a task moved because its node is down [long]", async () => {
     await on().ok(
       "service",
       "create",

@@ -24,7 +24,7 @@ describe("the data of a stack", function () {
   const project = (name: string, files: Record<string, string | Buffer>, node?: string) =>
     new Project(fixture.lab, name, node).write(files);
 
-  it("stays as the cluster has it, while source in a folder that is written to gets its changes", async () => {
+  it("stays as the cluster has it, while source in a folder that is written to gets its changes [long]", async () => {
     const app = service(
       "user: app, volumes: [./uploads:/uploads, ./data:/data, ./src:/src]",
       ", placement: {constraints: [node.hostname==node2]}",
@@ -82,7 +82,7 @@ describe("the data of a stack", function () {
     );
   });
 
-  it("in a folder of a node keeps its tasks there, also through a drain", async () => {
+  it("in a folder of a node keeps its tasks there, also through a drain [long]", async () => {
     const folder = join(fixture.lab.dir, "srv");
     mkdirSync(folder);
     for (const { name } of fixture.lab.nodes)
@@ -141,7 +141,7 @@ describe("the data of a stack", function () {
     );
   });
 
-  it("is not sent, and no port is opened, before a user on a terminal has agreed", async () => {
+  it("is not sent, and no port is opened, before a user on a terminal has agreed [long]", async () => {
     const notes = project("notes", {
       "compose.yaml": `services: {web: ${service("hostname: web")}}`,
       "src/.env": "KEY=1",

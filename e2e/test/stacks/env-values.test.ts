@@ -18,10 +18,8 @@ const KEY = "marker-key\nof two lines\n";
 const COMPOSE = `services:
   web: {command: sleep 1000, environment: {URL: "db://\${PASSWORD:?}@db"}, secrets: [key], ${QUICK}}
 secrets: {key: {environment: KEY}}`;
-const long = process.env.CREEL_TEST_LONG ? it : it.skip;
 
-describe("values that the cluster keeps", function () {
-  this.timeout(300_000);
+describe("values that the cluster keeps", () => {
   const fixture = useLab({ nodes: 1 });
   let ci: TestUser;
   let viewer: TestUser;
@@ -99,7 +97,7 @@ describe("values that the cluster keeps", function () {
     );
   });
 
-  long("are not changed by a deployer if an admin has given a service more", async () => {
+  it("are not changed by a deployer if an admin has given a service more [long]", async () => {
     await creel(fixture.lab).ok(
       ...[
         "service",
@@ -120,7 +118,7 @@ describe("values that the cluster keeps", function () {
     assert.match(text, /may not change the values of the stack shop-admin: an admin has given/);
   });
 
-  long("are in no error of a task", async () => {
+  it("are in no error of a task [long]", async () => {
     const broken = new Project(fixture.lab, "broken");
     await set(broken, "PASSWORD", "marker-error", "-p", "broken");
     const failing = {
@@ -139,7 +137,7 @@ describe("values that the cluster keeps", function () {
     }
   });
 
-  long("are not in the last lines of a task that has an earlier one", async () => {
+  it("are not in the last lines of a task that has an earlier one [long]", async () => {
     const shop = new Project(fixture.lab, "shop-earlier").write({
       "compose.yaml": `services: {web: {command: [sh, -c, "echo old $PASSWORD; sleep 1000"], ${QUICK}}}`,
     });
@@ -151,54 +149,50 @@ describe("values that the cluster keeps", function () {
     assert.match(await until("its line", async () => (await lines()) || false), /old <hidden>/);
   });
 
-  long(
-    "are asked for without echo, reach one-off tasks, outlast their stack, and are on no disk",
-    async () => {
-      const { lab } = fixture;
-      const tool = new Project(lab, "tool").write({
-        "compose.yaml": COMPOSE,
-        "values.env": "PASSWORD='from $file'",
-      });
-      const terminal = new Terminal(200, {});
-      try {
-        terminal.type(`${join(root, "bin/creel")} -H unix://${lab.socket("node1")} env set -p tool KEY`);
-        await terminal.shows(/Value of KEY for stack tool:/);
-        terminal.type("marker-typed");
-        assert.doesNotMatch(await terminal.shows(/Set KEY/), /marker/);
-      } finally {
-        terminal.close();
-      }
-      assert.match(await tool.fails("up"), /required variable PASSWORD is missing/);
-      assert.doesNotMatch(await tool.fails("env", "set", "PASSWORD=marker"), /marker/);
-      assert.match(await tool.fails("env", "set", "PASSWORD"), /the value of PASSWORD is empty/);
-      assert.match(await tool.fails("env", "rm", "PASSWORD"), /keeps no value of PASSWORD/);
-      await tool.ok("env", "set", "--from-file", "values.env");
-      const { stdout } = await tool.run([
-        "stack",
-        "run",
-        "-e",
-        "PASSWORD",
-        "web",
-        "sh",
-        "-c",
-        'echo "$URL $PASSWORD" $(cat /run/secrets/key)',
-      ]);
-      assert.equal(stdout, "db://from $file@db from $file marker-typed\n");
-      await tool.ok("down", "-v", "--force");
-      assert.equal(await tool.ok("env", "ls", "-q"), "KEY\nPASSWORD");
-      const filesWith = (text: string) =>
-        spawnSync("grep", ["-rlF", "-D", "skip", text, join(lab.dir, "node1")], { encoding: "utf8" }).stdout;
-      assert.notEqual(filesWith("set KEY"), "", "the search sees the node's files, such as the audit log");
-      assert.equal(filesWith("marker-typed"), "");
-    },
-  );
+  it("are asked for without echo, reach one-off tasks, outlast their stack, and are on no disk [long]", async () => {
+    const { lab } = fixture;
+    const tool = new Project(lab, "tool").write({
+      "compose.yaml": COMPOSE,
+      "values.env": "PASSWORD='from $file'",
+    });
+    const terminal = new Terminal(200, {});
+    try {
+      terminal.type(`${join(root, "bin/creel")} -H unix://${lab.socket("node1")} env set -p tool KEY`);
+      await terminal.shows(/Value of KEY for stack tool:/);
+      terminal.type("marker-typed");
+      assert.doesNotMatch(await terminal.shows(/Set KEY/), /marker/);
+    } finally {
+      terminal.close();
+    }
+    assert.match(await tool.fails("up"), /required variable PASSWORD is missing/);
+    assert.doesNotMatch(await tool.fails("env", "set", "PASSWORD=marker"), /marker/);
+    assert.match(await tool.fails("env", "set", "PASSWORD"), /the value of PASSWORD is empty/);
+    assert.match(await tool.fails("env", "rm", "PASSWORD"), /keeps no value of PASSWORD/);
+    await tool.ok("env", "set", "--from-file", "values.env");
+    const { stdout } = await tool.run([
+      "stack",
+      "run",
+      "-e",
+      "PASSWORD",
+      "web",
+      "sh",
+      "-c",
+      'echo "$URL $PASSWORD" $(cat /run/secrets/key)',
+    ]);
+    assert.equal(stdout, "db://from $file@db from $file marker-typed\n");
+    await tool.ok("down", "-v", "--force");
+    assert.equal(await tool.ok("env", "ls", "-q"), "KEY\nPASSWORD");
+    const filesWith = (text: string) =>
+      spawnSync("grep", ["-rlF", "-D", "skip", text, join(lab.dir, "node1")], { encoding: "utf8" }).stdout;
+    assert.notEqual(filesWith("set KEY"), "", "the search sees the node's files, such as the audit log");
+    assert.equal(filesWith("marker-typed"), "");
+  });
 });
 
-(process.env.CREEL_TEST_LONG ? describe : describe.skip)("values in a backup of the cluster", function () {
-  this.timeout(300_000);
+describe("values in a backup of the cluster", () => {
   const fixture = useLab({ nodes: 1 });
 
-  it("are deployed after a restore", async () => {
+  it("are deployed after a restore [long]", async () => {
     const { lab } = fixture;
     const [cli, backup] = [creel(lab), join(lab.dir, "creel.backup")];
     takeOffline(lab);

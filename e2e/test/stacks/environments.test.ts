@@ -11,8 +11,7 @@ import { addUser } from "../../src/users.ts";
 const QUICK = "stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}}";
 const version = (n: number) => ({ Dockerfile: `FROM busybox\nRUN echo ${n} > /version\nCMD sleep 1000\n` });
 
-describe("environments, as a deployer on two clusters", function () {
-  this.timeout(300_000);
+describe("environments, as a deployer on two clusters", () => {
   const [test, prod] = [useLab({ nodes: 1 }), useLab({ nodes: 1 })];
   const project = (name: string): Project => {
     const made = new Project(test.lab, name);
@@ -81,7 +80,7 @@ describe("environments, as a deployer on two clusters", function () {
     assert.equal(await creel(test.lab).ok("stack", "ls", "--format", "{{.Name}}"), "notes-staging");
   });
 
-  it("keeps two on one cluster from each other's volumes, secrets and networks", async () => {
+  it("keeps two on one cluster from each other's volumes, secrets and networks [long]", async () => {
     const environments = (more: string) => ({
       "creel.yaml": `environments:
   production: {stack: pair, files: compose.yaml}

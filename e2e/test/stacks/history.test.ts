@@ -1,16 +1,15 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
+import { useSharedCluster } from "../../src/shared-lab.ts";
 
 const QUICK = "stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}}";
 
-describe("a stack's history", function () {
-  this.timeout(300_000);
-  const fixture = useLab({ nodes: 1 });
+describe("a stack's history", () => {
+  const fixture = useSharedCluster();
   before(async () => {
     takeOffline(fixture.lab);
     await loadEverywhere(fixture.lab, [await busyboxImage()]);
@@ -19,7 +18,7 @@ describe("a stack's history", function () {
   const taskOf = (service: string) =>
     creel(fixture.lab).ok("service", "ps", "-q", "-f", "desired-state=running", service);
 
-  it("keeps away what was rolled back: through a forced update, a plan and a restart", async () => {
+  it("keeps away what was rolled back: through a forced update, a plan and a restart [long]", async () => {
     const shop = new Project(fixture.lab, "shop").write({
       "compose.yaml": `services:
   web: {build: ., ${QUICK}}

@@ -7,10 +7,10 @@ import { promisify } from "node:util";
 import { parse } from "yaml";
 import { root } from "../../../tools/src/root.ts";
 import { creel } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
+import { useSharedCluster } from "../../src/shared-lab.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { USERS_PORT } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
@@ -29,11 +29,9 @@ const FILES = {
   ".env": "WHO=laptop",
 };
 const HOSTILE = "--x\";$(exit 9)`false`'";
-const long = process.env.CREEL_TEST_LONG ? it : it.skip;
 
-describe("the workflows of creel init", function () {
-  this.timeout(400_000);
-  const fixture = useLab({ nodes: 1 });
+describe("the workflows of creel init", () => {
+  const fixture = useSharedCluster();
   const inLab = (path: string): string => join(fixture.lab.dir, path);
   before(async () => {
     takeOffline(fixture.lab);
@@ -135,9 +133,8 @@ describe("the workflows of creel init", function () {
   }
 
   it("deploy the main branch and a preview on GitHub", () => deployBy("github", github));
-  long("do so on GitLab, by way of staging", () =>
-    deployBy("gitlab", gitlab, "--staging-hostname", "staging.internal"),
-  );
+  it("do so on GitLab, by way of staging [long]", () =>
+    deployBy("gitlab", gitlab, "--staging-hostname", "staging.internal"));
 });
 
 function isListening(host: string): Promise<boolean> {

@@ -1,16 +1,15 @@
 import assert from "node:assert/strict";
-import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
+import { useSharedCluster } from "../../src/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const IDLE =
   "image: busybox, command: sleep 1000, stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}}";
 
-describe("daily work with a stack", function () {
-  this.timeout(600_000);
-  const fixture = useLab({ nodes: 1, managers: 1 });
+describe("daily work with a stack", () => {
+  const fixture = useSharedCluster();
   before(async () => {
     takeOffline(fixture.lab);
     await loadEverywhere(fixture.lab, [await busyboxImage()]);

@@ -37,8 +37,7 @@ volumes:
     "FROM busybox\nRUN touch /built\nCMD echo $WHO | busybox tee /data/index.html && exec busybox httpd -f -h /data\n",
 };
 
-describe("previews, as a deployer", function () {
-  this.timeout(400_000);
+describe("previews, as a deployer", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
 
   it("have their own address and data, keep their limits, and leave nothing", async () => {

@@ -14,13 +14,11 @@ import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
-const long = (title: string, test: () => Promise<void>) => process.env.CREEL_TEST_LONG && it(title, test);
 /** A service that runs until it is stopped, and whose update is not watched for long. */
 const IDLE =
   "image: busybox, command: sleep 1000, stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}}";
 
-describe("creel up", function () {
-  this.timeout(600_000);
+describe("creel up", () => {
   const fixture = useLab({ nodes: 3 });
   before(async () => {
     takeOffline(fixture.lab);
@@ -118,7 +116,7 @@ describe("creel up", function () {
     assert.match(await notes.fails("stack", "history"), /has no deployments/);
   });
 
-  it("gives the keys that docker stack ignores their meaning, and serves the daily work", async () => {
+  it("gives the keys that docker stack ignores their meaning, and serves the daily work [long]", async () => {
     const idle = "image: busybox, command: sleep 1000, stop_signal: SIGKILL";
     const serve = (text: string) =>
       `image: busybox, stop_signal: SIGKILL, command: [sh, -c, 'echo up; echo ${text} > /tmp/index.html; exec busybox httpd -f -h /tmp']`;
@@ -206,7 +204,7 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     await Promise.all([other.ok("down"), keys.ok("down", "-v", "--force")]);
   });
 
-  it("refuses bad input by file and line, and the old version serves on", async () => {
+  it("refuses bad input by file and line, and the old version serves on [long]", async () => {
     const file = (more = "", web = "") => ({ "compose.yaml": `services:\n  web: {${IDLE}${web}}\n${more}` });
     const bad = project("bad", file());
     await bad.ok("up", "-q");
@@ -257,7 +255,7 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     await bad.ok("down");
   });
 
-  it("builds with the secrets and the ssh agent of the client, which stay out of the image", async () => {
+  it("builds with the secrets and the ssh agent of the client, which stay out of the image [long]", async () => {
     const files = [...busyboxFiles(["sh", "wc", "cat", "ls", "sleep"]), ...withLibraries("/usr/bin/ssh-add")];
     await fixture.lab.rest("node1").post("/images/load", await buildImage({ tag: "ssh-add", files }));
     const built = project("built", {
@@ -291,7 +289,7 @@ RUN --mount=type=ssh,required ssh-add -l >> /seen`,
     await built.ok("down");
   });
 
-  it("shares a stack with docker, which does not know that a service is a job", async () => {
+  it("shares a stack with docker, which does not know that a service is a job [long]", async () => {
     const version = (n: number) => ({
       "compose.yaml": `services: {once: {image: busybox, command: echo version ${n}, restart: "no"}}`,
     });
@@ -306,7 +304,7 @@ RUN --mount=type=ssh,required ssh-add -l >> /seen`,
     await both.ok("down");
   });
 
-  long("keeps what tasks write beside sent files, and a secret that was rotated", async () => {
+  it("keeps what tasks write beside sent files, and a secret that was rotated [long]", async () => {
     const site = project("site", {
       "compose.yaml": `services: {web: {${IDLE}, user: app, secrets: [key], volumes: [./www:/www, ./bin:/opt:ro]}}\nsecrets: {key: {file: key}}`,
       "www/a": "a1",
@@ -338,7 +336,7 @@ RUN --mount=type=ssh,required ssh-add -l >> /seen`,
     await site.ok("down", "-v", "--force");
   });
 
-  long("goes on without its client, and two at once do not mix", async () => {
+  it("goes on without its client, and two at once do not mix [long]", async () => {
     const version = (n: number) => ({
       "compose.yaml": `services:
   first: {image: busybox, command: sleep 2, environment: [V=${n}]}
@@ -359,7 +357,7 @@ RUN --mount=type=ssh,required ssh-add -l >> /seen`,
     await b.ok("down", "-p", "pair");
   });
 
-  long("rolls back to an image whose node is gone", async () => {
+  it("rolls back to an image whose node is gone [long]", async () => {
     const version = (n: number) => ({
       Dockerfile: `FROM busybox\nRUN echo ${n} > /version\nCMD sleep 1000\n`,
     });

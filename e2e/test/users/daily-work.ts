@@ -23,7 +23,7 @@ export function dailyWork(world: World): void {
     },
   };
 
-  it(`serves the daily work over ${Object.keys(transports).join(", ")}`, async () => {
+  it(`serves the daily work over ${Object.keys(transports).join(", ")} [long]`, async () => {
     const days = await Promise.allSettled(
       Object.entries(transports).map(async ([name, connect]) =>
         workingDay(world, await connect(), `day-${name}`),

@@ -16,8 +16,7 @@ import { ask, IDLE, knock, QUICK, serve, useWorld, WAIT_MS } from "./world.ts";
 /** Its registry is a closed port of the lab's own nodes. */
 const REGISTRY = "127.0.0.1:1";
 
-describe("what belongs to a stack", function () {
-  this.timeout(600_000);
+describe("what belongs to a stack", () => {
   const world = useWorld();
   const { project, write, sh } = world;
   let ci: TestUser;
@@ -42,7 +41,7 @@ describe("what belongs to a stack", function () {
       WAIT_MS,
     );
 
-  it("lets tasks and build steps reach only the published ports of others", async () => {
+  it("lets tasks and build steps reach only the published ports of others [long]", async () => {
     const { admin, lab } = world;
     const on = (node: string) => ({ deploy: { placement: { constraints: [`node.hostname==${node}`] } } });
     const web = { ...QUICK, ...on("node1"), command: serve("blog", 80, 81), ports: ["8080:80"] };
@@ -99,7 +98,7 @@ describe("what belongs to a stack", function () {
     await ci.creel.ok("service", "rm", "shop_bare");
   });
 
-  it("keeps a deployer from volumes with a device, also from one that a node gets later", async () => {
+  it("keeps a deployer from volumes with a device, also from one that a node gets later [long]", async () => {
     const { admin, lab } = world;
     const file = write("node/marker", "of the node");
     const options = ["type=none", "o=bind", `device=${dirname(file)}`];
@@ -150,7 +149,7 @@ describe("what belongs to a stack", function () {
     await ci.creel.ok("service", "rm", "shop_agent", "shop_early", "shop_allowed", "shop_reader");
   });
 
-  it("lets a deployer declare a plugin's volume as an admin has, once it is granted", async () => {
+  it("lets a deployer declare a plugin's volume as an admin has, once it is granted [long]", async () => {
     const { admin, lab, dir } = world;
     const remote = dirname(write("remote/film", "a film"));
     const rclone = await new LegacyPlugin(lab, "node1", "rclone", [
@@ -195,7 +194,7 @@ describe("what belongs to a stack", function () {
     rclone.remove();
   });
 
-  it("tells the volumes of shop and shop_eu apart by their records, also after down", async () => {
+  it("tells the volumes of shop and shop_eu apart by their records, also after down [long]", async () => {
     const stack = (name: string, volume: string) =>
       project(name, {
         services: { db: { ...IDLE, volumes: [`${volume}:/data`] } },
@@ -218,7 +217,7 @@ describe("what belongs to a stack", function () {
     );
   });
 
-  it("keeps a stack's names from a deployer on a shared network", async () => {
+  it("keeps a stack's names from a deployer on a shared network [long]", async () => {
     const { admin } = world;
     await admin.ok("network", "create", "-d", "overlay", "--label", "creel.stacks=shop", "shared");
     const networks = { shared: { external: true } };
@@ -257,7 +256,7 @@ describe("what belongs to a stack", function () {
     ]);
   });
 
-  it("gives a name of an image to the stack that makes it first, or to whom it is granted", async () => {
+  it("gives a name of an image to the stack that makes it first, or to whom it is granted [long]", async () => {
     const { admin, lab } = world;
     const base = `${REGISTRY}/blog/nginx-base:1`;
     await loadEverywhere(lab, await Promise.all([busyboxImage("nginx:1"), busyboxImage(base)]));
@@ -310,7 +309,7 @@ describe("what belongs to a stack", function () {
     await nginx.creel.ok("service", "rm", "nginx_web", "nginx_squat");
   });
 
-  it("shows the output of tasks only to who may read their logs, and lets none control a terminal", async () => {
+  it("shows the output of tasks only to who may read their logs, and lets none control a terminal [long]", async () => {
     const { admin, lab } = world;
     const viewer = await addUser(lab, world.dir, "anna", "--role", "viewer");
     await admin.ok("network", "create", "-d", "overlay", "--opt", "token=OPTION", "vpn");
@@ -362,7 +361,7 @@ describe("what belongs to a stack", function () {
     assert.match(await admin.ok("audit", "--user", "anna"), /connect +refused: the user anna was removed/);
   });
 
-  it("lets no log control a terminal", async () => {
+  it("lets no log control a terminal [long]", async () => {
     const command = ["sh", "-c", "busybox printf 'first\\n\\033[2J\\033[1;1Hsecond\\n'; sleep 1000"];
     await ci.creel.ok("up", ...project("shop", { services: { web: { ...QUICK, command } } }));
     await until(
@@ -380,7 +379,7 @@ describe("what belongs to a stack", function () {
     await ci.creel.ok("down", "-p", "shop");
   });
 
-  it("needs no right for a service that stays unchanged", async () => {
+  it("needs no right for a service that stays unchanged [long]", async () => {
     const stack = (version: string, db: object = {}) =>
       project("shop", {
         services: {

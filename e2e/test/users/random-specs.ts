@@ -39,7 +39,7 @@ interface Wish {
 
 /** Adds the test to a suite. */
 export function randomSpecs(world: World): void {
-  it(`leaves no marker of another stack or of a node to generated specs (CREEL_TEST_SEED=${SEED})`, async () => {
+  it(`leaves no marker of another stack or of a node to generated specs (CREEL_TEST_SEED=${SEED}) [long]`, async () => {
     const random = randomFrom(SEED);
     const stacks = pick(random, PAIRS);
     const nodeFile = world.write("random/marker", OF_NODE);

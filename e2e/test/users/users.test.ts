@@ -19,8 +19,7 @@ const BASE = "127.0.0.1:1/base:1";
 const STACK = "com.docker.stack.namespace";
 const WAIT_MS = 120_000;
 
-describe("users and roles", function () {
-  this.timeout(300_000);
+describe("users and roles", () => {
   const fixture = useLab({ nodes: 3, managers: 2 });
   const dir = mkdtempSync(join(tmpdir(), "ce-users-"));
   let ci: TestUser;
@@ -186,7 +185,7 @@ secrets: {password: {file: ${write("shop/password", "of shop")}}}
     assert.doesNotMatch(await admin().ok("stack", "ls"), /shop/);
   });
 
-  it("lets a deployer run creel up with a build and files, go back, and run one-off tasks, but no more", async () => {
+  it("lets a deployer run creel up with a build and files, go back, and run one-off tasks, but no more [long]", async () => {
     const file = join(dir, "up/compose.yaml");
     const project = (version: string, more = "") => {
       write("up/Dockerfile", `FROM base\nRUN echo ${version} > /version\n`);
@@ -291,7 +290,7 @@ secrets: {key: {file: ./key}}
     await fails(ci.docker.fails("run", "base", "true"), /permission denied/);
   });
 
-  it("lets a deployer use what an admin shares, but only scale what an admin has given more rights", async () => {
+  it("lets a deployer use what an admin shares, but only scale what an admin has given more rights [long]", async () => {
     await admin().ok("network", "create", "-d", "overlay", "--label", "creel.stacks=blog,shop", "edge");
     await ci.docker.ok(
       "service",
@@ -330,7 +329,7 @@ secrets: {key: {file: ./key}}
     await ci.docker.ok("service", "rm", "shop_agent", "shop_edge");
   });
 
-  it("keeps a deployer's builds to their own names and cache, and off the node", async () => {
+  it("keeps a deployer's builds to their own names and cache, and off the node [long]", async () => {
     const cached = context(
       "cached",
       "FROM base\nRUN --mount=type=cache,target=/c cat /c/seen - </dev/null >/seen; hostname >/c/seen; ip link >/made\n",
@@ -375,7 +374,7 @@ secrets: {key: {file: ./key}}
     await ci.docker.ok("service", "rm", "shop_forged");
   });
 
-  it("ends a removed or expired user's connections on every manager, and says why", async () => {
+  it("ends a removed or expired user's connections on every manager, and says why [long]", async () => {
     const follow = async (user: TestUser, node: string) => {
       const sent = request({
         host: address(node),
@@ -417,7 +416,7 @@ secrets: {key: {file: ./key}}
     await admin().ok("user", "rm", "brief");
   });
 
-  it("serves users after a rotation of the nodes' CA and a restart", async () => {
+  it("serves users after a rotation of the nodes' CA and a restart [long]", async () => {
     await admin().ok("swarm", "ca", "--rotate", "--quiet");
     await fixture.lab.restart("node1");
     const isServed = async () => (await anna.call("GET", "/services").catch(() => undefined))?.status === 200;

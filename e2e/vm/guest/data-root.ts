@@ -105,5 +105,5 @@ const tmpfs: Group = {
   ],
 };
 
-/** Installations with the data root on an unsuitable file system. e2e/test/start.test.ts covers overlayfs. */
+/** Installations with the data root on an unsuitable file system. e2e/test/start.long.test.ts covers overlayfs. */
 export const dataRootChecks: Group[] = [nfs, tmpfs];

@@ -11,7 +11,7 @@ const DROP_IN = "/run/systemd/system/creel-check.service.d";
 
 // The checks install packages, load modules and fill the disk, so they run only in the machine that machine.ts boots.
 if (!readFileSync("/proc/cmdline", "utf8").includes("systemd.unit=creel-check.target"))
-  throw new Error("these checks are for a virtual machine: run e2e/test/vm.test.ts");
+  throw new Error("these checks are for a virtual machine: run e2e/test/vm.long.test.ts");
 
 async function reboot(group: Group): Promise<never> {
   writeFileSync(REBOOTED, group.name);

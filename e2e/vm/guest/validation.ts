@@ -9,7 +9,7 @@ const BUNDLES = "/var/tmp/validation";
 
 /**
  * The tests of the OCI validation suite whose results can differ on cgroup v2. The suite cannot read limits there.
- * The whole suite runs on v1 (e2e/test/oci/validation.test.ts).
+ * The whole suite runs on v1 (e2e/test/oci/validation.long.test.ts).
  */
 export const TESTS = [
   "create",

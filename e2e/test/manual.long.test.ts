@@ -1,0 +1,169 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { buildImage } from "../../tools/src/image.ts";
+import { native, root } from "../../tools/src/root.ts";
+import { program } from "../src/cli.ts";
+import { createCluster, leaveCluster } from "../src/cluster-setup.ts";
+import { useLab } from "../src/fixture.ts";
+import { busyboxImage } from "../src/images.ts";
+import { type Block, commandsOf } from "../src/manual.ts";
+import { TestRegistry } from "../src/registry.ts";
+import { writeSystemctl } from "../src/systemctl.ts";
+import { until } from "../src/wait.ts";
+
+/** Pages whose commands start on nodes that are not in a cluster. */
+const STANDALONE_PAGES = ["images.md", "build.md", "cluster.md"];
+/** Pages whose commands run in the cluster that cluster.md describes. */
+const CLUSTER_PAGES = [
+  "services.md",
+  "networks.md",
+  "stacks.md",
+  "secrets.md",
+  "containers.md",
+  "volumes.md",
+  "why.md",
+  "monitoring.md",
+  "plan.md",
+  "cli.md",
+  "api.md",
+  "debugging.md",
+  "managers.md",
+  "remote-access.md",
+  "upgrade.md",
+];
+
+describe("the manual", () => {
+  const dir = mkdtempSync(join(tmpdir(), "ce-m-"));
+  const configFile = join(dir, "daemon.json");
+  before(() => writeFileSync(configFile, "{}"));
+  const fixture = useLab({ nodes: 3, join: false, flags: ["--config-file", configFile] });
+  after(() => rmSync(dir, { recursive: true, force: true }));
+
+  /** A mirror of Docker Hub with the images that the pages name; they are made here. */
+  before(async () => {
+    const { lab } = fixture;
+    const registry = await TestRegistry.start(lab);
+    const images = {
+      "library/busybox": await busyboxImage(),
+      "traefik/whoami": await buildImage({
+        tag: "whoami:latest",
+        files: [{ path: "whoami", content: readFileSync(native("whoami")), mode: 0o755 }],
+        entrypoint: ["/whoami"],
+        env: ["PORT=80"],
+        exposedPorts: ["80/tcp"],
+      }),
+    };
+    for (const [name, archive] of Object.entries(images)) {
+      const file = join(dir, `${name.replace("/", "-")}.tar`);
+      writeFileSync(file, archive);
+      registry.put(`docker-archive:${file}`, `${name}:latest`);
+    }
+    writeFileSync(configFile, JSON.stringify({ "registry-mirrors": [`http://${registry.address}`] }));
+    for (const { name } of lab.nodes) {
+      const signal = lab.exec(name, ["sh", "-c", `kill -HUP $(cat ${join(lab.dir, name, "creeld.pid")})`]);
+      assert.equal(signal.code, 0, signal.stderr);
+    }
+  });
+
+  /** The block's commands with the lab's addresses, paths and tokens. */
+  function here({ node, commands }: Block): string {
+    const { lab } = fixture;
+    const token = lab.exec("node1", [
+      "docker",
+      "-H",
+      `unix://${lab.socket("node1")}`,
+      "swarm",
+      "join-token",
+      "-q",
+      "manager",
+    ]);
+    return commands
+      .replace(/192\.168\.1\.1([123])/g, (_, number: string) => lab.node(`node${number}`).address)
+      .replace("/run/creel/creel.sock", lab.socket(node))
+      .replace("/run/creel/engine.pid", join(lab.execRoot(node), "engine.pid"))
+      .replaceAll("/var/lib/creel", join(lab.dir, node, "data"))
+      .replace("SWMTKN-1-...", token.stdout.trim());
+  }
+
+  /** Runs a block on a node. `home` holds the working directory and the client's configuration of each node. */
+  function type(block: Block, node = block.node, home = dir): string {
+    const folder = join(home, node);
+    mkdirSync(folder, { recursive: true });
+    writeSystemctl(fixture.lab, node, configFile, folder);
+    const env = [
+      `DOCKER_CONFIG=${folder}/.docker`,
+      `PATH=${folder}:${root}/bin:${process.env.PATH}`,
+      "DOCKER_CLI_HINTS=false",
+    ];
+    const script = `cd ${folder} && ${"set -eo pipefail\n"}${here({ ...block, node })}`;
+    const { code, stdout, stderr } = fixture.lab.exec(node, ["env", ...env, "bash", "-c", script]);
+    assert.equal(code, 0, `docs/${block.page}:${block.line}: exit ${code}\n${stdout}${stderr}`);
+    return stdout;
+  }
+
+  function typePage(page: string, node?: string, home?: string): void {
+    const blocks = commandsOf(page);
+    assert.notEqual(blocks.length, 0);
+    for (const block of blocks) type(block, node, home);
+  }
+
+  async function newCluster(): Promise<void> {
+    await leaveCluster(fixture.lab);
+    await createCluster(fixture.lab, { node2: "manager", node3: "manager" });
+  }
+
+  // All pages assume the context that install.md creates.
+  before(() => {
+    for (const { name } of fixture.lab.nodes) {
+      const env = { ...process.env, DOCKER_CONFIG: join(dir, name, ".docker") };
+      const host = `host=unix://${fixture.lab.socket(name)}`;
+      for (const args of [
+        ["create", "creel", "--docker", host],
+        ["use", "creel"],
+      ]) {
+        const { code, stderr } = program("docker", ["context", ...args], { env });
+        assert.equal(code, 0, stderr);
+      }
+    }
+  });
+
+  describe("on new nodes", () => {
+    beforeEach(() => leaveCluster(fixture.lab));
+
+    it("install.md: all commands succeed", () => {
+      for (const { name } of fixture.lab.nodes) typePage("install.md", name, join(dir, "install"));
+    });
+
+    for (const page of STANDALONE_PAGES) it(`${page}: all commands succeed`, () => typePage(page));
+  });
+
+  describe("in a cluster", () => {
+    before(newCluster);
+    // managers.md starts a rotation and does not wait for it.
+    afterEach(() =>
+      until("no rotation of the root CA", async () => {
+        const swarm = await fixture.lab.rest("node1").get<{ RootRotationInProgress: boolean }>("/swarm");
+        return !swarm.RootRotationInProgress;
+      }),
+    );
+
+    for (const page of CLUSTER_PAGES) it(`${page}: all commands succeed`, () => typePage(page));
+  });
+
+  it("backup.md: restores the services after the loss of all managers", async () => {
+    await newCluster();
+    const run = (commands: string, node = "node1") => type({ page: "backup.md", line: 0, node, commands });
+    const [backup, restore, ...more] = commandsOf("backup.md");
+    assert.deepEqual(more, []);
+    run("docker service create -d --name kept --replicas 2 traefik/whoami");
+    const services = run("docker service ls -q | sort");
+    type(backup!);
+    assert.equal(run("docker service ls -q | sort"), services);
+    for (const { name } of [...fixture.lab.nodes].reverse()) run("docker swarm leave --force", name);
+    type(restore!);
+    assert.equal(run("docker service ls -q | sort"), services);
+    run("docker service update -d --force kept");
+  });
+});

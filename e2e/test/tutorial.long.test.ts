@@ -1,0 +1,110 @@
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Lab } from "../../tools/src/lab/lab.ts";
+import { packDebian } from "../../tools/src/package/debian.ts";
+import { writeTree } from "../../tools/src/package/tree.ts";
+import { root } from "../../tools/src/root.ts";
+import { makeBare } from "../src/bare-hosts.ts";
+import { setResolvConf, startDnsServer } from "../src/dns.ts";
+import { useLab } from "../src/fixture.ts";
+import { takeOffline } from "../src/offline.ts";
+import { startPebble } from "../src/sites/pebble.ts";
+import { SshHosts } from "../src/ssh-hosts.ts";
+import { Reader, stepsOf, tutorialImages } from "../src/tutorial.ts";
+import { Webhooks } from "../src/webhooks.ts";
+
+/** A command that loads the tutorial's images, in place of Docker Hub. */
+async function loading(dir: string): Promise<string> {
+  const commands = (await tutorialImages()).map((archive, i) => {
+    writeFileSync(join(dir, `${i}.tar`), archive);
+    return `creel --context demo load < ${join(dir, `${i}.tar`)}`;
+  });
+  return commands.join("; ");
+}
+
+describe("the tutorial", () => {
+  let dir: string;
+  let home: string;
+  const readers: Reader[] = [];
+
+  function newReader(path?: string): Reader {
+    const reader = new Reader(home, path);
+    readers.push(reader);
+    reader.replacements.set("/var/tmp/demo-backups", join(dir, "backups"));
+    return reader;
+  }
+
+  beforeEach(() => {
+    dir = mkdtempSync(join(tmpdir(), "ce-t-"));
+    home = join(dir, "home");
+    mkdirSync(home);
+  });
+  afterEach(async () => {
+    readers.pop()?.close();
+    if (existsSync(join(dir, "lab/lab.json"))) await Lab.open(join(dir, "lab")).down();
+    rmSync(dir, { recursive: true, force: true });
+  });
+
+  function assertCleanedUp(): void {
+    const visible = readdirSync(home).filter((name) => !name.startsWith("."));
+    assert.deepEqual(visible, ["votes"]);
+    assert.ok(!existsSync(join(dir, "backups")));
+  }
+
+  it("works in a lab, and prints what the page shows", async () => {
+    const reader = newReader();
+    reader.replacements
+      .set("cluster up demo", `cluster up demo --dir ${join(dir, "lab")}`)
+      // CI may reach another manager than the one that has loaded the images
+      .set("user add", "user add --address $(creel node inspect --format '{{.Status.Addr}}' node2)")
+      .set("docker pull python:3-slim && docker pull redis:7", "")
+      .set("docker save python:3-slim redis:7 | creel --context demo load", await loading(dir));
+    for (const [i, step] of stepsOf("lab").entries()) {
+      await reader.follow(step);
+      if (i === 0) takeOffline(Lab.open(join(dir, "lab")));
+    }
+    assertCleanedUp();
+    assert.ok(!existsSync(join(dir, "lab")));
+  });
+
+  describe("on a server", () => {
+    // node1 is the server, without Creel; node2 has the DNS and the authority for certificates
+    const fixture = useLab({ nodes: 2, join: false, installation: root });
+    let webhooks: Webhooks;
+    before(async () => (webhooks = await Webhooks.start(fixture.lab)));
+    after(() => webhooks.stop());
+
+    it("works with a package, an authority and a webhook", async () => {
+      const { lab } = fixture;
+      const [server, outside] = [lab.node("node1").address, lab.node("node2").address];
+      takeOffline(lab);
+      const hosts = new SshHosts(lab);
+      hosts.configure(`Host votes.example.org\n  HostName ${server}`);
+      makeBare(lab, hosts);
+      startDnsServer(lab, "node2", outside, server);
+      setResolvConf(lab, "node1", `nameserver ${outside}\n`);
+      const pebble = await startPebble(lab);
+      writeFileSync(join(dir, "root.pem"), pebble.root);
+      writeFileSync(join(home, ".curlrc"), `cacert = ${dir}/root.pem\nconnect-to = "::${server}:"\n`);
+      writeTree(join(dir, "tree"));
+      const deb = packDebian(join(dir, "tree"), dir, 0);
+
+      const reader = newReader(hosts.env.PATH);
+      reader.replacements
+        .set("votes.example.com", "votes.example.org")
+        .set("cluster create demo", `cluster create --package ${deb} demo`)
+        .set("--acme-email", `${pebble.options.join(" ")} --acme-email`)
+        .set("https://hooks.slack.com/services/T000/B000/XXXX", webhooks.url("/chat"));
+      for (const [i, step] of stepsOf("server").entries()) {
+        if (step.commands.includes("backup init")) await webhooks.receives("/chat", /votes.*"firing"/);
+        if (step.commands.includes("creel down")) await webhooks.receives("/chat", /votes.*"resolved"/);
+        await reader.follow(step);
+        if (i === 0) assert.equal((await reader.type(await loading(dir))).code, 0);
+      }
+      assertCleanedUp();
+      assert.equal(hosts.sh("node1", "ls -d /usr/lib/creel 2>/dev/null || true"), "");
+    });
+  });
+});

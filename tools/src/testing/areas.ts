@@ -1,0 +1,127 @@
+// The areas of the end-to-end tests, roughly the slowest first.
+import { type PackageName, REGISTRY } from "./packages.ts";
+
+/** Test files on one subject. */
+export interface Area {
+  /** Folders and files of e2e/test, without extensions. A file belongs to the area that names it most exactly. */
+  paths: string[];
+  /** Packages beyond {@link LAB_NEEDS}. */
+  needs?: PackageName[];
+  /** Further ones for the long tests. */
+  longNeeds?: PackageName[];
+}
+
+/** What every end-to-end test may use. */
+export const LAB_NEEDS: PackageName[] = [
+  "docker",
+  "busybox",
+  "ip",
+  "nft",
+  "pgrep",
+  "curl",
+  "openssl",
+  "tzdata",
+];
+
+const SSH: PackageName[] = ["ssh", "sshd"];
+const DATABASE: PackageName[] = ["postgres", "nginx"];
+const BACKUPS: PackageName[] = ["restic", "rsync"];
+const DOCKERD: PackageName[] = ["containerd", "runc", "iptables"];
+const PLUGINS: PackageName[] = ["go", "rclone", "fusermount3"];
+const DJANGO: PackageName[] = ["postgres", "redis-cli", "pip3"];
+
+/** By name. */
+export const AREAS: Record<string, Area> = {
+  acceptance: {
+    paths: ["acceptance"],
+    needs: [...DJANGO, ...SSH, ...BACKUPS, "chromium"],
+    longNeeds: ["nginx", "mariadb-backup", "sqlite3"],
+  },
+  containers: {
+    paths: ["containers", "engine", "security"],
+    needs: ["tmux", "rsyslogd", "journalctl", "dnsmasq", "conntrack", "getfattr"],
+    longNeeds: [...DOCKERD, "btrfs", "zstd", "pip3"],
+  },
+  routes: {
+    paths: ["routes"],
+    needs: ["dnsmasq", "nginx", "haproxy", "htpasswd", "go", "lego", "zstd"],
+    longNeeds: ["chromium"],
+  },
+  stacks: {
+    paths: ["stacks"],
+    needs: [...DATABASE, "dnsmasq", "rsync"],
+    longNeeds: [...DJANGO, ...REGISTRY, ...BACKUPS, "ssh", "tmux", "chromium"],
+  },
+  data: {
+    paths: ["data"],
+    needs: [...BACKUPS, "getfattr"],
+    longNeeds: [...DATABASE, ...SSH, "rclone", "btrfs", "pip3", "go"],
+  },
+  databases: {
+    paths: ["data/continuous", "data/continuous-faults", "data/other-databases", "data/patroni"],
+    needs: ["postgres", ...BACKUPS],
+    longNeeds: [...SSH, "rclone", "redis-cli", "mariadb-backup", "sqlite3", "pip3", "go"],
+  },
+  services: {
+    paths: ["services", "service"],
+    needs: ["dnsmasq"],
+    longNeeds: ["chromium", "conntrack", "rsync"],
+  },
+  images: {
+    paths: ["images", "build"],
+    needs: [...REGISTRY, "ssh", "tmux", "xz", "bzip2"],
+    longNeeds: ["mmdebstrap", "buildah", "umoci", "zstd", "pip3"],
+  },
+  plugins: { paths: ["plugins"], needs: [...PLUGINS, ...REGISTRY], longNeeds: DOCKERD },
+  observe: {
+    paths: ["observe", "bus", "metrics-and-logs"],
+    needs: ["chromium", "tmux", "nats", "runc"],
+    longNeeds: [...SSH, ...BACKUPS, "dnsmasq", "go", "faketime"],
+  },
+  users: {
+    paths: ["users"],
+    needs: ["ssh"],
+    longNeeds: [...PLUGINS, ...REGISTRY, ...BACKUPS, "sshd", "nginx", "tmux"],
+  },
+  cluster: { paths: ["cluster", "swarm", "start", "upgrade"], needs: ["zstd"], longNeeds: ["faketime"] },
+  faults: {
+    paths: ["faults", "isolation"],
+    needs: ["rsync"],
+    longNeeds: [...DATABASE, ...BACKUPS, "conntrack"],
+  },
+  network: {
+    paths: ["addresses", "clouds", "firewall", "ipv6", "overlay"],
+    needs: ["iptables"],
+    longNeeds: [...DOCKERD, "ufw", "dbus-daemon", "python-firewall", "python-nftables"],
+  },
+  install: {
+    paths: ["cloud-machine", "machines", "package", "purge"],
+    needs: [...SSH, ...BACKUPS, "sudo", "xz"],
+    longNeeds: ["tmux", "redis-cli", "dnsmasq", "zstd"],
+  },
+  clients: {
+    paths: ["bad-input", "cli", "clients", "docker-options", "newest-docker", "ssh", "tls", "wrong-values"],
+    needs: [...SSH, ...BACKUPS, "sudo", "tmux"],
+    longNeeds: [...DOCKERD, ...REGISTRY, "zstd", "pip3", "go", "mvn", "javac"],
+  },
+  manual: {
+    paths: ["demonstration", "lab", "manual", "tutorial", "wait"],
+    longNeeds: [...SSH, ...DJANGO, ...REGISTRY, ...BACKUPS, "nginx", "sudo", "dnsmasq", "go"],
+  },
+  oci: { paths: ["oci"], needs: ["runc", "tmux"], longNeeds: [...DOCKERD, "podman", "go"] },
+  "build-suites": {
+    paths: ["build/suites"],
+    longNeeds: [...DOCKERD, ...REGISTRY, "podman", "buildah", "go"],
+  },
+  "fifty-nodes": { paths: ["cluster/fifty-nodes"] },
+  vm: { paths: ["vm"], longNeeds: [...DATABASE, "mmdebstrap", "qemu-system-x86_64", "apparmor", "go", "xz"] },
+};
+
+/** The area of a file, by its path in e2e/test. Throws if there is none, so that no file is left out unnoticed. */
+export function areaOf(file: string): string {
+  for (const parts = file.replace(/\..*/, "").split("/"); parts.length > 0; parts.pop()) {
+    const found = Object.keys(AREAS).find((name) => AREAS[name].paths.includes(parts.join("/")));
+    if (found) return found;
+  }
+  throw new Error(`e2e/test/${file} is in no area: add it to tools/src/testing/areas.ts`);
+}

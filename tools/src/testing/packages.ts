@@ -1,0 +1,86 @@
+// The Debian packages that tests use beside the product. A stage names those that it needs.
+
+/** Only unpacked, so that no service is installed. Tests find them on the PATH, or by `unpacked` of ../servers.ts. */
+export const SERVERS = {
+  // Also has the docker client.
+  docker: ["docker.io"],
+  containerd: ["containerd", "tini"],
+  registry: ["docker-registry"],
+  sshd: ["openssh-server"],
+  nginx: ["nginx"],
+  haproxy: ["haproxy"],
+  rsyslogd: ["rsyslog", "rsyslog-openssl"],
+  nats: ["nats-server"],
+  ufw: ["ufw"],
+  // VERSION is the one of the machine's release.
+  postgres: ["postgresql-VERSION", "postgresql-client-VERSION"],
+};
+
+/** Installed unless the machine has the program of that name, or its file in {@link TOOL_FILES}. */
+export const TOOLS = {
+  ssh: ["openssh-client"],
+  ip: ["iproute2"],
+  iptables: ["iptables"],
+  pgrep: ["procps"],
+  tzdata: ["tzdata"],
+  busybox: ["busybox-static"],
+  chromium: ["chromium"],
+  tmux: ["tmux"],
+  btrfs: ["btrfs-progs"],
+  getfattr: ["attr"],
+  nft: ["nftables"],
+  conntrack: ["conntrack"],
+  "redis-cli": ["redis-tools"],
+  sudo: ["sudo"],
+  zsh: ["zsh"],
+  fish: ["fish"],
+  runc: ["runc"],
+  curl: ["curl"],
+  dnsmasq: ["dnsmasq-base"],
+  podman: ["podman"],
+  pip3: ["python3-pip"],
+  go: ["golang-go"],
+  rclone: ["rclone"],
+  fusermount3: ["fuse3"],
+  htpasswd: ["apache2-utils"],
+  skopeo: ["skopeo"],
+  buildah: ["buildah"],
+  openssl: ["openssl"],
+  "dbus-daemon": ["dbus-daemon"],
+  // Only firewalld's libraries: its own package would start a firewall on this machine.
+  "python-firewall": ["python3-firewall"],
+  "python-nftables": ["python3-nftables"],
+  faketime: ["faketime"],
+  xz: ["xz-utils"],
+  bzip2: ["bzip2"],
+  zstd: ["zstd"],
+  apparmor: ["apparmor"],
+  umoci: ["umoci"],
+  journalctl: ["systemd"],
+  // Without the packages that would start a server on this machine.
+  "mariadb-backup": ["mariadb-server-core", "mariadb-backup"],
+  sqlite3: ["sqlite3"],
+  restic: ["restic"],
+  rsync: ["rsync"],
+  lego: ["lego"],
+  mmdebstrap: ["mmdebstrap"],
+  mvn: ["maven"],
+  javac: ["default-jdk-headless"],
+  "qemu-system-x86_64": ["qemu-system-x86"],
+  "qemu-system-aarch64": ["qemu-system-arm"],
+  "aarch64-linux-gnu-gcc": ["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross"],
+};
+
+/** For the tools that are not a program on the PATH. */
+export const TOOL_FILES: Record<string, string> = {
+  tzdata: "/usr/share/zoneinfo/UTC",
+  "python-firewall": "/usr/lib/python3/dist-packages/firewall",
+  "python-nftables": "/usr/lib/python3/dist-packages/nftables",
+  apparmor: "/sbin/apparmor_parser",
+};
+
+/** actionlint comes from conda-forge, and Rust's library for arm64 from rustup. */
+export type PackageName = keyof typeof SERVERS | keyof typeof TOOLS | "actionlint" | "rust-arm64";
+
+/** What e2e/src/registry.ts and Rust's tests need for a registry. */
+export const REGISTRY: PackageName[] = ["registry", "htpasswd", "skopeo"];

@@ -1,0 +1,45 @@
+import type { PackageName } from "./packages.ts";
+
+/** `npm run test:unit`, `npm test` and `npm run test:long`. Each includes the one before. */
+export type Tier = "unit" | "quick" | "long";
+
+/** One process of a test run. */
+export interface Stage {
+  name: string;
+  area: string;
+  command: string[];
+  cwd?: string;
+  /** The test files, which are appended to the command. */
+  files?: string[];
+  needs?: PackageName[];
+  /** Stages of one queue run in their order, one at a time. */
+  queue?: string;
+  /** Runs at the end, with no other stage beside it. */
+  alone?: boolean;
+}
+
+/** The tier that the arguments of tools/test.ts ask for. */
+export function tierOf(args: string[]): Tier {
+  if (args.includes("--unit")) return "unit";
+  return args.includes("--long") ? "long" : "quick";
+}
+
+/** The stages that the words select; all without words. A word is an area, or else part of a stage's name or of a test file's path. */
+export function selectStages(stages: Stage[], words: string[]): Stage[] {
+  if (words.length === 0) return stages;
+  const areas = new Set(stages.map(({ area }) => area));
+  const select = (some: string[]): Stage[] => {
+    const matches = (text: string): boolean => some.some((word) => !areas.has(word) && text.includes(word));
+    return stages.flatMap((stage) => {
+      if (some.includes(stage.area) || matches(stage.name)) return [stage];
+      const files = stage.files?.filter(matches) ?? [];
+      return files.length > 0 ? [{ ...stage, files }] : [];
+    });
+  };
+  const unknown = words.find((word) => select([word]).length === 0);
+  if (unknown !== undefined)
+    throw new Error(
+      `no area, stage or file of this tier matches "${unknown}". Areas: ${[...areas].join(", ")}`,
+    );
+  return select(words);
+}

@@ -1,0 +1,134 @@
+// All stages of each tier, in the order in which they start.
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../root.ts";
+import { AREAS, areaOf, LAB_NEEDS } from "./areas.ts";
+import type { PackageName } from "./packages.ts";
+import { rustStages } from "./rust-stages.ts";
+import { type Stage, selectStages, type Tier, tierOf } from "./stage.ts";
+
+const node = (script: string, ...args: string[]): string[] => [process.execPath, join(root, script), ...args];
+/** `--exit`: what a failed test leaves running would keep the process alive. */
+const MOCHA = node(
+  "node_modules/mocha/bin/mocha.js",
+  "--exit",
+  "--reporter",
+  join(root, "tools/src/reporter.cjs"),
+);
+/** These count failed requests under load, and need both cores for it. */
+const ALONE = ["stacks/releases.long.test.ts", "cluster/fifty-nodes.long.test.ts"];
+
+function testFiles(tier: Tier, folder: string, pattern: string): string[] {
+  return globSync(pattern, { cwd: join(root, folder) })
+    .map((file) => file.replaceAll("\\", "/"))
+    .filter((file) => tier === "long" || !file.endsWith(".long.test.ts"))
+    .sort();
+}
+
+function checks(): Stage[] {
+  const commands = {
+    types: node("node_modules/typescript/bin/tsc", "-p", "."),
+    "types (dashboard)": node("node_modules/typescript/bin/tsc", "-p", "dashboard"),
+    "format and lint": node("node_modules/@biomejs/biome/bin/biome", "ci", "--error-on-warnings", "."),
+    tidy: node("tools/src/tidy/main.ts"),
+  };
+  return Object.entries(commands).map(([name, command]) => ({ name, area: "checks", command }));
+}
+
+/** One stage for each workspace, the largest first. System tests need more than Node. */
+function workspaceTests(tier: Tier, area: "unit" | "system", needs: PackageName[]): Stage[] {
+  const all = testFiles(tier, ".", "*/test/**/*.test.ts").filter(
+    (file) => !file.startsWith("e2e/") && file.includes(".system.") === (area === "system"),
+  );
+  return [...Map.groupBy(all, (file) => file.split("/")[0])]
+    .sort(([, a], [, b]) => b.length - a.length)
+    .map(([workspace, files]) => ({
+      name: `${area} tests: ${workspace}`,
+      area,
+      command: MOCHA,
+      files,
+      needs,
+    }));
+}
+
+/** One stage for each file; the files of an area that use the shared lab have one together. */
+function endToEndTests(tier: Tier): Stage[] {
+  const byArea = Map.groupBy(testFiles(tier, "e2e/test", "**/*.test.ts"), areaOf);
+  const isShared = (file: string): boolean =>
+    readFileSync(join(root, "e2e/test", file), "utf8").includes("/src/shared-lab.ts");
+  return Object.entries(AREAS).flatMap(([area, { needs = [], longNeeds = [] }]) => {
+    const groups = Map.groupBy(byArea.get(area) ?? [], (file) =>
+      isShared(file) ? `${area}, shared lab` : file.replace(".test.ts", ""),
+    );
+    return [...groups].map(([name, files]) => ({
+      name: `e2e: ${name}`,
+      area,
+      command: MOCHA,
+      files: files.map((file) => `e2e/test/${file}`),
+      needs: [...LAB_NEEDS, ...needs, ...(tier === "long" ? longNeeds : [])],
+      alone: ALONE.includes(files[0]),
+    }));
+  });
+}
+
+function simulations(tier: Tier): Stage[] {
+  const [commands, releases] = tier === "long" ? ["200", "100"] : ["6", "3"];
+  return [
+    { name: "simulation", area: "sim", command: node("sim/src/main.ts", "--seeds", commands) },
+    {
+      name: "simulation of releases",
+      area: "sim",
+      command: node("sim/src/main.ts", "--releases", "--seeds", releases),
+    },
+  ];
+}
+
+const ARM64: Stage = {
+  name: "e2e: the package for arm64",
+  area: "arm64",
+  command: MOCHA,
+  files: ["e2e/release/arm64.test.ts"],
+  needs: [...LAB_NEEDS, "mmdebstrap", "xz", "qemu-system-aarch64", "aarch64-linux-gnu-gcc", "rust-arm64"],
+};
+
+/** All stages of a tier. */
+export function stagesOf(tier: Tier): Stage[] {
+  const isLong = tier === "long";
+  const linters: PackageName[] = isLong ? ["actionlint"] : [];
+  const unit = workspaceTests(tier, "unit", linters);
+  if (tier === "unit") return [...unit, ...checks()];
+  // Work that only computes comes last: it keeps the cores busy while the last labs wait.
+  return [
+    ...rustStages(isLong),
+    ...checks(),
+    { name: "generated docs are fresh", area: "checks", command: node("tools/generate.ts", "--check") },
+    { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
+    { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"] },
+    ...(isLong ? [ARM64] : []),
+    ...endToEndTests(tier),
+    ...workspaceTests(tier, "system", [
+      "docker",
+      "nats",
+      "openssl",
+      "rsync",
+      "restic",
+      "curl",
+      "zsh",
+      "fish",
+      ...linters,
+    ]),
+    ...simulations(tier),
+    ...unit,
+  ];
+}
+
+/** The stages that the arguments of tools/test.ts select. Exits if they are wrong. */
+export function stagesFor(args: string[]): Stage[] {
+  const words = args.filter((arg) => !["--unit", "--long", "--list", "--reverse"].includes(arg));
+  try {
+    return selectStages(stagesOf(tierOf(args)), words);
+  } catch (error) {
+    console.error((error as Error).message);
+    process.exit(2);
+  }
+}

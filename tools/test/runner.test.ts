@@ -1,0 +1,90 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
+import { root } from "../src/root.ts";
+import { areaOf } from "../src/testing/areas.ts";
+import { runStage, schedule } from "../src/testing/run.ts";
+import { type Stage, selectStages } from "../src/testing/stage.ts";
+import { stagesOf } from "../src/testing/stages.ts";
+
+const filesOf = (stages: Stage[]) => stages.flatMap(({ files = [] }) => files).sort();
+const needsOf = (stages: Stage[]) => stages.flatMap(({ needs = [] }) => needs);
+const stage = (name: string, more: Partial<Stage> = {}): Stage => ({ name, area: "a", command: [], ...more });
+
+describe("the test runner", () => {
+  it("runs every test file once in the long tier, and all but the long ones in the quick tier", () => {
+    const all = globSync("*/test/**/*.test.ts", { cwd: root })
+      .map((file) => file.replaceAll("\\", "/"))
+      .sort();
+    assert.deepEqual(filesOf(stagesOf("long")), [...all, "e2e/release/arm64.test.ts"].sort());
+    assert.deepEqual(
+      filesOf(stagesOf("quick")),
+      all.filter((file) => !file.includes(".long.")),
+    );
+    assert.equal(areaOf("build/suites/buildah.long.test.ts"), "build-suites");
+    assert.throws(() => areaOf("new.test.ts"), /is in no area/);
+  });
+
+  it("needs only Node for the unit tier, and for a selection only its packages", () => {
+    assert.deepEqual(needsOf(stagesOf("unit")), []);
+    assert.ok(stagesOf("unit").every(({ command }) => command[0] === process.execPath));
+    assert.deepEqual(needsOf(selectStages(stagesOf("quick"), ["tidy"])), []);
+    assert.ok(!needsOf(stagesOf("quick")).includes("qemu-system-x86_64"));
+  });
+
+  it("selects by area, name or file, and refuses a word that selects nothing", () => {
+    const stages = [
+      stage("one", { area: "data", files: ["x"] }),
+      stage("two", { files: ["stacks/data", "y"] }),
+    ];
+    assert.deepEqual(filesOf(selectStages(stages, ["data"])), ["x"]);
+    assert.deepEqual(filesOf(selectStages(stages, ["one", "stacks/data"])), ["stacks/data", "x"]);
+    assert.throws(() => selectStages(stages, ["data", "dta"]), /matches "dta". Areas: data, a/);
+  });
+
+  it("keeps to its width, to queues, and to stages that run alone", async () => {
+    const running = new Set<string>();
+    const seen: string[] = [];
+    const stages = [
+      stage("z", { alone: true }),
+      stage("a", { queue: "q" }),
+      stage("b", { queue: "q" }),
+      stage("c"),
+      stage("d"),
+    ];
+    await schedule(stages, 2, async ({ name }) => {
+      seen.push([...running.add(name)].join(""));
+      await setImmediate();
+      running.delete(name);
+    });
+    assert.deepEqual(seen, ["a", "ac", "cb", "bd", "z"]);
+  });
+
+  it("counts a crash after passed tests as a failure", async () => {
+    const command = [process.execPath, "-e", "console.log('3 passing'); process.exitCode = 1"];
+    assert.partialDeepStrictEqual(await runStage(stage("crash", { command })), { passed: 3, failed: 1 });
+  });
+
+  it("leaves tagged tests, and the hooks that only they need, to the long tier", () => {
+    const dir = mkdtempSync(join(tmpdir(), "creel-runner-"));
+    const file = join(dir, "tags.cjs");
+    const run = (CREEL_TEST_LONG: string) =>
+      spawnSync(process.execPath, ["node_modules/mocha/bin/mocha.js", file], {
+        cwd: root,
+        env: { ...process.env, CREEL_TEST_LONG },
+        encoding: "utf8",
+      }).stdout.match(/HOOK|\d passing/g);
+    try {
+      writeFileSync(
+        file,
+        `it("a", () => {}); describe("b", () => { before(() => console.log("HOOK")); it("c [long]", () => {}); });`,
+      );
+      assert.deepEqual([run(""), run("1")], [["1 passing"], ["HOOK", "2 passing"]]);
+    } finally {
+      rmSync(dir, { recursive: true });
+    }
+  });
+});
