@@ -18,7 +18,7 @@ import { root } from "../../tools/src/root.ts";
 import { cliOf, program, type Result } from "../src/cli.ts";
 import { ReleaseServer } from "../src/release-server.ts";
 
-// e2e/test/vm.long.test.ts installs the Debian package, and machines.test.ts installs machines from a release.
+// e2e/test/vm.long.test.ts installs the Debian package, and machines.long.test.ts installs machines from a release.
 type Advisory = { id: string; analysis: { state: string }; affects: unknown };
 
 describe("a release and its npm package", function () {

@@ -10,12 +10,12 @@ import { runStage, schedule } from "../src/testing/run.ts";
 import { type Stage, selectStages } from "../src/testing/stage.ts";
 import { stagesOf } from "../src/testing/stages.ts";
 
-const filesOf = (stages: Stage[]) => stages.flatMap(({ files = [] }) => files).sort();
+const filesOf = (stages: Stage[]) => [...new Set(stages.flatMap(({ files = [] }) => files))].sort();
 const needsOf = (stages: Stage[]) => stages.flatMap(({ needs = [] }) => needs);
 const stage = (name: string, more: Partial<Stage> = {}): Stage => ({ name, area: "a", command: [], ...more });
 
 describe("the test runner", () => {
-  it("runs every test file once in the long tier, and all but the long ones in the quick tier", () => {
+  it("runs every test file in the long tier, and all but the long ones in the quick tier", () => {
     const all = globSync("*/test/**/*.test.ts", { cwd: root })
       .map((file) => file.replaceAll("\\", "/"))
       .sort();

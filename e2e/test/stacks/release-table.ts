@@ -1,4 +1,4 @@
-// The releases that releases.test.ts deploys.
+// The releases that releases.long.test.ts deploys.
 import { MOUNTS } from "../../src/sites/sites.ts";
 
 const PROGRAM = ["/node", "/creel/e2e/src/sites/release.ts"];

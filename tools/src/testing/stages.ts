@@ -71,6 +71,14 @@ function endToEndTests(tier: Tier): Stage[] {
   });
 }
 
+/** Each emulated machine takes many minutes, so the older ones are an area of their own. Both build the same cached disks. */
+function splitMachines(stage: Stage): Stage[] {
+  if (stage.area !== "vm") return [stage];
+  const v2 = { ...stage, queue: "vm", command: [...stage.command, "--fgrep", "with cgroup v2 only"] };
+  const name = "e2e: cgroup v1 and Linux 5.10";
+  return [v2, { ...v2, name, area: "vm-legacy", command: [...v2.command, "--invert"] }];
+}
+
 function simulations(tier: Tier): Stage[] {
   const [commands, releases] = tier === "long" ? ["200", "100"] : ["6", "3"];
   return [
@@ -105,7 +113,7 @@ export function stagesOf(tier: Tier): Stage[] {
     { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
     { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"] },
     ...(isLong ? [ARM64] : []),
-    ...endToEndTests(tier),
+    ...endToEndTests(tier).flatMap(splitMachines),
     ...workspaceTests(tier, "system", [
       "docker",
       "nats",
