@@ -15,9 +15,10 @@ import { stopPrograms, withProgress } from "./src/setup/progress.mjs";
 
 const [command = "start", ...args] = process.argv.slice(2);
 
-async function installTestPackages() {
+/** @param {string[]} selection */
+async function installTestPackages(selection) {
   const output = await withProgress("installing the Debian packages that tests use", (exec) =>
-    exec(pinnedNode().path, ["tools/test-packages.ts", ...args]),
+    exec(pinnedNode().path, ["tools/test-packages.ts", ...selection]),
   );
   if (/^Warning: cannot /m.test(output)) console.error(output);
 }
@@ -32,7 +33,7 @@ async function buildWithNode(plan) {
   await Promise.all([
     bundleClient(),
     plan.server && bundleDaemon(),
-    plan.testPackages && installTestPackages(),
+    plan.testPackages && installTestPackages(plan.testPackages),
   ]);
   // Its process would hold its memory for as long as the command runs.
   await (await import("esbuild")).stop();

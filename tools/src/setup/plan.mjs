@@ -6,7 +6,7 @@ import { SetupError } from "./checkout.mjs";
  * @property {boolean} [server] Needs Linux, Rust and a C compiler, and bundles creeld.
  * @property {boolean} [root]
  * @property {"dev" | "release" | "any"} [profile] Compiles with this cargo profile. `any` is `release` if that is up to date, else `dev`.
- * @property {boolean} [testPackages]
+ * @property {string[]} [testPackages] Installs what tools/test.ts needs with these arguments.
  * @property {string} [program] Runs afterwards on the pinned Node, with the command's arguments.
  */
 
@@ -24,7 +24,11 @@ export function planOf(command, args) {
     case "test": {
       if (args.includes("--unit")) return { program };
       const profile = args.includes("--long") ? "release" : "dev";
-      return { server: true, root: true, profile, testPackages: true, program };
+      return { server: true, root: true, profile, testPackages: args, program };
+    }
+    case "acceptance": {
+      const testPackages = ["--long", "acceptance"];
+      return { server: true, root: true, profile: "dev", testPackages, program: "e2e/acceptance/main.ts" };
     }
     case "build":
       return { server: true, profile: "release" };

@@ -60,6 +60,7 @@ export const TOOLS = {
   // Without the packages that would start a server on this machine.
   "mariadb-backup": ["mariadb-server-core", "mariadb-backup"],
   sqlite3: ["sqlite3"],
+  strace: ["strace"],
   restic: ["restic"],
   rsync: ["rsync"],
   lego: ["lego"],
