@@ -19,6 +19,11 @@ export const script = (path: string, body: string): ImageFile => ({
   mode: 0o755,
 });
 
+function cacheOf(release: string, packages: string[]): string {
+  const key = createHash("sha256").update(packages.join()).digest("hex").slice(0, 12);
+  return join(CACHE, `${release}-${packages[0]}-${key}`);
+}
+
 function* walk(root: string, folder = ""): Generator<ImageFile> {
   for (const name of readdirSync(join(root, folder))) {
     const path = join(folder, name);
@@ -31,6 +36,13 @@ function* walk(root: string, folder = ""): Generator<ImageFile> {
   }
 }
 
+/** The files of packages that need no libraries. */
+export function packageFiles(release: string, packages: string[]): ImageFile[] {
+  const root = cacheOf(release, packages);
+  unpackPackages(root, release, packages);
+  return [...walk(root)];
+}
+
 /** The account that an image's server runs as. Its group has the same name and number. */
 export interface Account {
   name: string;
@@ -40,8 +52,7 @@ export interface Account {
 
 /** A root file system with BusyBox, these packages and the libraries that they need. They are downloaded once. */
 export function debianFiles(release: string, packages: string[], accounts: Account[]): ImageFile[] {
-  const key = createHash("sha256").update(packages.join()).digest("hex").slice(0, 12);
-  const root = join(CACHE, `${release}-${packages[0]}-${key}`);
+  const root = cacheOf(release, packages);
   unpackPackages(root, release, [...packages, "busybox-static"], { libraries: true });
   const unpacked = [...walk(root)];
   const busybox = unpacked.find(({ path }) => path.endsWith("bin/busybox"));
