@@ -23,7 +23,10 @@ export interface Checkout {
 
 /** A mistake in a release. It is applied after {@link Application.release}. */
 export interface BadRelease {
-  apply(checkout: Checkout): void;
+  /** `running` is the version that production has. */
+  apply(checkout: Checkout, running: number): void;
+  /** If set, `creel up` must fail and print this instead of rolling back, and the site may be down until the team reverts. */
+  stops?: RegExp;
   /** If set, `creel up` may succeed, but must print this warning. Otherwise it must fail, and the old version must serve. */
   warning?: RegExp;
   /** Why the manual allows visitors to see this release's errors until it is rolled back. */

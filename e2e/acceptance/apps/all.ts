@@ -1,4 +1,7 @@
 import type { Application } from "../application.ts";
+import { board } from "./board.ts";
+import { gitea } from "./gitea.ts";
 import { notes } from "./notes.ts";
+import { wordpress } from "./wordpress.ts";
 
-export const APPLICATIONS: Application[] = [notes];
+export const APPLICATIONS: Application[] = [notes, board, wordpress, gitea];

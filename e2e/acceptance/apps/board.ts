@@ -36,13 +36,38 @@ export const board: Application = {
   name: "board",
   files: ["compose.yaml"],
   variables: () => ({}),
-  images: () => Promise.all([nodeImage(join(root, "deploy/examples/board")), redisImage(7)]),
+  images: () => Promise.all([nodeImage(join(root, "deploy/examples/board")), redisImage(7), redisImage(8)]),
   release: (checkout, version) => checkout.replace("compose.yaml", 'RELEASE: "1"', `RELEASE: "${version}"`),
   badReleases: {
     crash: { apply: (checkout) => checkout.replace("server.mjs", '"ioredis"', '"redis"') },
     "build-error": { apply: (checkout) => checkout.replace("src/main.mjs", "./style.css", "./styles.css") },
     "missing-assets": {
       apply: (checkout) => checkout.replace("Dockerfile", "/app/dist dist", "/app/dist/index.html dist/"),
+    },
+    "mistyped-check": {
+      apply: (checkout) =>
+        checkout.replace("compose.yaml", "labels:", "labels:\n      creel.check: /api/crads"),
+      warning: /\/api\/crads.*404|404.*\/api\/crads/,
+    },
+    "slow-page": {
+      apply: (checkout) =>
+        checkout.replace(
+          "server.mjs",
+          STATIC_FILES,
+          `app.use((req, res, next) => setTimeout(next, 1500));\n${STATIC_FILES}`,
+        ),
+      warning: /slower/,
+    },
+    // The team can revert this one, because Redis 8 only appends to the log that Redis 7 reads.
+    "failed-upgrade": {
+      apply: (checkout) =>
+        checkout.replace(
+          "compose.yaml",
+          "redis:7",
+          "redis:8\n    healthcheck: {test: redis-client ping, interval: 3s}",
+        ),
+      stops: /may have converted the data/,
+      disruption: "the old Redis stops first (docs/releases.md)",
     },
     // Without "trust proxy", Express takes every request for plain HTTP.
     "redirect-loop": {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { crc32 } from "node:zlib";
-import type { Application, BadRelease } from "../application.ts";
+import type { Application, Checkout } from "../application.ts";
 import { giteaImage } from "../images/gitea.ts";
 import type { Visitor } from "../visitor.ts";
 import { fetchSubjects, publicKey, pushBranch } from "./git-client.ts";
@@ -17,9 +17,10 @@ const tagOf = (release: number): string => (release % 2 === 1 ? "1.25.4" : "1.25
 /** Every token becomes an issue. A push starts Gitea's program three times, so only some also become a commit. */
 const isPushed = (token: string): boolean => crc32(token) % 8 === 0;
 
-const mistake = (from: string, to: string): BadRelease => ({
-  apply: (checkout) => checkout.replace("compose.yaml", from, to),
-});
+function mistypeDatabase(checkout: Checkout, tag: string): void {
+  checkout.replace("compose.yaml", /(?<=gitea\/gitea:).*/, tag);
+  checkout.replace("compose.yaml", "DB_TYPE: sqlite3", "DB_TYPE: sqlite");
+}
 
 async function get<T>(visitor: Visitor, path: string): Promise<T> {
   return JSON.parse((await visitor.request(`/api/v1/${path}`)).text) as T;
@@ -66,8 +67,11 @@ export const gitea: Application = {
     checkout.replace("compose.yaml", "Our code", `Release ${version}`);
   },
   badReleases: {
-    "wrong-database": mistake("DB_TYPE: sqlite3", "DB_TYPE: sqlite"),
-    "wrong-health-check": mistake("/api/healthz", "/api/health"),
+    "wrong-database": { apply: (checkout, running) => mistypeDatabase(checkout, tagOf(running)) },
+    "failed-upgrade": {
+      apply: (checkout, running) => mistypeDatabase(checkout, tagOf(running + 1)),
+      stops: /may have converted the data/,
+    },
   },
   stopsFirst: true,
   async setUp(site) {

@@ -61,6 +61,7 @@ export const wordpress: Application = {
       warning: /install\.php/,
     },
   },
+  stopsFirst: true,
   async setUp(site) {
     const visitor = site.visitor();
     const body = new URLSearchParams({

@@ -14,11 +14,13 @@ export async function release(world: World, ci = false): Promise<void> {
 
 /** The release must be rejected or warned of. Then the team reverts its commit. */
 export async function badRelease(world: World, bad: BadRelease, ci = false): Promise<void> {
-  bad.apply(await world.checkOut());
+  bad.apply(await world.checkOut(), world.version);
   await withBrowser(world, async () => {
     world.audience.expected = undefined;
     const { code, stdout, stderr } = await world.creel(["up", ...world.flags()], { ci });
-    if (code !== 0) {
+    if (code !== 0 && bad.stops) {
+      if (!bad.stops.test(stdout + stderr)) world.report("exit codes", [`up did not stop with ${bad.stops}`]);
+    } else if (code !== 0) {
       world.expectVersion();
       await world.served();
     } else if (!bad.warning?.test(stdout + stderr)) {

@@ -35,7 +35,7 @@ export const AREAS: Record<string, Area> = {
   acceptance: {
     paths: ["acceptance"],
     needs: [...DJANGO, ...SSH, ...BACKUPS, "chromium"],
-    longNeeds: ["nginx", "mariadb-backup", "sqlite3", "strace"],
+    longNeeds: ["strace"],
   },
   containers: {
     paths: ["containers", "engine", "security"],
