@@ -12,10 +12,15 @@ import { until } from "./wait.ts";
 /** A node's programs that are restarted when they are killed. */
 export type Program = "creeld" | "engine";
 
-/** Loads the test images, and shortens the heartbeat so that the cluster notices the loss of a node within seconds. */
+/** Makes the cluster notice the loss of a node within seconds. On a busy machine, it may then take a slow node for lost. */
+export async function shortenHeartbeat(lab: Lab): Promise<void> {
+  await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "1s");
+}
+
+/** Loads the test images, and shortens the heartbeat. */
 export async function prepare(lab: Lab): Promise<void> {
   await loadTestImages(lab);
-  await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "1s");
+  await shortenHeartbeat(lab);
 }
 
 /** Prepares the cluster and starts `web`: four replicas, published on `port`, restarted quickly. */

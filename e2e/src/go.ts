@@ -30,11 +30,12 @@ export function compiled(name: string, source: string, build: Build, part?: stri
   if (existsSync(folder)) return folder;
   const program = findGo(source);
   const go: Go = (args, more = {}) => {
-    const { status, stdout, stderr, error } = spawnSync(program, args, {
+    // Stages run side by side. With the lock, the second one finds the packages in Go's cache.
+    const { status, stdout, stderr, error } = spawnSync("flock", [join(CACHE, "go.lock"), program, ...args], {
       cwd: source,
       env: { ...process.env, GOFLAGS: "-mod=readonly", ...more },
       encoding: "utf8",
-      timeout: 1_800_000,
+      timeout: 3_600_000,
     });
     if (status !== 0) throw new Error(`go ${args.join(" ")}: ${stderr || error?.message}`);
     return stdout.trim();
@@ -46,6 +47,14 @@ export function compiled(name: string, source: string, build: Build, part?: stri
   if (existsSync(folder)) rmSync(unfinished, { recursive: true });
   else renameSync(unfinished, folder);
   return folder;
+}
+
+/** Builds a small static server without optimization, which is faster. All such programs share one build of Go's library. */
+export function buildQuickly(go: Go, output: string, main: string): void {
+  go(["build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s", "-o", output, main], {
+    CGO_ENABLED: "0",
+    GOGC: "400",
+  });
 }
 
 /** The machine's Go, or if that is too old for a module, a newer one from Debian, unpacked into the cache. */

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
-import { compiled } from "./go.ts";
+import { buildQuickly, compiled } from "./go.ts";
 import { withLibraries } from "./images.ts";
 import { until } from "./wait.ts";
 
@@ -14,7 +14,7 @@ export function testPlugin(): string {
   const sources = readdirSync(SOURCE).map((name) => readFileSync(join(SOURCE, name)));
   const version = createHash("sha256").update(Buffer.concat(sources)).digest("hex").slice(0, 12);
   const folder = compiled(`plugins-${version}`, SOURCE, (go, into) => {
-    go(["build", "-ldflags=-s", "-o", join(into, "plugin"), "."], { CGO_ENABLED: "0" });
+    buildQuickly(go, join(into, "plugin"), ".");
   });
   return join(folder, "plugin");
 }

@@ -5,6 +5,7 @@ import type { Lab } from "../../tools/src/lab/lab.ts";
 import { removeContainers } from "./cleanup.ts";
 import { createCluster, leaveCluster } from "./cluster-setup.ts";
 import { type Fixture, startLab, type TemporaryLab } from "./fixture.ts";
+import { findLeaks } from "./host-leaks.ts";
 import { until } from "./wait.ts";
 
 const filters = (name: string, value: string): string =>
@@ -36,6 +37,8 @@ async function reset(lab: Lab, ownFiles: string[]): Promise<boolean> {
   // Undoes takeOffline().
   const gateway = lab.node("node1").address.replace(/\d+$/, "1");
   lab.exec("node1", ["ip", "route", "replace", "default", "via", gateway]);
+  // Such as the cgroup of a --cgroup-parent, which the next suite would take for its own leak.
+  if ((await findLeaks(lab, "node1")).length > 0) return false;
   const usage = await rest.get<Record<string, unknown[] | null>>("/system/df");
   return ["Containers", "Images", "Volumes", "BuildCache"].every((kind) => !usage[kind]?.length);
 }

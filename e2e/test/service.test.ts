@@ -174,7 +174,7 @@ describe("a service on three nodes", () => {
     await until("removal", async () => (await on().run(["network", "rm", "app"])).code === 0);
   });
 
-  it("replaces a task that has exited", async () => {
+  it("replaces a task that has exited [long]", async () => {
     await createWeb(2);
     const rest = fixture.lab.rest("node1");
     const id = await idOf("web");

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { root } from "../../../tools/src/root.ts";
 import { program } from "../cli.ts";
-import { compiled } from "../go.ts";
+import { buildQuickly, compiled } from "../go.ts";
 import { hostProcesses } from "../processes.ts";
 import { requireStatus, until } from "../wait.ts";
 
@@ -27,7 +27,7 @@ export interface Pebble {
 /** Starts pebble on the lab's last node, whose DNS server it asks. It refuses `blocked.example.org`, and a fifth of all nonces. `more`: its settings. */
 export async function startPebble(lab: Lab, more: object = {}): Promise<Pebble> {
   const folder = compiled("pebble", join(root, "e2e/pebble"), (go, to) =>
-    go(["build", "-o", to, "github.com/letsencrypt/pebble/v2/cmd/pebble"]),
+    buildQuickly(go, to, "github.com/letsencrypt/pebble/v2/cmd/pebble"),
   );
   const { name, address } = lab.nodes.at(-1)!;
   const [config, certificate, privateKey] = ["json", "pem", "key"].map((ending) =>

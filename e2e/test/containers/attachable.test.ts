@@ -89,7 +89,7 @@ describe("single containers on cluster networks", () => {
     );
   });
 
-  it("keep their address while they are stopped and after crashes; the name is released at removal", async () => {
+  it("keep their address while they are stopped and after crashes; the name is released at removal [long]", async () => {
     await runOneAndTwo("mesh");
     await reaches("node1", "one", "http://second:8080/", /./);
     const two = await addressOf("node2", "two");

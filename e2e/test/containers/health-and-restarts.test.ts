@@ -187,7 +187,7 @@ describe("health checks, restarts and wait", () => {
     for (const [i, least] of [100, 200, 400].entries()) assert.ok(waits[i]! >= least - 5, waits.join());
   });
 
-  it("stop ends the restarts, and start resets their delay", async () => {
+  it("stop ends the restarts, and start resets their delay [long]", async () => {
     const loop = ["--restart", "always", "busybox", "sh", "-c", "exit 3"];
     await cli.ok("run", "-d", "--name", "loop", ...loop);
     const waits = (count: number) =>
@@ -222,7 +222,7 @@ describe("health checks, restarts and wait", () => {
     await cli.ok("rm", "loop");
   });
 
-  it("a killed container stays stopped, even if it was about to be restarted", async () => {
+  it("a killed container stays stopped, even if it was about to be restarted [long]", async () => {
     const rest = fixture.lab.rest("node1");
     const body = { Image: "busybox", Cmd: ["true"], HostConfig: { RestartPolicy: { Name: "always" } } };
     const killed = await Promise.all(

@@ -42,7 +42,7 @@ describe("standard streams and terminals of containers", () => {
     return () => text;
   };
 
-  it("all output arrives completely, every time", async () => {
+  it("all output arrives completely, every time [long]", async () => {
     const rounds = Array.from({ length: 20 }, (_, round) => round);
     for (const four of [0, 4, 8, 12, 16])
       await Promise.all(
@@ -107,7 +107,7 @@ describe("standard streams and terminals of containers", () => {
     await cli.ok("rm", "shared");
   });
 
-  it("a client that does not read delays nobody, and a slow one loses nothing", async () => {
+  it("a client that does not read delays nobody, and a slow one loses nothing [long]", async () => {
     await cli.ok(
       ...["run", "-d", "--name", "busy", "busybox", "sh", "-c"],
       `until [ -e /go ]; do sleep 0.05; done; ${burst(24)}; touch /done; sleep 1000`,

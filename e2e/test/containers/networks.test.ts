@@ -247,7 +247,7 @@ describe("networks of single containers", () => {
     assert.match(mode.stderr, /invalid macvlan_mode "fast"/);
   });
 
-  it("drop new connections of a container that fills the conntrack table, and of no other", async () => {
+  it("drop new connections of a container that fills the conntrack table, and of no other [long]", async () => {
     await cli.ok("network", "create", "--subnet", "10.96.0.0/24", "busy");
     await cli.ok("run", "-d", "--network", "busy", "-p", "18090:8080", "whoami");
     const id = await start("flooder", "--network", "busy");

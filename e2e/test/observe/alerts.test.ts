@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { removeAll } from "../../src/cleanup.ts";
 import { creel } from "../../src/cli.ts";
 import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
-import { anotherLeader, leader, prepare } from "../../src/faults.ts";
+import { anotherLeader, leader, shortenHeartbeat } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
+import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { eventually, until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
@@ -38,7 +39,7 @@ describe("creel status and alerts", () => {
 
   before(async () => {
     takeOffline(fixture.lab);
-    await prepare(fixture.lab);
+    await loadTestImages(fixture.lab);
     hooks = await Webhooks.start(fixture.lab);
   });
   after(() => hooks.stop());
@@ -82,6 +83,7 @@ describe("creel status and alerts", () => {
   });
 
   it("tells of a crash loop and a lost leader once when they begin and once when they end [long]", async () => {
+    await shortenHeartbeat(fixture.lab);
     const { lab } = fixture;
     hooks.faults.set("/hangs", "hang").set("/refuses", 503);
     for (const name of ["ops", "hangs", "refuses"]) await add(name);
@@ -162,6 +164,7 @@ describe("creel status and alerts", () => {
   });
 
   it("tells that there is no leader [long]", async () => {
+    await shortenHeartbeat(fixture.lab);
     await add("last");
     await until("node1 knows the receiver", async () => /last/.test(await cli().ok("alert", "ls")));
     for (const node of ["node2", "node3"]) await fixture.lab.kill(node);

@@ -28,7 +28,10 @@ describe("jobs", () => {
     const done = await tasks("count");
     assert.equal(done.length, 5);
     for (const line of done) assert.match(line, / Complete /);
-    const { stdout } = await cli().run(["service", "logs", "--raw", "count"]);
+    const stdout = await until("both nodes answer", async () => {
+      const logs = await cli().run(["service", "logs", "--raw", "count"]);
+      return !logs.stderr.includes("are missing here") && logs.stdout;
+    });
     assert.equal(stdout.trim().split("\n").length, 10, "what they printed is kept");
   });
 

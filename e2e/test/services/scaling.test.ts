@@ -88,7 +88,7 @@ class Shop {
 }
 
 describe("services that scale by their load", () => {
-  const fixture = useLab({ nodes: 2 });
+  const fixture = useLab({ nodes: 2, managers: 1 });
   before(async () => {
     await prepareSites(fixture.lab);
     await loadTestImages(fixture.lab);

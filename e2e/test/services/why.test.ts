@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { audit } from "../../src/audit.ts";
 import { activateNodes, removeAll } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
-import { nodeState, prepare } from "../../src/faults.ts";
+import { nodeState, shortenHeartbeat } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
+import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 import { until } from "../../src/wait.ts";
@@ -30,7 +31,7 @@ describe("creel why", () => {
   });
   before(async () => {
     takeOffline(fixture.lab);
-    await prepare(fixture.lab);
+    await loadTestImages(fixture.lab);
   });
   const on = () => docker(fixture.lab);
   const why = async (kind: string, name: string) =>
@@ -182,6 +183,7 @@ describe("creel why", () => {
   });
 
   it("explains that a task moved because its node is down [long]", async () => {
+    await shortenHeartbeat(fixture.lab);
     await on().ok(
       "service",
       "create",

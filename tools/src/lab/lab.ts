@@ -357,23 +357,30 @@ export class Lab {
         RemoteAddrs: [`${first!.address}:2377`],
         JoinToken: manager ? JoinTokens.Manager : JoinTokens.Worker,
       });
+      // The next join needs a quorum, which now includes this manager.
+      if (manager) await this.#allReady(rest, this.nodes.slice(0, i + 2));
       report(`${node.name} joined as a ${manager ? "manager" : "worker"}`);
     }
     await this.#allReady(rest);
   }
 
-  async #allReady(rest: Rest): Promise<void> {
+  async #allReady(rest: Rest, joined = this.nodes): Promise<void> {
+    type NodeView = { Status: { State: string }; Description: { Hostname: string } };
     const until = Date.now() + READY_MS;
     for (;;) {
-      const nodes =
-        await rest.get<{ Status: { State: string }; Description: { Hostname: string } }[]>("/nodes");
-      const waiting = nodes.filter((node) => node.Status.State !== "ready");
-      if (nodes.length === this.#state.nodes.length && waiting.length === 0) return;
-      if (Date.now() > until) {
-        throw new Error(
-          `nodes are not ready after ${READY_MS / 1000} s: ${waiting.map((node) => node.Description.Hostname).join(", ")}`,
-        );
-      }
+      // On a busy machine, reads time out while a new manager starts.
+      const missing = await rest.get<NodeView[]>("/nodes").then(
+        (nodes) => {
+          const ready = nodes
+            .filter((node) => node.Status.State === "ready")
+            .map((node) => node.Description.Hostname);
+          return joined.map(({ name }) => name).filter((name) => !ready.includes(name));
+        },
+        (error: Error) => [error.message],
+      );
+      if (missing.length === 0) return;
+      if (Date.now() > until)
+        throw new Error(`nodes are not ready after ${READY_MS / 1000} s: ${missing.join(", ")}`);
       await delay(100);
     }
   }
