@@ -7,7 +7,38 @@ on:
 permissions:
   contents: read
 jobs:
+  unit:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: ubuntu-latest, node: "20.19", npm: "10" }
+          - { os: macos-latest, node: "24", npm: "11" }
+          - { os: ubuntu-latest, node: "26", npm: "12" }
+          - { os: windows-latest, node: "26", npm: "12" }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+          package-manager-cache: false
+      - run: npm install --global npm@${{ matrix.npm }}
+      - run: npm run package:client
+      # Some unit tests need a POSIX shell.
+      - run: npm run test:unit
+        if: runner.os != 'Windows'
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { node: "20.19", npm: "10" }
+          - { node: "24", npm: "11" }
+          - { node: "26", npm: "12" }
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
@@ -21,4 +52,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/prepare
+        with:
+          node: ${{ matrix.node }}
+          npm: ${{ matrix.npm }}
       - run: npm test

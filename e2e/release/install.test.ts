@@ -13,10 +13,14 @@ describe("npm install -g git+file://…", function () {
   it("compiles Creel, which makes a cluster without the repository", () => {
     const repository = join(dir, "creel.git");
     execFileSync("git", ["clone", "--quiet", "--bare", root, repository]);
-    execFileSync("npm", ["install", "-g", "--prefix", join(dir, "prefix"), `git+file://${repository}`], {
-      cwd: dir,
-      stdio: "inherit",
-    });
+    execFileSync(
+      "npm",
+      ["install", "-g", "--allow-git=all", "--prefix", join(dir, "prefix"), `git+file://${repository}`],
+      {
+        cwd: dir,
+        stdio: "inherit",
+      },
+    );
     rmSync(repository, { recursive: true });
     const env = { HOME: dir, PATH: "/usr/sbin:/usr/bin:/sbin:/bin" };
     const creel = (...args: string[]) =>

@@ -29,6 +29,8 @@ export function buildRelease(commit: string): string {
   });
   // Only `npm test` builds without optimization. Its own scripts would install and start sshd, dockerd and other servers.
   for (const script of ["test.ts", "test-packages.ts"]) writeFileSync(join(dir, "tools", script), "");
+  // Releases up to 0.4.0 get their Node from an install script, which npm 12 runs only if it is allowed.
+  writeFileSync(join(dir, ".npmrc"), "allow-scripts=node\n");
   execFileSync("npm", ["test"], { cwd: dir, env: { ...process.env, ...QUICK_BUILD }, stdio: "inherit" });
   return dir;
 }

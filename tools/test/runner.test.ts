@@ -19,7 +19,10 @@ describe("the test runner", () => {
     const all = globSync("*/test/**/*.test.ts", { cwd: root })
       .map((file) => file.replaceAll("\\", "/"))
       .sort();
-    assert.deepEqual(filesOf(stagesOf("long")), [...all, "e2e/release/arm64.test.ts"].sort());
+    assert.deepEqual(
+      filesOf(stagesOf("long")),
+      [...all, "e2e/release/arm64.test.ts", "e2e/release/npm.test.ts"].sort(),
+    );
     assert.deepEqual(
       filesOf(stagesOf("quick")),
       all.filter((file) => !file.includes(".long.")),

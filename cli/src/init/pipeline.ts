@@ -29,8 +29,11 @@ export interface Pipeline {
 /** The variable of CI that says where the client's package is. */
 export const CLIENT_VARIABLE = "CREEL_CLIENT";
 
-/** Installs the client. A package of this name in a public registry would be somebody else's. */
-export const INSTALL = `npm install --global "\${${CLIENT_VARIABLE}:?set this variable to the URL or path of creel-client-VERSION.tgz}"`;
+/**
+ * Installs the client. A package of this name in a public registry would be somebody else's. npm 12 needs `--allow-remote` for a URL;
+ * the client has no dependencies to which that could also apply.
+ */
+export const INSTALL = `npm install --global --allow-remote=all "\${${CLIENT_VARIABLE}:?set this variable to the URL or path of creel-client-VERSION.tgz}"`;
 
 /** The main branch goes to staging, if there is one, and from there to production. */
 export function pipelineOf(environments: Environments, branch: string, folder: string): Pipeline {

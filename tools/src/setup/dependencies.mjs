@@ -30,6 +30,16 @@ function declaredDependencies() {
   );
 }
 
+/**
+ * Runs an install command of npm, which on Windows is a batch file.
+ * @type {(exec: import("./progress.mjs").Exec, command: string[], cwd: string) => Promise<string>}
+ */
+export function npmInstall(exec, command, cwd) {
+  const args = [...command, ...OPTIONS];
+  if (process.platform === "win32") return exec(`npm ${args.join(" ")}`, [], { cwd, shell: true });
+  return exec("npm", args, { cwd });
+}
+
 /** Installs the packages of the lock file, and checks that the pinned Node and the build tools run. */
 export async function installDependencies() {
   const node = pinnedNode();
@@ -41,11 +51,9 @@ export async function installDependencies() {
     settings: declaredDependencies(),
     outputs: [node.path, ...tools],
     async run(exec) {
-      if (process.platform === "win32") {
-        // npm is a batch file there, and `npm ci` cannot delete the pinned Node while that runs this script.
-        const command = process.execPath === node.path ? "install --no-save" : "ci";
-        await exec(`npm ${command} ${OPTIONS.join(" ")}`, [], { shell: true });
-      } else await exec("npm", ["ci", ...OPTIONS]);
+      // On Windows, `npm ci` cannot delete the pinned Node while that runs this script.
+      const isInUse = process.platform === "win32" && process.execPath === node.path;
+      await npmInstall(exec, isInUse ? ["install", "--no-save"] : ["ci"], root);
       if (!existsSync(node.path))
         throw new SetupError(
           `npm skipped ${node.name}@${node.version}: check that your registry serves it, and try again`,

@@ -99,6 +99,13 @@ const ARM64: Stage = {
   needs: [...LAB_NEEDS, "mmdebstrap", "xz", "qemu-system-aarch64", "aarch64-linux-gnu-gcc", "rust-arm64"],
 };
 
+const NPM: Stage = {
+  name: "e2e: installing with npm 10, 11 and 12",
+  area: "npm",
+  command: MOCHA,
+  files: ["e2e/release/npm.test.ts"],
+};
+
 /** All stages of a tier. */
 export function stagesOf(tier: Tier): Stage[] {
   const isLong = tier === "long";
@@ -112,7 +119,7 @@ export function stagesOf(tier: Tier): Stage[] {
     { name: "generated docs are fresh", area: "checks", command: node("tools/generate.ts", "--check") },
     { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
     { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"] },
-    ...(isLong ? [ARM64] : []),
+    ...(isLong ? [ARM64, NPM] : []),
     ...endToEndTests(tier).flatMap(splitMachines),
     ...workspaceTests(tier, "system", [
       "docker",
