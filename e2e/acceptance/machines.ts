@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, globSync, readFileSync, readlinkSync } from "node:fs";
+import { dirname, join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { isUp, startTimeOf } from "../../tools/src/lab/state.ts";
 import { root } from "../../tools/src/root.ts";
@@ -55,10 +55,12 @@ export async function slowDisk(lab: Lab, node: string, ms: number): Promise<Repa
   };
 }
 
-/** Empty if the process has exited. */
-function procFile(pid: number | string, name: string): string {
+const procFile = (pid: number | string, name: string): string => readIfThere(`/proc/${pid}/${name}`);
+
+/** Empty if the file's process or cgroup is gone. */
+function readIfThere(path: string): string {
   try {
-    return readFileSync(`/proc/${pid}/${name}`, "utf8");
+    return readFileSync(path, "utf8");
   } catch {
     return "";
   }
@@ -66,12 +68,18 @@ function procFile(pid: number | string, name: string): string {
 
 /** One node name for each container that mounts the volume and runs a matching process. */
 export function serversOn(lab: Lab, volume: string, command: RegExp): string[] {
-  const found = readdirSync("/proc")
-    .filter((pid) => /^\d+$/.test(pid) && command.test(procFile(pid, "cmdline").replaceAll("\0", " ").trim()))
-    .flatMap((pid) => {
-      const node = new RegExp(`/${lab.cgroup}/(\\w+)/`).exec(procFile(pid, "cgroup"))?.[1];
-      return node && procFile(pid, "mountinfo").includes(`/volumes/${volume}/_data`) ? [{ pid, node }] : [];
-    });
+  // cgroup v1 has a folder for each controller.
+  const cwd = join(existsSync("/sys/fs/cgroup/pids") ? "/sys/fs/cgroup/pids" : "/sys/fs/cgroup", lab.cgroup);
+  const found = globSync("*/*", { cwd })
+    .filter((cgroup) => /\/[\da-f]{64}/.test(cgroup))
+    .flatMap((cgroup) =>
+      (readIfThere(join(cwd, cgroup, "cgroup.procs")).match(/\d+/g) ?? []).map((pid) => ({
+        pid,
+        node: dirname(cgroup),
+      })),
+    )
+    .filter(({ pid }) => command.test(procFile(pid, "cmdline").replaceAll("\0", " ").trim()))
+    .filter(({ pid }) => procFile(pid, "mountinfo").includes(`/volumes/${volume}/_data`));
   // In a second pass, so that a server and its successor are not both counted.
   const containers = new Map<string, string>();
   for (const { pid, node } of found) {

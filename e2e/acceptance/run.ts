@@ -25,6 +25,8 @@ const NO_REGISTRIES = "--https-proxy=http://127.0.0.1:1";
 export interface RunOptions extends Settings {
   nodes: number;
   steps: Iterable<Step>;
+  /** Sets up no repository, for steps that need none. */
+  withoutBackups?: boolean;
   /** No step begins later than this after the first deployment. */
   minutes?: number;
   /** Ends the run and removes its lab. */
@@ -115,7 +117,9 @@ export async function createWorld(
     for (const log of globSync("node*/{.,run,data,data/proxy}/*.log", { cwd: dir }))
       cpSync(join(dir, log), join(timeline.dir, log));
   });
-  const repository = cleanup.adopt(await StorageServer.sftp(lab), (server) => server.kill());
+  const repository = options.withoutBackups
+    ? undefined
+    : cleanup.adopt(await StorageServer.sftp(lab), (server) => server.kill());
   const webhooks = cleanup.adopt(await Webhooks.start(lab), (server) => server.stop());
   const world = cleanup.adopt(new World(lab, options, timeline, repository), ({ audience }) =>
     audience.stop(),
@@ -126,7 +130,7 @@ export async function createWorld(
   for (const command of [
     ...(options.busyMachine ? [["swarm", "update", "--dispatcher-heartbeat=60s"]] : []),
     ["alert", "add", webhooks.url(ALERTS_PATH)],
-    ["backup", "init", ...repository.initArguments, password],
+    ...(repository ? [["backup", "init", ...repository.initArguments, password]] : []),
     [
       "user",
       "add",

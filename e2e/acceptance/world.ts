@@ -54,7 +54,7 @@ export class World {
   readonly app: Application;
   readonly settings: Settings;
   readonly timeline: Timeline;
-  readonly repository: StorageServer;
+  readonly repository: StorageServer | undefined;
   readonly audience: Audience;
   readonly production: Site;
   /** How long the site may take to recover, and `status` to clear. */
@@ -72,7 +72,7 @@ export class World {
   #project: Project;
   #versions = 0;
 
-  constructor(lab: Lab, settings: Settings, timeline: Timeline, repository: StorageServer) {
+  constructor(lab: Lab, settings: Settings, timeline: Timeline, repository?: StorageServer) {
     this.lab = lab;
     this.app = settings.app;
     this.settings = settings;

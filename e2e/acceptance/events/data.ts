@@ -1,4 +1,5 @@
 // Backups, restores and moves.
+import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { lossWindows, REPORT_WITHIN_MS } from "../invariants.ts";
 import type { World } from "../world.ts";
@@ -26,6 +27,7 @@ export async function backUpAndRestore(world: World): Promise<void> {
 }
 
 export async function unreachableRepository(world: World): Promise<void> {
+  assert.ok(world.repository, "this run has no backups");
   world.timeline.print("  the repository's server stops");
   await world.repository.kill();
   const { code } = await world.creel(["backup", "run"]);

@@ -28,7 +28,7 @@ describe("the acceptance suite, with a fault for each invariant", function () {
     const app = { ...notes, files: ["compose.yaml", "compose.prod.yaml"] };
     const timeline = cleanup.adopt(new Timeline(), (logs) => logs.remove());
     ({ world, monitor } = await createWorld(
-      { app, nodes: 1, steps: [], probation: "1s", busyMachine: true },
+      { app, nodes: 1, steps: [], probation: "1s", busyMachine: true, withoutBackups: true },
       timeline,
       cleanup,
     ));

@@ -6,15 +6,17 @@ import { runAcceptance } from "../../acceptance/run.ts";
 describe("acceptance", function () {
   this.timeout(1_800_000);
 
-  it("takes Django and PostgreSQL through a release, a restore and a reboot", async () => {
+  it("takes Django and PostgreSQL through a release by CI and a reboot", async () => {
     const app = { ...notes, files: ["compose.yaml", "compose.prod.yaml"] };
-    const steps = parseSteps(eventsFor(app, 1), "ci-release,restore,reboot");
+    const steps = parseSteps(eventsFor(app, 1), "ci-release,reboot");
     const { failures, known } = await runAcceptance({
       app,
       nodes: 1,
       steps,
       probation: "5s",
       busyMachine: true,
+      // restic runs at a low priority, and takes minutes beside other tests.
+      withoutBackups: true,
     });
     assert.deepEqual([...failures, ...known], []);
   });

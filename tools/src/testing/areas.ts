@@ -34,8 +34,8 @@ const DJANGO: PackageName[] = ["postgres", "redis-cli", "pip3"];
 export const AREAS: Record<string, Area> = {
   acceptance: {
     paths: ["acceptance"],
-    needs: [...DJANGO, ...SSH, ...BACKUPS, "chromium"],
-    longNeeds: ["strace"],
+    needs: [...DJANGO, "chromium"],
+    longNeeds: [...SSH, ...BACKUPS, "strace"],
   },
   containers: {
     paths: ["containers", "engine", "security"],
