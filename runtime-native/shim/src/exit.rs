@@ -10,8 +10,8 @@ use creel_runtime::cgroup::Cgroup;
 use crate::lock;
 use crate::protocol::{EXIT_NAME, ExitStatus, SOCKET_NAME};
 
-/// How long a shim may take to end after its container was killed.
-const SHIM_LIMIT: Duration = Duration::from_secs(10);
+/// How long a shim may take to end after its container was killed, which includes writing the rest of its log.
+const SHIM_LIMIT: Duration = Duration::from_secs(30);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// Records a container's exit. After a crash the record is complete or missing.
@@ -31,7 +31,7 @@ pub fn read_exit(state_dir: &Path) -> Option<ExitStatus> {
 
 /// Kills and removes what a container may have left when its shim was killed: processes, cgroup, socket and the runtime's
 /// files. The exit record stays. Can be called at any time and repeatedly. A shim that still runs, or is being created,
-/// ends with its container; if it does not within ten seconds, that is an error.
+/// ends with its container; if it does not within 30 seconds, that is an error.
 pub fn cleanup(state_dir: &Path, cgroup: &str) -> io::Result<()> {
     let _lock = end_shim(state_dir, cgroup)?;
     for directory in ["bundle", "libcontainer", "exec"] {
@@ -50,7 +50,7 @@ fn end_shim(state_dir: &Path, cgroup: &str) -> io::Result<Option<OwnedFd>> {
         Cgroup::new(cgroup).kill_and_remove()?;
         match lock::take(state_dir) {
             Ok(None) if Instant::now() > end => {
-                let text = format!("the shim in {} did not end within 10 s", state_dir.display());
+                let text = format!("the shim in {} did not end within 30 s", state_dir.display());
                 return Err(io::Error::new(io::ErrorKind::TimedOut, text));
             }
             Ok(None) => std::thread::sleep(LOOK_AGAIN),

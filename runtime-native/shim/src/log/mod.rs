@@ -203,7 +203,7 @@ mod tests {
 
     use super::*;
 
-    fn config(directory: &Path, driver: LogDriver) -> LogConfig {
+    pub(super) fn config(directory: &Path, driver: LogDriver) -> LogConfig {
         LogConfig {
             driver,
             path: directory.join("c-json.log"),
@@ -225,7 +225,7 @@ mod tests {
         .unwrap()
     }
 
-    fn texts(path: &Path) -> Vec<(String, String)> {
+    pub(super) fn texts(path: &Path) -> Vec<(String, String)> {
         let parse = |line: &str| {
             let value: serde_json::Value = serde_json::from_str(line).unwrap();
             (
@@ -317,6 +317,12 @@ mod tests {
         for number in 0..1000 {
             log.write(Stream::Stdout, format!("line {number:03}\n").as_bytes())
                 .unwrap();
+        }
+        // An exit waits only briefly for the compression.
+        let started = std::time::Instant::now();
+        while file::rotated(&path, 1).exists() {
+            assert!(started.elapsed().as_secs() < 60, "the file is never compressed");
+            std::thread::sleep(std::time::Duration::from_millis(5));
         }
         log.finish().unwrap();
         let packed = file::compressed(&file::rotated(&path, 1));

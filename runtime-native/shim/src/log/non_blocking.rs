@@ -12,8 +12,10 @@ use crate::socket::{packet_pair, receive, send, set_nonblocking};
 
 /// The longest piece of output, in bytes.
 const PIECE: usize = 64 << 10;
-/// How long a container's exit waits for its log.
-const LAST: Duration = Duration::from_secs(2);
+/// How long a container's exit waits for the writer to take the buffered output. What is left then is dropped, with a notice.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// How much longer it waits for the writer to finish. The sum must stay below the 30 s that the engine waits for a shim.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The first byte of a piece that says how much output is missing. That of others is the stream.
 const NOTICE: u8 = 0xff;
@@ -64,10 +66,14 @@ impl NonBlockingLog {
     }
 
     fn push(&mut self, kind: u8, bytes: &[u8]) {
-        let mut piece = vec![kind];
-        piece.extend_from_slice(bytes);
         self.queued += bytes.len();
-        self.queue.push_back(piece);
+        match self.queue.back_mut() {
+            // A writer that is behind catches up sooner with few large writes.
+            Some(last) if kind != NOTICE && last[0] == kind && last.len() + bytes.len() <= PIECE => {
+                last.extend_from_slice(bytes);
+            }
+            _ => self.queue.push_back([&[kind], bytes].concat()),
+        }
     }
 
     /// Adds an entry in place of the output that was dropped.
@@ -99,10 +105,41 @@ impl NonBlockingLog {
         }
     }
 
-    /// Sends the rest, and waits for the writer to finish, but not for long.
-    pub(super) fn finish(mut self) {
+    /// Sends the rest, and waits for the writer to finish. A disk that hangs delays the exit only until the timeouts.
+    pub(super) fn finish(self) {
+        self.finish_within(DRAIN_TIMEOUT, CLOSE_TIMEOUT);
+    }
+
+    fn finish_within(mut self, drain: Duration, close: Duration) {
+        let start = Instant::now();
         self.report_dropped();
-        let end = Instant::now() + LAST;
+        self.flush_until(start + drain);
+        self.drop_queued_output();
+        self.flush_until(start + drain + close);
+        drop(self.socket);
+        if !self
+            .writer
+            .finished((drain + close).saturating_sub(start.elapsed()))
+        {
+            self.writer.kill();
+        }
+    }
+
+    /// Replaces the output that still waits with a notice.
+    fn drop_queued_output(&mut self) {
+        let output = self.queue.iter().filter(|piece| piece[0] != NOTICE);
+        let lost: usize = output.map(|piece| piece.len() - 1).sum();
+        if lost > 0 {
+            self.queue.retain(|piece| piece[0] == NOTICE);
+            self.queued -= lost;
+            let text = format!(
+                "[creel: {lost} bytes of output are missing here: they could not be written in time after the container exited]\n"
+            );
+            self.push(NOTICE, text.as_bytes());
+        }
+    }
+
+    fn flush_until(&mut self, end: Instant) {
         while let Some(fd) = self.waits_for().filter(|_| Instant::now() < end) {
             let mut room = libc::pollfd {
                 fd,
@@ -112,13 +149,6 @@ impl NonBlockingLog {
             // SAFETY: one descriptor is polled.
             unsafe { libc::poll(&mut room, 1, 100) };
             self.flush();
-        }
-        drop(self.socket);
-        if !self
-            .writer
-            .finished(end.saturating_duration_since(Instant::now()))
-        {
-            self.writer.kill();
         }
     }
 }
@@ -144,4 +174,54 @@ fn write_all(socket: &OwnedFd, mut writer: Writer) {
     }
     // Nobody is left to tell.
     let _ = writer.finish();
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::super::tests::{config, texts};
+    use super::*;
+    use crate::protocol::LogDriver;
+
+    const OUTPUT: usize = 4_000_000;
+
+    fn signal(log: &NonBlockingLog, signal: i32) {
+        // SAFETY: the writer has not been waited for, so the id is still its own.
+        unsafe { libc::kill(log.writer.pid, signal) };
+    }
+
+    /// A log whose writer is stopped, with output in its buffer.
+    fn stalled(directory: &Path) -> NonBlockingLog {
+        let writer = Writer::open(config(directory, LogDriver::JsonFile)).unwrap();
+        let mut log = NonBlockingLog::start(writer, OUTPUT).unwrap();
+        signal(&log, libc::SIGSTOP);
+        for _ in 0..OUTPUT / 100 {
+            log.write(Stream::Stdout, ("x".repeat(99) + "\n").as_bytes());
+        }
+        log
+    }
+
+    #[test]
+    fn output_that_is_not_written_in_time_is_counted_in_a_notice() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = stalled(directory.path());
+        signal(&log, libc::SIGCONT);
+        log.finish_within(Duration::ZERO, Duration::from_secs(120));
+        let mut entries = texts(&directory.path().join("c-json.log"));
+        let (_, notice) = entries.pop().unwrap();
+        let lost = OUTPUT - 100 * entries.len();
+        assert!(notice.starts_with(&format!("[creel: {lost} bytes")), "{notice}");
+    }
+
+    #[test]
+    fn a_writer_that_hangs_is_killed() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = stalled(directory.path());
+        let (writer, mut status) = (log.writer.pid, 0);
+        log.finish_within(Duration::from_millis(10), Duration::from_millis(10));
+        // SAFETY: the status is ours.
+        unsafe { libc::waitpid(writer, &mut status, 0) };
+        assert_eq!(libc::WTERMSIG(status), libc::SIGKILL);
+    }
 }

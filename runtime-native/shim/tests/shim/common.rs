@@ -45,6 +45,10 @@ pub struct Options {
     pub change: Option<Change>,
     /// The engine's protocol version, if it differs from the shim's.
     pub protocol: Option<u32>,
+    /// The buffer size of a non-blocking log.
+    pub log_buffer: Option<u64>,
+    /// Keeps no log.
+    pub no_log: bool,
 }
 
 impl Fixture {
@@ -118,13 +122,17 @@ impl Fixture {
             open_stdin: options.open_stdin,
             stdin_once: true,
             log: LogConfig {
-                driver: LogDriver::JsonFile,
+                driver: if options.no_log {
+                    LogDriver::None
+                } else {
+                    LogDriver::JsonFile
+                },
                 path: log.clone(),
                 max_size: 0,
                 max_file: 1,
                 compress: false,
                 attributes: Default::default(),
-                buffer: None,
+                buffer: options.log_buffer,
             },
             start: options.start,
             runtime: None,
@@ -195,7 +203,7 @@ impl Container {
 
     /// Fails if anything is left of a container that has exited.
     pub async fn assert_nothing_left(&self) {
-        let end = std::time::Instant::now() + std::time::Duration::from_secs(10);
+        let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
         let left = || -> Vec<String> {
             let mut left: Vec<String> = fs::read_dir(&self.state_dir)
                 .unwrap()

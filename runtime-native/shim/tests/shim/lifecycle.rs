@@ -201,7 +201,7 @@ fn waiting(zygote: u32) -> Vec<i32> {
 async fn a_waiting_shim_is_replaced_when_killed_and_ends_with_the_zygote() {
     let fixture = Fixture::new();
     let zygote = fixture.zygote.pid().unwrap();
-    let end = Instant::now() + Duration::from_secs(10);
+    let end = Instant::now() + Duration::from_secs(60);
     let shims = async |wanted: usize| {
         while waiting(zygote).len() != wanted {
             assert!(Instant::now() < end, "{wanted} wanted: {:?}", waiting(zygote));
@@ -241,6 +241,40 @@ async fn a_cleanup_waits_for_a_shim_that_is_being_created() {
     cleanup.await.unwrap().unwrap();
     assert!(creel_runtime::cgroup::Cgroup::new(&cgroup).pids().is_empty());
     assert!(matches!(Shim::connect(&state_dir).await, Err(ShimError::Gone(_))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_non_blocking_log_is_complete_although_its_writer_is_behind_at_the_exit() {
+    let fixture = Fixture::new();
+    let options = Options {
+        log_buffer: Some(1 << 20),
+        ..Options::default()
+    };
+    let words = ["probe", "spam", "500000", "echo", "last"];
+    let container = fixture.create_with(&words, options).await.unwrap();
+    let writer = process_with_open(&container.log);
+    unsafe { libc::kill(writer, libc::SIGSTOP) };
+    container.shim.start().await.unwrap();
+    // The writer stalls, as it does on a busy disk.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    unsafe { libc::kill(writer, libc::SIGCONT) };
+    assert_eq!(container.shim.wait().await.unwrap().code, 0);
+    let logged = container.logged();
+    assert_eq!(logged.len(), 5_001);
+    assert_eq!(logged[5_000].1, "last\n");
+}
+
+fn process_with_open(file: &std::path::Path) -> i32 {
+    let has_open = |pid: &i32| {
+        let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten();
+        descriptors
+            .flatten()
+            .any(|fd| std::fs::read_link(fd.path()).is_ok_and(|path| path == file))
+    };
+    let all = std::fs::read_dir("/proc").unwrap().flatten();
+    all.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .find(has_open)
+        .unwrap()
 }
 
 fn parent_of(pid: i32) -> i32 {

@@ -92,7 +92,13 @@ async fn a_client_that_reads_after_the_exit_gets_all_output() {
 async fn a_client_that_never_reads_is_disconnected_when_its_backlog_is_full() {
     let fixture = Fixture::new();
     let container = fixture
-        .create(&["probe", "spam", "72000000", "exit", "5"])
+        .create_with(
+            &["probe", "spam", "72000000", "exit", "5"],
+            Options {
+                no_log: true,
+                ..Options::default()
+            },
+        )
         .await
         .unwrap();
     let stuck = container.attach(false).await;
