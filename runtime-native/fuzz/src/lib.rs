@@ -4,7 +4,7 @@ mod archive;
 mod outside;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::Value;
@@ -12,7 +12,10 @@ use serde_json::Value;
 pub use archive::archive;
 pub use outside::Outside;
 
-const SECONDS: u64 = 2;
+/// The number of new cases in a quick run: a count, so that a seed gives the same cases on every machine.
+const CASES: u64 = 200;
+/// How long the long run searches.
+const LONG_SECONDS: u64 = 5;
 /// The time limit of a case.
 const HUNG: Duration = Duration::from_secs(60);
 
@@ -27,49 +30,51 @@ pub fn seed() -> u64 {
     seed
 }
 
-/// Runs `case` for each kept seed and then for new ones, for two seconds or `CREEL_FUZZ_SECONDS`; with
-/// `CREEL_FUZZ_SEED` only for that seed. Prints the seed of a case that panics, and aborts the process if one hangs.
+/// Runs `case` for each kept seed and then for 200 new ones, or for more in the long run and until
+/// `CREEL_FUZZ_SECONDS` have passed; with `CREEL_FUZZ_SEED` only for that seed.
+/// Prints the seed of a case that panics, and aborts the process if one hangs.
 pub fn run(kept: &[u64], case: impl Fn(&mut Rng)) {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    let watchdog = watch(HUNG, |seed| {
+        eprintln!("CREEL_FUZZ_SEED={seed} hangs");
+        std::process::abort();
+    });
     let once = |seed: u64| {
-        CURRENT.store(seed, Ordering::Relaxed);
+        watchdog.send(seed).expect("the watchdog runs");
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| case(&mut Rng::new(seed)))) {
             eprintln!("CREEL_FUZZ_SEED={seed} fails again");
             resume_unwind(panic);
         }
     };
-    watch();
     if let Some(seed) = number("CREEL_FUZZ_SEED") {
         return once(seed);
     }
     kept.iter().copied().for_each(once);
-    let end = Instant::now() + Duration::from_secs(number("CREEL_FUZZ_SECONDS").unwrap_or(SECONDS));
+    let seconds = std::env::var_os("CREEL_TEST_LONG").map_or(0, |_| LONG_SECONDS);
+    let end = Instant::now() + Duration::from_secs(number("CREEL_FUZZ_SECONDS").unwrap_or(seconds));
     let first = seed() << 24;
     let mut cases = 0;
-    while Instant::now() < end {
+    while cases < CASES || Instant::now() < end {
         once(first + cases);
         cases += 1;
     }
     eprintln!("{cases} cases from seed {first}");
 }
 
-static CURRENT: AtomicU64 = AtomicU64::new(0);
-
-fn watch() {
-    std::thread::spawn(|| {
-        let (mut seed, mut since) = (CURRENT.load(Ordering::Relaxed), Instant::now());
+/// Calls `hung` with the last seed if no other is sent within `limit`. Dropping the sender ends the watch.
+fn watch(limit: Duration, hung: impl FnOnce(u64) + Send + 'static) -> Sender<u64> {
+    let (sender, seeds) = channel();
+    std::thread::spawn(move || {
+        let Ok(mut seed) = seeds.recv() else { return };
         loop {
-            std::thread::sleep(HUNG / 20);
-            match CURRENT.load(Ordering::Relaxed) {
-                same if same == seed && since.elapsed() > HUNG => {
-                    eprintln!("CREEL_FUZZ_SEED={seed} hangs");
-                    std::process::abort();
-                }
-                same if same == seed => {}
-                other => (seed, since) = (other, Instant::now()),
+            match seeds.recv_timeout(limit) {
+                Ok(next) => seed = next,
+                Err(RecvTimeoutError::Timeout) => return hung(seed),
+                Err(RecvTimeoutError::Disconnected) => return,
             }
         }
     });
+    sender
 }
 
 /// A random number generator, which is deterministic for a seed.
@@ -215,6 +220,21 @@ fn strange(rng: &mut Rng) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_watchdog_reports_a_hanging_case_but_not_a_finished_run() {
+        let start = |limit| {
+            let (report, reports) = channel();
+            let watchdog = watch(limit, move |seed| report.send(seed).unwrap());
+            watchdog.send(7).unwrap();
+            (watchdog, reports)
+        };
+        let (_hanging, reports) = start(Duration::ZERO);
+        assert_eq!(reports.recv(), Ok(7));
+        let (finished, reports) = start(HUNG);
+        drop(finished);
+        assert!(reports.recv().is_err());
+    }
 
     #[test]
     fn a_seed_gives_the_same_again() {
