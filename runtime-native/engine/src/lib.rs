@@ -2,6 +2,9 @@
 //!
 //! [`server::run`] is the entry point of the program; [`proto`] has the messages for clients.
 
+// Unit tests are built without the server, through which they would compile the whole engine again. tests/engine covers it.
+#![cfg_attr(test, allow(dead_code, unused_imports))]
+
 mod apparmor;
 mod blocking;
 mod build;
@@ -16,6 +19,7 @@ mod disk_limits;
 mod engine;
 mod error;
 mod events;
+#[cfg(not(test))]
 mod grpc;
 mod ids;
 mod images;
@@ -33,6 +37,7 @@ mod propagation;
 pub mod proto;
 pub mod relay;
 mod runtimes;
+#[cfg(not(test))]
 pub mod server;
 mod shutdown;
 mod spawn;
