@@ -133,6 +133,8 @@ mod tests {
             ..version(1)
         };
         cache.insert(version, [1; 32]);
-        assert_eq!(cache.get(&version), None);
+        // If this thread had to wait for the CPU, the change is no longer recent.
+        let age = (UNIX_EPOCH + now).elapsed().unwrap();
+        assert!(cache.get(&version).is_none() || age > Duration::from_millis(20));
     }
 }

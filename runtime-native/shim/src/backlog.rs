@@ -143,9 +143,19 @@ impl Ring {
 mod tests {
     use super::*;
 
-    /// Consecutive numbers as bytes.
-    fn numbers(range: std::ops::Range<u64>) -> Vec<u8> {
-        range.flat_map(u64::to_be_bytes).collect()
+    /// Consecutive numbers modulo a prime, as bytes. They are copied from a table, which is fast without optimization too.
+    fn numbers(mut range: std::ops::Range<u64>) -> Vec<u8> {
+        const PERIOD: u64 = 100_003;
+        static TABLE: std::sync::LazyLock<Vec<u8>> =
+            std::sync::LazyLock::new(|| (0..PERIOD).flat_map(u64::to_be_bytes).collect());
+        let mut bytes = Vec::new();
+        while !range.is_empty() {
+            let first = range.start % PERIOD;
+            let count = (PERIOD - first).min(range.end - range.start);
+            bytes.extend_from_slice(&TABLE[first as usize * 8..][..count as usize * 8]);
+            range.start += count;
+        }
+        bytes
     }
 
     #[test]

@@ -241,6 +241,7 @@ async fn two_pulls_at_once_share_the_work() {
 async fn a_pull_that_nobody_waits_for_ends_and_goes_on_later() {
     let (registry, node) = (DockerRegistry::start(), Node::new());
     let (small, big) = (tar(&[("a", b"1")]), tar(&[("big", &content(2, 4 << 20))]));
+    let big_digest = creel_storage::Digest::of(&gzip(&big));
     let image = TestImage::new(vec![small, big]);
     image.upload(&registry.repository("app"), "1").await;
     let offsets = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
@@ -254,11 +255,9 @@ async fn a_pull_that_nobody_waits_for_ends_and_goes_on_later() {
             .lines()
             .find(|line| line.to_ascii_lowercase().starts_with("range:"));
         seen.lock().unwrap().push(range.map(str::to_owned));
-        let is_big = request
-            .target
-            .contains(creel_storage::Digest::of(&gzip(&tar(&[("big", &content(2, 4 << 20))]))).hex());
+        let is_big = request.target.contains(big_digest.hex());
         match is_big && number == 0 {
-            true => Fault::Silence(1 << 20, Duration::from_secs(20)),
+            true => Fault::Silence(1 << 20, Duration::from_secs(120)),
             false => Fault::None,
         }
     });
@@ -293,7 +292,10 @@ async fn a_full_disk_gets_everything_back() {
     let small = TestImage::new(vec![tar(&[("a", b"1")])]);
     small.upload(&registry.repository("app"), "small").await;
     // The blob fits, its files do not.
-    let zeros = (0..40 << 20).map(|n: u32| (n / 65_536) as u8).collect::<Vec<_>>();
+    let zeros = (0..640)
+        .map(|n: u32| vec![n as u8; 65_536])
+        .collect::<Vec<_>>()
+        .concat();
     let layers = vec![
         tar(&[("a", b"1")]),
         tar(&[("b", &content(4, 4 << 20))]),

@@ -186,40 +186,61 @@ async fn health_is_checked() {
     };
     engine.create("flagged", flagged).await.unwrap();
     engine.start_container("flagged").await.unwrap();
-    assert_eq!(health("flagged").await, "starting");
+    // This one is starting until a check passes. Its next check is an hour later, so its log stays as it is.
+    const HOUR: i64 = 3_600_000_000_000;
+    let hourly = ContainerSpec {
+        healthcheck: check(&["exists", "/flag"]).map(|often| Healthcheck {
+            start_interval_nanos: often.interval_nanos,
+            start_period_nanos: HOUR,
+            interval_nanos: HOUR,
+            ..often
+        }),
+        ..spec(&["sleep", "600"])
+    };
+    engine.create("hourly", hourly).await.unwrap();
+    engine.start_container("hourly").await.unwrap();
+    until("a check has failed", || async {
+        let state = engine.inspect("hourly").await.unwrap().state.unwrap();
+        assert_eq!(state.health, "starting");
+        !state.health_log.is_empty()
+    })
+    .await;
     until("it is unhealthy", || async {
         health("flagged").await == "unhealthy"
     })
     .await;
-    let exec = proto::ExecCreateRequest {
-        container_id: "flagged".into(),
-        cmd: ["/bin/helper", "write", "/flag", "up"]
-            .map(str::to_owned)
-            .to_vec(),
-        ..Default::default()
-    };
-    let id = engine
-        .containers()
-        .exec_create(exec)
-        .await
-        .unwrap()
-        .into_inner()
-        .id;
-    let start = proto::ExecStartRequest {
-        id,
-        detach: true,
-        ..Default::default()
-    };
-    engine.containers().exec_start(start).await.unwrap();
-    until("it is healthy", || async { health("flagged").await == "healthy" }).await;
+    for name in ["flagged", "hourly"] {
+        let exec = proto::ExecCreateRequest {
+            container_id: name.into(),
+            cmd: ["/bin/helper", "write", "/flag", "up"]
+                .map(str::to_owned)
+                .to_vec(),
+            ..Default::default()
+        };
+        let id = engine
+            .containers()
+            .exec_create(exec)
+            .await
+            .unwrap()
+            .into_inner()
+            .id;
+        let start = proto::ExecStartRequest {
+            id,
+            detach: true,
+            ..Default::default()
+        };
+        engine.containers().exec_start(start).await.unwrap();
+        until("it is healthy", || async { health(name).await == "healthy" }).await;
+    }
     engine.kill();
     engine.spawn().await;
-    let state = engine.inspect("flagged").await.unwrap().state.unwrap();
+    let state = engine.inspect("hourly").await.unwrap().state.unwrap();
     assert_eq!(
         (state.health.as_str(), state.health_failing_streak),
         ("healthy", 0)
     );
     assert!(state.health_log.iter().any(|result| result.exit_code != 0));
+    let state = engine.inspect("flagged").await.unwrap().state.unwrap();
     let seen = state.health_log.last().unwrap().end_nanos;
     until("it is checked again", || async {
         let state = engine.inspect("flagged").await.unwrap().state.unwrap();

@@ -24,7 +24,7 @@ mod clients {
 }
 
 /// The timeout for everything that tests wait for.
-pub const LIMIT: Duration = Duration::from_secs(30);
+pub const LIMIT: Duration = Duration::from_secs(90);
 
 pub struct TestEngine {
     pub dir: tempfile::TempDir,

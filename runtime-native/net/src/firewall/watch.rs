@@ -50,7 +50,7 @@ fn run(events: &Socket, stopped: &UnixStream, own: u32, changed: impl Fn()) -> R
     // The times of the first and the last unhandled change.
     let mut seen: Option<(Instant, Instant)> = None;
     loop {
-        let due = seen.map(|(first, latest)| (first + MAX_DELAY).min(latest + SETTLE_DELAY));
+        let due = seen.map(|(first, latest)| repair_time(first, latest));
         let wait = due.map_or(POLL_INTERVAL, |due| due.saturating_duration_since(Instant::now()));
         if wait_for(events, stopped, wait).context(what)? {
             return Ok(());
@@ -71,6 +71,11 @@ fn run(events: &Socket, stopped: &UnixStream, own: u32, changed: impl Fn()) -> R
             seen = (last != current).then_some((now, now));
         }
     }
+}
+
+/// When to handle a series of changes.
+fn repair_time(first: Instant, latest: Instant) -> Instant {
+    (first + MAX_DELAY).min(latest + SETTLE_DELAY)
 }
 
 /// Waits for notifications or the timeout; returns whether the watch was stopped.
@@ -148,5 +153,17 @@ impl LegacyInfo {
                 _ => Err(io::Error::last_os_error()),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repair_is_due_within_a_second_and_further_changes_delay_it_little() {
+        let (first, second) = (Instant::now(), Duration::from_secs(1));
+        assert!(repair_time(first, first) < first + second);
+        assert!(repair_time(first, first + 60 * second) < first + 2 * second);
     }
 }

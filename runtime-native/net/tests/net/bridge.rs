@@ -1,6 +1,7 @@
 //! Bridge networks: published ports from everywhere, isolation, and nothing left behind.
 
 use crate::common::*;
+use crate::firewall::shell;
 use creel_net::link::Links;
 use creel_net::{Kind, Protocol};
 use std::net::Ipv4Addr;
@@ -223,13 +224,12 @@ fn a_client_that_keeps_sending_finds_the_next_container() {
         .unwrap()
         .unwrap();
     socket.connect((node.address, 5353)).unwrap();
-    socket
-        .set_read_timeout(Some(std::time::Duration::from_millis(100)))
-        .unwrap();
+    socket.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
     let mut buffer = [0u8; 64];
     // answers of the one before may still be on their way
     let mut finds = |id: &str| {
-        (0..100).any(|_| {
+        let begun = Instant::now();
+        (0..).take_while(|_| begun.elapsed() < WAIT).any(|_| {
             let _ = socket.send(b"?");
             let answer = socket.recv(&mut buffer);
             answer.is_ok_and(|n| buffer[..n].starts_with(id.as_bytes()))
@@ -344,6 +344,11 @@ fn an_address_that_changes_its_hardware_is_found_at_once() {
     let address = Ipv4Addr::new(172, 30, 1, 9);
     host.connect(endpoint("near", "net-a", "eth0", Ipv4Addr::new(172, 30, 1, 2)))
         .unwrap();
+    // The kernel does not refresh its ARP cache by itself now, so only an announcement can.
+    shell(
+        &near,
+        "echo 3600 >/proc/sys/net/ipv4/neigh/eth0/delay_first_probe_time",
+    );
     for (index, mac) in [Some("02:00:00:00:00:07"), None, Some("02:00:00:00:00:08")]
         .into_iter()
         .enumerate()
@@ -354,10 +359,7 @@ fn an_address_that_changes_its_hardware_is_found_at_once() {
         wanted.mac = mac.map(|mac| mac.parse().unwrap());
         host.connect(wanted).unwrap();
         serve_tcp(&far, 80, &id);
-        let begun = Instant::now();
         assert!(ask(&near, address, 80).unwrap().starts_with(&id));
-        // The kernel doubts what it remembers after five seconds at the earliest.
-        assert!(begun.elapsed() < Duration::from_secs(4), "{id}");
         host.disconnect(&id, "net-a").unwrap();
     }
 }

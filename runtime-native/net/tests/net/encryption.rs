@@ -68,7 +68,7 @@ fn nodes_need_the_same_preshared_key_and_lose_no_packet_when_it_changes() {
 
     let sockets = sandboxes.each_ref().map(|netns| {
         let socket = netns.run(|| UdpSocket::bind("0.0.0.0:9")).unwrap().unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(3))).unwrap();
+        socket.set_read_timeout(Some(WAIT)).unwrap();
         socket
     });
     for (node, key) in [(0, 3), (1, 3), (1, 4), (1, 5), (0, 5), (0, 6), (1, 6)] {

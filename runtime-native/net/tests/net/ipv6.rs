@@ -31,10 +31,18 @@ fn serve(netns: &Netns, port: u16) {
 
 fn ask(netns: &Netns, ip: Ipv6Addr, port: u16) -> std::io::Result<IpAddr> {
     let to = SocketAddr::new(ip.into(), port);
-    let mut stream = netns.run(|| TcpStream::connect_timeout(&to, SILENCE)).unwrap()?;
+    let mut stream = netns.run(|| TcpStream::connect_timeout(&to, WAIT)).unwrap()?;
     let mut text = String::new();
     stream.read_to_string(&mut text)?;
     Ok(text.parse().unwrap())
+}
+
+fn is_unreachable(netns: &Netns, ip: Ipv6Addr, port: u16) -> bool {
+    let to = SocketAddr::new(ip.into(), port);
+    netns
+        .run(|| TcpStream::connect_timeout(&to, SILENCE))
+        .unwrap()
+        .is_err()
 }
 
 fn add_outer_address(netns: &Netns, address: Ipv6Addr) {
@@ -95,11 +103,11 @@ fn networks_have_ipv6_beside_ipv4_and_alone() {
         assert_eq!(shell(&web, "ip -4 address show eth0").is_empty(), net == 2);
     }
     let [first, second] = [1, 2].map(|net| Netns::open(&host.sandbox_path(&format!("box-{net}-3"))).unwrap());
-    assert!(ask(&first, inside(2, 2), 80).is_err(), "networks are apart");
-    assert!(ask(&second, inside(1, 2), 80).is_err(), "networks are apart");
+    assert!(is_unreachable(&first, inside(2, 2), 80), "networks are apart");
+    assert!(is_unreachable(&second, inside(1, 2), 80), "networks are apart");
     shell(&client, "ip -6 route add fd30::/16 via fd77::1");
     assert!(
-        ask(&client, inside(1, 2), 80).is_err(),
+        is_unreachable(&client, inside(1, 2), 80),
         "only published ports are open"
     );
     host.purge().unwrap();

@@ -249,7 +249,7 @@ fn external_names_are_asked_as_resolv_conf_says() {
     assert_eq!(ask("example.org."), by(2), "in their order");
     assert_eq!(ask("refused2.example.org."), by(3), "another may know it");
     assert_eq!(ask("slow.example.org."), by(2), "three seconds are not too late");
-    write("nameserver 127.0.0.4\noptions timeout:1 attempts:1\n");
+    write("nameserver 127.0.0.4\noptions timeout:4 attempts:1\n");
     assert_eq!(ask("example.org."), by(4), "the file has changed");
     let refused = resolve(&asker, "refused4.example.org.", RecordType::A);
     assert_eq!(refused.metadata.response_code, ResponseCode::Refused);

@@ -6,7 +6,6 @@ use creel_net::netns::Netns;
 use std::io::Read;
 use std::net::Ipv4Addr;
 use std::os::fd::{FromRawFd, OwnedFd};
-use std::time::Duration;
 
 /// A raw socket for SCTP packets.
 fn raw_socket(netns: &Netns) -> std::net::UdpSocket {
@@ -15,7 +14,7 @@ fn raw_socket(netns: &Netns) -> std::net::UdpSocket {
         unsafe { OwnedFd::from_raw_fd(libc::socket(libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_SCTP)) }
     };
     let socket = std::net::UdpSocket::from(netns.run(open).unwrap());
-    socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    socket.set_read_timeout(Some(WAIT)).unwrap();
     socket
 }
 

@@ -22,14 +22,14 @@ fn a_container_cannot_use_addresses_of_others() {
         netns
     });
     let inbox = victim.run(|| UdpSocket::bind("0.0.0.0:53")).unwrap().unwrap();
-    inbox.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
     let mut buffer = [0u8; 8];
-    let mut receives = |from: Ipv4Addr| {
+    let mut receives = |from: Ipv4Addr, wait: Duration| {
+        inbox.set_read_timeout(Some(wait)).unwrap();
         let socket = thief.run(|| UdpSocket::bind((from, 0))).unwrap().unwrap();
         socket.send_to(b"?", (address(2), 53)).unwrap();
         inbox.recv(&mut buffer).is_ok()
     };
-    assert!(receives(address(4)), "from its own address");
+    assert!(receives(address(4), WAIT), "from its own address");
 
     let mut links = Links::open(&thief).unwrap();
     let port = links.index("eth0").unwrap();
@@ -41,7 +41,7 @@ fn a_container_cannot_use_addresses_of_others() {
     for taken in [1, 2, 3] {
         links.add_address(port, address(taken).into(), 24).unwrap();
     }
-    assert!(!receives(address(3)), "from a neighbour's address");
+    assert!(!receives(address(3), SILENCE), "from a neighbour's address");
     // Announces all its addresses to the neighbours.
     links
         .announce(port, "02:42:ac:1e:01:04".parse().unwrap())
