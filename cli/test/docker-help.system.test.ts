@@ -7,8 +7,7 @@ import { makeProgram } from "../src/program.ts";
 /** The commands that docs/cli.md names as missing. */
 const MISSING = ["checkpoint", "manifest", "trust", "volume update"];
 
-describe("creel's help beside docker's", function () {
-  this.timeout(300_000);
+describe("creel's help beside docker's", () => {
   // Without a daemon docker lists everything. Its build is not that of a plugin.
   const env = {
     ...process.env,

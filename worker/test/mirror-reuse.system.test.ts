@@ -10,8 +10,7 @@ import { MirrorKeeper } from "../src/volumes/mirror-keeper.ts";
 /** More than any disk has. */
 const HUGE = 2 ** 60;
 
-describe("the mirror of a volume, between backups", function () {
-  this.timeout(300_000);
+describe("the mirror of a volume, between backups", () => {
   let dir: string;
   let source: string;
   /** With the default, only what changes after a backup has begun counts as changed. */

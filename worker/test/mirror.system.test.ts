@@ -19,8 +19,7 @@ function treeOf(root: string, path = "."): string[] {
   return [line, ...names.flatMap((name) => treeOf(root, join(path, name)))];
 }
 
-describe(`the mirror of a volume (seed ${SEED})`, function () {
-  this.timeout(300_000);
+describe(`the mirror of a volume (seed ${SEED})`, () => {
   let dir: string;
   let source: string;
   let outside: string;

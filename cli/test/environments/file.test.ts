@@ -12,8 +12,7 @@ const FILE = `environments:
   production: {context: prod, stack: s, files: [compose.yaml, deploy/compose.yaml]}
 `;
 
-describe("environments", function () {
-  this.timeout(180_000);
+describe("environments", () => {
   let folder = "";
   const write = (files: Record<string, string>): void => {
     for (const [name, text] of Object.entries(files)) {

@@ -198,7 +198,7 @@ secrets: {api-key: {file: key.txt}}`,
     assert.deepEqual(new Set(previews.match(/CREEL_\w+/g)), new Set(["CREEL_CLIENT", "CREEL_PREVIEWS"]));
   });
 
-  (process.env.CREEL_TEST_LONG ? it : it.skip)("writes workflows that actionlint accepts", async () => {
+  it("writes workflows that actionlint accepts [long]", async () => {
     assert.equal(
       spawnSync("actionlint", ["-version"]).status,
       0,

@@ -18,8 +18,7 @@ async function until(what: string | (() => string), check: () => boolean): Promi
     if (Date.now() > end) throw new Error(`not in a minute: ${typeof what === "string" ? what : what()}`);
 }
 
-describe("the publisher", function () {
-  this.timeout(180_000);
+describe("the publisher", () => {
   let dir: string;
   let server: NatsServer;
   const publishers: Publisher[] = [];

@@ -8,9 +8,7 @@ import { replicated } from "../harness/specs.ts";
 const ROUNDS = 10;
 const REPLICAS = 2;
 
-describe("managers that restart at random", function () {
-  this.timeout(180_000);
-
+describe("managers that restart at random", () => {
   it("lose no acknowledged change, and reach the desired state", async () => {
     const seed = Number(process.env.CREEL_TEST_SEED);
     const random = seededRandom(seed);

@@ -4,9 +4,7 @@ import { createTasks, newCause } from "../../src/loops/actions.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
-describe("a service with 150,000 replicas", function () {
-  this.timeout(600_000);
-
+describe("a service with 150,000 replicas", () => {
   it("gets 2,000 tasks at a time while they do not run, as does a job", () => {
     const sim = new Sim();
     sim.cluster();

@@ -64,8 +64,7 @@ describe("a service that stops first has one task at a time", () => {
     }
   });
 
-  it(`whatever happens (CREEL_TEST_SEED=${seed})`, function () {
-    this.timeout(300_000);
+  it(`whatever happens (CREEL_TEST_SEED=${seed})`, () => {
     for (let run = 0; run < (process.env.CREEL_TEST_LONG ? 200 : 10); run++) {
       const sim = new Database(seed + run);
       const pick = <T>(...from: T[]) => from[Math.floor(sim.random.next() * from.length)]!;

@@ -88,8 +88,8 @@ impl<F: FnMut(u64) -> Layer> Read for Endless<F> {
 }
 
 fn large(number: u64) -> Layer {
-    let content: Vec<u8> = (0..1 << 20).map(|n: u64| (n * 7 + number) as u8 | 1).collect();
-    Layer::new().file(&format!("d/{number}"), &content)
+    let pattern: Vec<u8> = (0..256).map(|n: u64| (n * 7 + number) as u8 | 1).collect();
+    Layer::new().file(&format!("d/{number}"), &pattern.repeat(4096))
 }
 
 fn tiny(number: u64) -> Layer {
