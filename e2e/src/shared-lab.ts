@@ -6,6 +6,7 @@ import { removeContainers } from "./cleanup.ts";
 import { createCluster, leaveCluster } from "./cluster-setup.ts";
 import { type Fixture, startLab, type TemporaryLab } from "./fixture.ts";
 import { findLeaks } from "./host-leaks.ts";
+import { hostProcesses } from "./processes.ts";
 import { until } from "./wait.ts";
 
 const filters = (name: string, value: string): string =>
@@ -31,6 +32,9 @@ async function reset(lab: Lab, ownFiles: string[]): Promise<boolean> {
   const rest = lab.rest("node1");
   await leaveCluster(lab);
   await until("the containers are removed", () => removeContainers(lab).then(() => true));
+  // Servers that the suite has started on the host.
+  for (const { inside, command } of hostProcesses(lab, "node1"))
+    if (!/creel(d|-engine|-shim|-proxy)/.test(command)) lab.exec("node1", ["kill", "-9", String(inside)]);
   for (const path of PRUNES) await rest.post(path);
   for (const name of readdirSync(lab.dir))
     if (!ownFiles.includes(name)) rmSync(join(lab.dir, name), { recursive: true });

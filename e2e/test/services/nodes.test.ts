@@ -30,7 +30,7 @@ describe("services and the resources of their nodes", () => {
   const onHost = (node: string, ...command: string[]) =>
     cli(node).run(["run", "--rm", "--network", "host", "busybox", ...command]);
 
-  it("a port that a program of a node listens on is refused, and free once it has ended", async () => {
+  it("a port that a program of a node listens on is refused, and free once it has ended [long]", async () => {
     await cli("node2").ok(
       "run",
       "-d",
@@ -59,7 +59,7 @@ describe("services and the resources of their nodes", () => {
     await cli().ok("service", "rm", "taken");
   });
 
-  it("a UDP client that keeps its source port is answered once the service is there, also after a crash", async () => {
+  it("a UDP client that keeps its source port is answered once the service is there, also after a crash [long]", async () => {
     const client = createSocket("udp4");
     let answers = 0;
     client.on("message", () => answers++);
@@ -144,7 +144,7 @@ describe("services and the resources of their nodes", () => {
     assert.match(await creel(fixture.lab).ok("info"), /^ Node Certificates Last: 3 months$/m);
   });
 
-  it("exec names the task's node if that does not answer", async () => {
+  it("exec names the task's node if that does not answer [long]", async () => {
     await create("cut", "--constraint", "node.hostname==node2", "--init", "busybox", "sleep", "1234");
     await running("cut");
     fixture.lab.cut("node2");
@@ -227,7 +227,7 @@ describe("services and the resources of their nodes", () => {
     );
   });
 
-  it("apparmor=unconfined reaches a service's containers, also after docker's update", async () => {
+  it("apparmor=unconfined reaches a service's containers, also after docker's update [long]", async () => {
     await create("free", "--security-opt", "apparmor=unconfined", "busybox", "sleep", "1000");
     await cli().ok("service", "update", "-d", "--label-add", "a=1", "free");
     const mode = "{{.Spec.TaskTemplate.ContainerSpec.Privileges.AppArmor.Mode}}";
@@ -301,7 +301,7 @@ describe("services and the resources of their nodes", () => {
     await creel(fixture.lab).ok("swarm", "update", "--host-access=false");
   });
 
-  it("a program of a node that joins later keeps its port, and why says so", async () => {
+  it("a program of a node that joins later keeps its port, and why says so [long]", async () => {
     const { address } = fixture.lab.nodes[0]!;
     await cli("node2").ok("swarm", "leave");
     try {

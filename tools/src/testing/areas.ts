@@ -120,8 +120,8 @@ export const AREAS: Record<string, Area> = {
 /** The area of a file, by its path in e2e/test. Throws if there is none, so that no file is left out unnoticed. */
 export function areaOf(file: string): string {
   for (const parts = file.replace(/\..*/, "").split("/"); parts.length > 0; parts.pop()) {
-    const found = Object.keys(AREAS).find((name) => AREAS[name].paths.includes(parts.join("/")));
-    if (found) return found;
+    const found = Object.entries(AREAS).find(([, { paths }]) => paths.includes(parts.join("/")));
+    if (found) return found[0];
   }
   throw new Error(`e2e/test/${file} is in no area: add it to tools/src/testing/areas.ts`);
 }

@@ -14,7 +14,7 @@ export interface StageResult extends Count {
 export function runStage(stage: Stage, onOutput?: (text: string) => void): Promise<StageResult> {
   return new Promise((resolve) => {
     const start = performance.now();
-    const [program, ...args] = [...stage.command, ...(stage.files ?? [])];
+    const [program = "", ...args] = [...stage.command, ...(stage.files ?? [])];
     const child = spawn(program, args, { cwd: stage.cwd ?? root, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";
     const append = (text: string): void => {
