@@ -52,6 +52,12 @@ describe("health checks of compose files", () => {
       lacks,
     );
     assert.match(text(1, "/bin/sh: 1: curl: not found\n"), lacks);
-    assert.equal(text(1, "404 not found\nmore"), "unhealthy container: 404 not found");
+    assert.equal(text(1, "404 not found\nmore"), "unhealthy container: 404 not found more");
+  });
+
+  it("show the cause at the end of a long output", () => {
+    const output = `Traceback:\n${"  File app.py\n".repeat(200)}ConnectionError: no broker\n`;
+    const text = unhealthyText(HealthResult.fromPartial({ exitCode: 1, output }));
+    assert.match(text, /^unhealthy container: Traceback: .{1,300}ConnectionError: no broker$/);
   });
 });

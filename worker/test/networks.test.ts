@@ -42,6 +42,10 @@ describe("a network that fails on a node", () => {
     await assign("old");
     engine.inUse = true;
     await assign("new");
+    assert.match(
+      networks.warnings().join(),
+      /removed network shop keeps the same name until its last container/,
+    );
     setTimeout(() => Object.assign(engine, { inUse: false }), 2_500);
     await networks.ready(["new"]);
     assert.deepEqual(

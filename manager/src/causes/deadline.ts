@@ -1,16 +1,40 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasFailed, isJob, isLive, isUpdating, type TaskRecord } from "../store/mod.ts";
-import { STARTED_MS } from "./progress.ts";
+import { hasFailed, isJob, isLive, isUpdating, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { type Progress, STARTED_MS } from "./progress.ts";
 
 /** How long a service may be without progress: by default, while an image is fetched, and while a job runs. */
 const PROGRESS_TIMEOUT_MS = { default: 5 * 60_000, preparing: 30 * 60_000, job: 6 * 3_600_000 };
 
-/** When one of the tasks last got a step further. A task that fails and is replaced does not count. */
-export function lastProgress(tasks: TaskRecord[], since: Millis): Millis {
+/** A task gets its grace period for each of these: its open requests, its pre_stop hooks, and its stop signal. */
+const GRACE_PERIODS = 3;
+
+/**
+ * When one of the tasks last got a step further. A task that fails and is replaced does not count. One that is stopping makes
+ * progress throughout its grace period, as a worker does that finishes a long job.
+ */
+export function lastProgress(
+  view: StoreView,
+  service: Service,
+  { tasks, stopping }: Progress,
+  since: Millis,
+  now: Millis,
+): Millis {
+  const stopped = view
+    .recordsOfService(service.id)
+    .filter(
+      ({ state, specVersion }) =>
+        state === TaskState.TASK_STATE_SHUTDOWN && specVersion !== service.specVersion,
+    );
+  const endOfGrace = ({ updatedAt, spec }: TaskRecord): Millis =>
+    updatedAt + GRACE_PERIODS * (spec.container?.stopGracePeriod ?? 0);
   const first = tasks.filter(({ madeBy }) => madeBy?.kind !== CauseKind.CAUSE_RESTART);
   return maxOf(
-    first.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
+    [
+      ...first.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
+      ...stopping.map((task) => Math.min(now, endOfGrace(task))),
+      ...stopped.map(({ updatedAt }) => updatedAt),
+    ],
     since,
   );
 }

@@ -129,12 +129,13 @@ function missingReplica(view: StoreView, task: TaskRecord): MissingReplica {
   const movedFrom = madeBy?.kind === CauseKind.CAUSE_NODE_DOWN ? madeBy.subject : "";
   const lostNodeId = [nodeId, movedFrom].find((id) => view.node(id) && !isReady(view.node(id))) ?? "";
   const hasRun = task.state >= TaskState.TASK_STATE_RUNNING;
-  // a server may take its time to listen
+  // a server may take its time to listen and to become healthy
   const code = errorCodeOf(task);
   const isReplacement = madeBy?.kind === CauseKind.CAUSE_RESTART || movedFrom !== "";
   return {
     since: hasRun ? Math.max(task.updatedAt, view.node(nodeId)?.status?.since ?? 0) : task.createdAt,
-    isStarting: !hasRun && !isReplacement && (code === undefined || code === "unreachable"),
+    isStarting:
+      !hasRun && !isReplacement && (code === undefined || code === "unreachable" || code === "unhealthy"),
     lostNodeId,
   };
 }

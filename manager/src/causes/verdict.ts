@@ -3,7 +3,7 @@ import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts
 import { hasChangedIn, SLEEPS } from "@creel/shared/kinds/sleep";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
-import { endedByItself, mayRestart } from "../loops/restart-policy.ts";
+import { endedByItself, isRecycled, mayRestart } from "../loops/restart-policy.ts";
 import { unfitOf } from "../scheduler/mod.ts";
 import {
   failedTaskIdOf,
@@ -79,7 +79,10 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const progress = new Progress(view, service, now, expected?.only);
   const { tasks, unheard } = progress;
   const unheardSince = (unheard && view.node(unheard.nodeId)?.status?.since) ?? 0;
-  const progressedAt = Math.max(lastProgress(tasks, expected?.since ?? now), unheardSince);
+  const progressedAt = Math.max(
+    lastProgress(view, service, progress, expected?.since ?? now, now),
+    unheardSince,
+  );
   const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
   // a sleeping service has no outdated task, and its new version is yet to be tried
   const isUntried = (view.of(SLEEPS).get(service.id) ?? service).specVersion !== service.specVersion;
@@ -213,7 +216,13 @@ function repeatedEnd(
   const { tasks } = progress;
   if (!isJob(service)) {
     const task = tasks.findLast(({ state }) => state === TaskState.TASK_STATE_COMPLETE);
-    if (!task || task.updatedAt < since || (task.madeBy?.count ?? 0) + 1 < MAX_EXITS) return undefined;
+    if (
+      !task ||
+      isRecycled(service, task) ||
+      task.updatedAt < since ||
+      (task.madeBy?.count ?? 0) + 1 < MAX_EXITS
+    )
+      return undefined;
     const text = 'keeps ending with status 0, and is restarted: if it is to run once, give it restart: "no"';
     return { code: "keeps-ending", text, task };
   }

@@ -5,6 +5,7 @@ import {
   type Service,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { routeLabels } from "@creel/shared/route-labels";
 import { hasSchedule } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { hasFailed, type TaskRecord } from "../store/mod.ts";
@@ -15,6 +16,10 @@ export const STARTUP_PERIOD = 10_000;
 const MAX_BACKOFF = 60_000;
 const MIN_BACKOFF = 1_000;
 const MAX_HISTORY = 100;
+/** A worker that exits sooner has not got to work. Laravel's notices `queue:restart` after its first pause of 3 s. */
+const MIN_WORKER_LIFE = 2_000;
+/** The exit code of Laravel's `queue:work` when it has reached `--memory`. */
+const LARAVEL_MEMORY_EXIT = 12;
 /** Of a job with a schedule, the results and tasks of so many runs are kept. */
 export const KEPT_RUNS = 10;
 
@@ -50,6 +55,18 @@ export function restartsBefore({ madeBy }: TaskRecord): number {
 /** Whether the task ended without being stopped. */
 export function endedByItself(task: TaskRecord): boolean {
   return hasFailed(task) || task.state === TaskState.TASK_STATE_COMPLETE;
+}
+
+/** Whether a queue worker has exited in order to be restarted, as after a number of jobs. That says nothing against its version. */
+export function isRecycled({ spec }: Service, task: TaskRecord): boolean {
+  if (!endedByItself(task) || endedWithin(task, MIN_WORKER_LIFE) || restartConditionOf(spec) !== "any")
+    return false;
+  if (spec.endpoint?.ports.length || Object.keys(routeLabels(spec)).length > 0) return false;
+  if (task.state === TaskState.TASK_STATE_COMPLETE) return true;
+  const { command, args } = spec.task.container;
+  return (
+    task.exitCode === LARAVEL_MEMORY_EXIT && [...command, ...args].some((word) => word.includes("queue:work"))
+  );
 }
 
 /**

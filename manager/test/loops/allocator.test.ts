@@ -23,7 +23,7 @@ describe("allocator", () => {
       ["w0", "w1", "w2"].map((id) => view.network(id)!.subnet),
       ["10.0.0.0/24", "10.0.2.0/24", "10.0.1.0/25"],
     );
-    assert.equal(view.network("w0")!.vni, 4096);
+    assert.ok(view.networks().every(({ vni }) => vni >= 4096));
     assert.equal(new Set(view.networks().map((n) => n.vni)).size, 3);
   });
 

@@ -22,7 +22,7 @@ describe("all loops together", () => {
     sim.run(10_000);
     assert.deepEqual(sim.perNode("web"), { n1: 1, n2: 1, n3: 1 });
     const network = sim.view.network("ingress")!;
-    assert.deepEqual([network.vni, network.subnet, network.gateway], [4096, "10.0.0.0/24", "10.0.0.1"]);
+    assert.deepEqual([network.subnet, network.gateway], ["10.0.0.0/24", "10.0.0.1"]);
     const service = sim.view.service("web")!;
     assert.equal(service.ports[0]!.publishedPort, 8080);
     const addresses = [

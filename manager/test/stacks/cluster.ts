@@ -82,6 +82,13 @@ export class Cluster extends Sim {
     this.run(20_000);
     return this.history.at(-1)!;
   }
+  get last() {
+    return this.history.at(-1)!;
+  }
+  runUntil(isOver: () => boolean): void {
+    for (const end = this.now + 600_000; !isOver(); this.run(250))
+      assert.ok(this.now < end, "it is over in time");
+  }
   get history() {
     return deploymentsOf(this.view, "s");
   }

@@ -30,13 +30,6 @@ class Site extends Cluster {
       .sort()
       .join(" ");
   }
-  get last() {
-    return this.history.at(-1)!;
-  }
-  runUntil(isOver: () => boolean): void {
-    for (const end = this.now + 600_000; !isOver(); this.run(250))
-      assert.ok(this.now < end, "it is over in time");
-  }
   onProbation(services: Parameters<Cluster["start"]>[0]): void {
     this.start(services);
     this.runUntil(() => this.last.probationUntil > 0);

@@ -52,6 +52,8 @@ export class Sim {
   readonly short = new Set<string>();
   /** Tasks that get no further until they are stopped. */
   readonly stalled = new Set<string>();
+  /** Tasks that go on running when they are told to stop. */
+  readonly lingering = new Set<string>();
   readonly refusals: string[] = [];
   /** Called after each applied entry. */
   onApply: (view: StoreView, changed: ChangeSet) => void = () => {};
@@ -142,14 +144,14 @@ export class Sim {
     this.apply(putNode({ ...node, spec: { ...node.spec!, availability } }));
   }
 
-  /** Lets a running task fail. */
-  fail(taskId: string): void {
+  /** Lets a running task fail, or complete with exit code 0. */
+  fail(taskId: string, exitCode = 1): void {
     const task = this.view.task(taskId)!;
     const status = {
       ...task.status!,
-      state: S.TASK_STATE_FAILED,
-      err: "task: non-zero exit (1)",
-      exitCode: 1,
+      state: exitCode === 0 ? S.TASK_STATE_COMPLETE : S.TASK_STATE_FAILED,
+      err: exitCode === 0 ? "" : `task: non-zero exit (${exitCode})`,
+      exitCode,
     };
     this.apply({
       kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates: [{ taskId, status }] } },
@@ -236,6 +238,7 @@ export class Sim {
   private advance(task: TaskRecord): TaskStatus | undefined {
     if (isFinished(task) || task.state < S.TASK_STATE_ASSIGNED) return undefined;
     const status = { ...task.toTask().status!, timestamp: this.now, message: "" };
+    if (this.lingering.has(task.id)) return undefined;
     if (!isWanted(task)) return { ...status, state: S.TASK_STATE_SHUTDOWN };
     if (this.stalled.has(task.id)) return undefined;
     const image = task.spec.container?.image ?? "";

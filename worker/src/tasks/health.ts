@@ -3,7 +3,7 @@ import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { HealthResult } from "@creel/shared/gen/engine/v1/container.ts";
 
 /** The managers receive at most this many characters of a health check's output. */
-const MAX_OUTPUT = 200;
+const MAX_OUTPUT = 300;
 /** The status of a shell that has not found a program. */
 const NOT_FOUND = 127;
 /** What follows these is a user or a database, which often has its service's name. */
@@ -44,9 +44,22 @@ function hostIn(word: string, previous: string | undefined): string | undefined 
   return /^([\w.-]+)(?:$|:\d|\/)/.exec(word)?.[1];
 }
 
+/** Keeps both ends of a long output: the cause often comes last, after a progress meter or a traceback. */
+function oneLine(output: string): string {
+  const text = output.trim().replace(/\s+/g, " ");
+  return text.length <= MAX_OUTPUT
+    ? text
+    : `${text.slice(0, MAX_OUTPUT / 3)} … ${text.slice((-2 * MAX_OUTPUT) / 3)}`;
+}
+
+/** Why a task is still starting, given its last health check. */
+export function notYetHealthyText({ exitCode, output }: HealthResult): string {
+  return `its health check has not passed yet: ${oneLine(output) || `exit code ${exitCode}`}`;
+}
+
 /** The error of a task that has become unhealthy with this result. */
 export function unhealthyText(last: HealthResult | undefined): string {
-  const output = last?.output.trim().split("\n")[0]?.slice(0, MAX_OUTPUT) ?? "";
+  const output = oneLine(last?.output ?? "");
   // the runtime's own failure has no status
   const lacksProgram =
     last?.exitCode === NOT_FOUND ||

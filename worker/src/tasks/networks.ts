@@ -132,9 +132,11 @@ export class Networks implements NetworkKinds {
 
   async #fail({ id, name, vni }: Network, thrown: unknown): Promise<void> {
     if (ENGINE_ERRORS.some((code) => isCreelError(thrown, code))) throw thrown;
-    const error = messageOf(thrown);
-    this.#logger.warn({ network: id, name, error }, "could not set up a network; retrying");
-    const clashes = (await this.#engine.networks()).some(
+    this.#logger.warn(
+      { network: id, name, error: messageOf(thrown) },
+      "could not set up a network; retrying",
+    );
+    const removed = (await this.#engine.networks()).find(
       (other) =>
         other.driver === "overlay" &&
         !this.#assigned.has(other.id) &&
@@ -142,7 +144,10 @@ export class Networks implements NetworkKinds {
     );
     if (!this.#assigned.has(id)) return;
     const { since = this.#clock.now(), waitUntil = 0 } = this.#failures.get(id) ?? {};
-    const timeout = clashes ? CONFLICT_TIMEOUT_MS : FAILURE_TIMEOUT_MS;
+    const error = removed
+      ? `the removed network ${removed.name} keeps the same ${removed.name === name ? "name" : "VXLAN ID"} until its last container has stopped: wait for that, or end the container with creel kill (${messageOf(thrown)})`
+      : messageOf(thrown);
+    const timeout = removed ? CONFLICT_TIMEOUT_MS : FAILURE_TIMEOUT_MS;
     this.#failures.set(id, { error, since, waitUntil: Math.max(waitUntil, since + timeout) });
     this.#scheduleRepair();
   }

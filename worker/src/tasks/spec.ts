@@ -99,6 +99,7 @@ export function containerSpec(
     stopSignal: container.stopSignal,
     stopTimeoutSeconds: graceSeconds(task),
     healthcheck: container.healthcheck,
+    earlyHealthChecks: true,
     mounts: container.mounts.map((mount) => ({
       ...mount,
       source: expandName(mount.source, context, "mount"),

@@ -1,10 +1,10 @@
-import { sleep } from "@creel/shared";
+import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
 import { CONTAINER_GONE, type End, type Exit, failedExit, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
-import { unhealthyText } from "./health.ts";
+import { notYetHealthyText, unhealthyText } from "./health.ts";
 import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
 import { joinedContainers } from "./neighbours.ts";
 import type { Readiness } from "./readiness.ts";
@@ -14,6 +14,8 @@ import { graceSeconds, isLoadBalanced } from "./spec.ts";
 const DRAIN_MS = 500;
 /** How long after its hook a container may end that the hook has stopped. */
 const ENDS_WITH_HOOK_MS = 500;
+/** The pauses before a starting task's failing health check is reported. They are few, since each report counts as progress. */
+const HEALTH_REPORT_PAUSES_MS = [10_000, 50_000];
 /** The exit code of a process that was killed with SIGKILL. */
 const SIGKILLED = 137;
 const NEIGHBOUR_ENDED: Trouble = {
@@ -47,6 +49,9 @@ export class Supervision {
   /** Why the worker has stopped the task by itself. */
   #stoppedFor: Trouble | undefined;
   #preStopFailure: Trouble | undefined;
+  readonly #healthReportPauses = [...HEALTH_REPORT_PAUSES_MS];
+  #healthReportTimer: Timer | undefined;
+  #isHealthReportDue = false;
 
   constructor(env: RunnerEnvironment, containerId: string, runner: Runner) {
     this.#env = env;
@@ -76,6 +81,7 @@ export class Supervision {
       else await this.#checkContainer();
       await Promise.race([change, wait]);
     }
+    this.#healthReportTimer?.cancel();
     await this.#stopping;
     const { exitCode, trouble } = exit as Exit;
     if (trouble.text !== "" || !(await this.#wasOutOfMemory(exitCode))) return this.#endOf(exit);
@@ -115,14 +121,28 @@ export class Supervision {
     this.#runner.onPid(state.pid);
     if (state.health === "unhealthy") {
       this.#stopping ??= this.#stopUnhealthy(state);
-    } else if (
-      this.#runner.state() < TaskState.TASK_STATE_RUNNING &&
-      this.#hooksHaveRun() &&
-      state.health !== "starting"
-    ) {
-      if (await this.#runner.readiness.isReady(this.#runner.task(), id, state.health === "healthy"))
+    } else if (this.#runner.state() < TaskState.TASK_STATE_RUNNING && this.#hooksHaveRun()) {
+      if (state.health === "starting") this.#reportFailingCheck(state);
+      else if (await this.#runner.readiness.isReady(this.#runner.task(), id, state.health === "healthy"))
         this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
     }
+  }
+
+  /** Tells the managers why the task is slow to become healthy, so that they can show it while they wait and when they give up. */
+  #reportFailingCheck({ healthLog }: ContainerState): void {
+    const last = healthLog.at(-1);
+    if (this.#isHealthReportDue && last) {
+      const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text: notYetHealthyText(last) };
+      this.#runner.report(TaskState.TASK_STATE_STARTING, "starting", trouble);
+    }
+    this.#isHealthReportDue = false;
+    const pause = this.#healthReportTimer ? undefined : this.#healthReportPauses.shift();
+    if (pause === undefined) return;
+    this.#healthReportTimer = this.#env.clock.after(pause, () => {
+      this.#healthReportTimer = undefined;
+      this.#isHealthReportDue = true;
+      this.#runner.changed();
+    });
   }
 
   /** Whether the hooks after the start have succeeded. The first call starts them. */

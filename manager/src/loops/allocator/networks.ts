@@ -54,7 +54,7 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
   for (const network of waiting) {
     const requested = parseCidr(network.spec?.subnet ?? "");
     const range = requested ?? freeSubnet(view, taken);
-    const vni = freeVni(vnis);
+    const vni = freeVni(vnis, view.index);
     if (!range || vni === undefined) continue;
     vnis.add(vni);
     taken.push(range);
@@ -79,7 +79,15 @@ export function secondSubnetFor(network: Network, networks: Network[], view: Sto
   return range && formatCidr(range);
 }
 
-function freeVni(taken: Set<number>): number | undefined {
-  for (let vni = FIRST_VNI; vni <= LAST_VNI; vni++) if (!taken.has(vni)) return vni;
+/**
+ * Starts at the log index, which only grows, so that the VNI of a removed network is not reused: a node keeps that network for as
+ * long as its tasks take to stop, or the node is out of reach.
+ */
+function freeVni(taken: Set<number>, logIndex: number): number | undefined {
+  const count = LAST_VNI - FIRST_VNI + 1;
+  for (let offset = 0; offset < count; offset++) {
+    const vni = FIRST_VNI + ((logIndex + offset) % count);
+    if (!taken.has(vni)) return vni;
+  }
   return undefined;
 }

@@ -16,7 +16,7 @@ import {
   type TaskRecord,
 } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
-import { endedByItself } from "../restart-policy.ts";
+import { endedByItself, isRecycled } from "../restart-policy.ts";
 
 /** How long a task may be out of the proxy's reach: if it listens on something else, and if it may only be slow. */
 const UNREACHABLE_MS = { elsewhere: 45_000, slow: 5 * 60_000 };
@@ -37,7 +37,9 @@ export function unreachableAt({ spec }: Service, task: TaskRecord | undefined, m
 }
 
 /** Whether the end of a task speaks against its version, however long it has run: it has failed, or was meant to go on. */
-export function isBadEnd({ spec }: Service, task: TaskRecord, { earlier, hasChecks }: Probation): boolean {
+export function isBadEnd(service: Service, task: TaskRecord, { earlier, hasChecks }: Probation): boolean {
+  const { spec } = service;
+  if (isRecycled(service, task)) return false;
   if (hasFailed(task) || !endedByItself(task)) return hasFailed(task);
   const replacesServer = earlier.length > 0 && (hasChecks || spec?.mayEnd === true);
   return (

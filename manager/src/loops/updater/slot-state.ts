@@ -9,7 +9,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
-import { endedByItself, endedWithin } from "../restart-policy.ts";
+import { endedByItself, endedWithin, isRecycled } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
 import { unreachableAt } from "./failures.ts";
 import type { UpdateSettings } from "./settings.ts";
@@ -26,7 +26,7 @@ export interface SlotState {
   replacement: TaskRecord | undefined;
   /** Whether that runs, and has passed the comparison with the old version if there is one. */
   isReplaced: boolean;
-  /** The first task created since the start of the update that ended without being stopped. */
+  /** The first task created since the start of the update that ended without being stopped; a recycled worker comes last. */
   ended: TaskRecord | undefined;
   /** Until when the update waits for a new task that no node can run; infinite unless that is the case. */
   unplacedUntil: Millis;
@@ -53,12 +53,13 @@ export function readSlot(
   if (!tasks.some(isWanted)) return undefined;
   const current = tasks.filter((t) => t.specVersion === service.specVersion);
   const replacement = current.findLast((t) => isWanted(t));
+  const ends = current.filter((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since);
   return {
     key,
     old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
     replacement,
     isReplaced: replacement?.state === TaskState.TASK_STATE_RUNNING && (serving?.has(replacement) ?? true),
-    ended: current.find((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since),
+    ended: ends.find((t) => !isRecycled(service, t)) ?? ends[0],
     unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
     unreachableUntil: unreachableAt(service, serving ? undefined : replacement, settings.monitor),
   };

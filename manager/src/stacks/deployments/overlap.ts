@@ -5,7 +5,7 @@ import { validRoutesOf } from "@creel/shared/route-labels";
 import { joinedServices } from "@creel/shared/stack";
 import { isTemplate } from "../../locations/mod.ts";
 import { ORDER_LABEL } from "../../loops/handover.ts";
-import { isJob, type StoreView } from "../../store/mod.ts";
+import type { StoreView } from "../../store/mod.ts";
 
 /** Whether the tasks of a service's next spec may run beside those of its current one. */
 export function overlapOf(view: StoreView, current: ServiceSpec, next: ServiceSpec): Overlap {
@@ -20,11 +20,10 @@ export function overlapOf(view: StoreView, current: ServiceSpec, next: ServiceSp
 
   const contested = writtenBy(next).filter((source) => writtenBy(current).includes(source));
   if (contested.length === 0) return Overlap.OVERLAP_ALWAYS;
-  const isShared = (source: string) =>
-    !isTemplate(source) &&
-    (hasReplicasTogether(current) ||
-      others.some((spec) => !isJob({ spec }) && writtenBy(spec).includes(source)));
-  return contested.every(isShared) ? Overlap.OVERLAP_IF_HTTP : Overlap.OVERLAP_NEVER;
+  // Another service's mount, such as a backup sidecar's, is no evidence that this program can run twice on its data.
+  const canRunTwice =
+    next.update?.order === "start-first" || (hasReplicasTogether(current) && !contested.some(isTemplate));
+  return canRunTwice ? Overlap.OVERLAP_IF_HTTP : Overlap.OVERLAP_NEVER;
 }
 
 function servesVisitors(spec: ServiceSpec): boolean {

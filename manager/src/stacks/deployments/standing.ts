@@ -8,7 +8,7 @@ import { restartConditionOf } from "@creel/shared/stack";
 import { endCause, type VerdictCause } from "../../causes/cause.ts";
 import { nodeName, taskName } from "../../causes/format.ts";
 import { type Progress, STARTED_MS } from "../../causes/progress.ts";
-import { endedWithin } from "../../loops/restart-policy.ts";
+import { endedWithin, isRecycled } from "../../loops/restart-policy.ts";
 import { isBadEnd, unreachableAt } from "../../loops/updater/failures.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import {
@@ -54,7 +54,7 @@ export function lostNodesCause(view: StoreView, service: Service, slots: Progres
   );
 }
 
-/** How many slots lack a new task that gets traffic, or has completed. Those that wait for room do not count. */
+/** How many slots lack a new task that gets traffic, or has completed. Those that wait for room or for a recycled worker do not count. */
 export function lackingSlots(
   round: Round,
   service: Service,
@@ -64,7 +64,8 @@ export function lackingSlots(
   const serving = servingTasks(round.view, service).filter(
     ({ specVersion }) => specVersion === service.specVersion,
   );
-  const filled = new Set([...serving, ...deferred].map((task) => slots.slotOf(task)));
+  const recycled = slots.tasks.filter((task) => isRecycled(service, task));
+  const filled = new Set([...serving, ...deferred, ...recycled].map((task) => slots.slotOf(task)));
   return Math.max(0, slots.wanted - slots.completed - filled.size);
 }
 
@@ -183,6 +184,9 @@ export function unprovenNote(
   const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
   return [
     ...(untried ? [untried] : []),
+    ...(slots.tasks.some((task) => isRecycled(service, task))
+      ? ["a new task has exited and was restarted, which is normal only for a queue worker"]
+      : []),
     ...(wasAsked && visits === 0
       ? [
           `only Creel's own request has tried the new version, as ${hasRoute ? "no visitor has come" : "Creel does not see what goes through a published port"}`,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use creel_shim::client::ShimError;
+use tokio::time::Instant;
 
 use crate::clock::{now_nanos, span};
 use crate::container::Container;
@@ -18,6 +19,9 @@ const MAX_RESULTS: usize = 5;
 const MAX_OUTPUT: usize = 4096;
 /// A check that fails may fail because the container is exiting. This is how long to wait for that exit.
 const EXIT_GRACE: Duration = Duration::from_millis(100);
+/// The pause between early checks is a fifth of the container's age, within these bounds.
+const MIN_EARLY_PAUSE: Duration = Duration::from_millis(100);
+const MAX_EARLY_PAUSE: Duration = Duration::from_secs(2);
 /// The file in a container's directory that keeps the health state for a restarted engine.
 const STATE_FILE: &str = "health.json";
 
@@ -66,20 +70,17 @@ impl Containers {
     async fn run_checks(&self, container: &Arc<Container>, check: &Healthcheck) {
         let started = container.state().started_nanos;
         loop {
-            let starting = now_nanos() - started < check.start_period_nanos
-                && container
-                    .health
-                    .lock()
-                    .expect("no panic while locked")
-                    .state
-                    .status
-                    == "starting";
+            let starting = now_nanos() - started < check.start_period_nanos && is_starting(container);
             let wait = if starting {
                 check.start_interval_nanos
             } else {
                 check.interval_nanos
             };
-            tokio::time::sleep(Duration::from_nanos(wait as u64)).await;
+            let due = Instant::now() + Duration::from_nanos(wait as u64);
+            if container.definition().spec.early_health_checks() {
+                self.check_early(container, check, due).await;
+            }
+            tokio::time::sleep_until(due).await;
             match container.status() {
                 Status::Running => {}
                 Status::Paused => continue,
@@ -92,6 +93,44 @@ impl Containers {
             let in_start_period = result.start_nanos - started < check.start_period_nanos;
             self.record_result(container, check, result, in_start_period);
         }
+    }
+
+    /// Checks a starting container until it passes or the next regular check is `due`. Failures do not count.
+    async fn check_early(&self, container: &Arc<Container>, check: &Healthcheck, due: Instant) {
+        let mut last_duration = Duration::ZERO;
+        while is_starting(container) {
+            let age = Duration::from_nanos((now_nanos() - container.state().started_nanos).max(0) as u64);
+            // An expensive check must leave CPU time for the program that is starting.
+            let pause = (age / 5)
+                .clamp(MIN_EARLY_PAUSE, MAX_EARLY_PAUSE)
+                .max(last_duration);
+            if Instant::now() + pause >= due {
+                return;
+            }
+            tokio::time::sleep(pause).await;
+            if container.status() != Status::Running || self.has_yet_to_listen(container).await {
+                continue;
+            }
+            let began = Instant::now();
+            let result = self.check(container, check).await;
+            last_duration = began.elapsed();
+            if result.exit_code != 0 && is_exiting(container).await {
+                return;
+            }
+            self.record_result(container, check, result, true);
+        }
+    }
+
+    /// Whether the container exposes a TCP port but listens on none. Database images initialize their data with a temporary
+    /// server that others cannot reach, and that would pass a check such as `pg_isready`.
+    async fn has_yet_to_listen(&self, container: &Container) -> bool {
+        let is_tcp = |port: &String| port.split_once('/').is_none_or(|(_, protocol)| protocol == "tcp");
+        let exposes_tcp = container.definition().merged.exposed_ports.iter().any(is_tcp);
+        exposes_tcp
+            && !self
+                .listening(&container.id)
+                .await
+                .is_ok_and(|reply| !reply.ports.is_empty())
     }
 
     async fn check(&self, container: &Arc<Container>, check: &Healthcheck) -> HealthResult {
@@ -131,7 +170,7 @@ impl Containers {
         container: &Arc<Container>,
         check: &Healthcheck,
         result: HealthResult,
-        in_start_period: bool,
+        may_fail_at_start: bool,
     ) {
         let mut health = container.health.lock().expect("no panic while locked");
         let found = &mut health.state;
@@ -139,7 +178,7 @@ impl Containers {
         if result.exit_code == 0 {
             found.failing_streak = 0;
             found.status = "healthy".into();
-        } else if !(in_start_period && before == "starting") {
+        } else if !(may_fail_at_start && before == "starting") {
             found.failing_streak += 1;
             if found.failing_streak >= check.retries {
                 found.status = "unhealthy".into();
@@ -156,6 +195,11 @@ impl Containers {
             self.emit_container(container, &format!("health_status: {after}"), []);
         }
     }
+}
+
+fn is_starting(container: &Container) -> bool {
+    let health = container.health.lock().expect("no panic while locked");
+    health.state.status == "starting"
 }
 
 /// Whether the container is about to exit.
