@@ -530,6 +530,7 @@ export const groups: CommandGroup[] = [
         stackRestart.restart,
       ),
       command("rm", "remove stacks", stackRemove.rm, "remove down"),
+      command("cancel", "cancel deployments that are under way or queued", stackHistory.cancel),
       command("rollback", "restore an earlier deployment", stackHistory.rollback),
       command("run", "run a one-off task of a service", stackRun.run),
       command("services", "list the services of a stack", stacks.services),

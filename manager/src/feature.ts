@@ -1,4 +1,5 @@
 import type { Clock, Logger, Plan, Random, Why } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { IdentitySource, NodeConnector } from "@creel/shared/tls";
 import type { RaftServer } from "node-raft-server";
@@ -14,6 +15,8 @@ import type { StoreView } from "./store/mod.ts";
 /** All that the core knows of a feature. `Needs` is what it uses of `ManagerDependencies`. */
 export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {
   requests?: Handlers;
+  /** Actions that follow those of a user's request to the core, in the same log entry. */
+  afterRequest?(request: ControlRequest, actions: Action[], view: StoreView): Action[];
   /** The stored kinds that the request `writeObjects` may change. */
   writes?: WriteCheck[];
   /** Loops that come before the core's, so that in a round they change a service before those can. */

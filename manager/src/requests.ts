@@ -162,7 +162,13 @@ export class Control {
 export function proposalFor(request: ControlRequest, given: Omit<RequestContext, "checks">): Proposal {
   const context = { ...given, checks: FEATURES };
   checkKnown(request, context);
-  return handlerOf(request)?.propose(request.kind?.value, context) ?? coreProposalFor(request, context);
+  const handler = handlerOf(request);
+  if (handler) return handler.propose(request.kind?.value, context);
+  const proposal = coreProposalFor(request, context);
+  const added = FEATURES.flatMap(
+    ({ afterRequest }) => afterRequest?.(request, proposal.actions, context.view) ?? [],
+  );
+  return { ...proposal, actions: [...proposal.actions, ...added] };
 }
 
 function handlerOf({ kind }: ControlRequest): Handler<unknown> | undefined {

@@ -14,8 +14,8 @@ import { validRuleOf } from "./scale-labels.ts";
 import { hasSchedule } from "./schedule.ts";
 import { VERSION } from "./version.ts";
 
-/** The feature level of this release, which nodes report. 0.3.0 has level 2. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
-export const FEATURE_LEVEL = 3;
+/** The feature level of this release, which nodes report. 0.4.0 has level 3, and 0.3.0 level 2. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
+export const FEATURE_LEVEL = 4;
 
 /** Something that older releases would drop or get wrong. The functions tell whether a spec uses it. */
 export interface Feature {
@@ -47,6 +47,9 @@ export const STORED_KINDS: Feature = { what: "this feature", level: 2 };
 
 /** Deployments that the managers carry through. */
 export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
+
+/** Deployments that are cancelled, go first, or give way to later changes. */
+export const CANCELLING: Feature = { what: "cancelling or overtaking a deployment", level: 4 };
 
 /** New versions that prove themselves beside the old ones, and the nodes' part in that. */
 export const PROBATION: Feature = { what: "a probation", level: 3 };

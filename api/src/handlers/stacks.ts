@@ -1,5 +1,6 @@
 import { CreelError, invalid, type Plan } from "@creel/shared";
 import {
+  CancelSchema,
   type DeployBody,
   type DeployResponse,
   DeploySchema,
@@ -9,10 +10,10 @@ import {
   type StackPlan,
   StackValueSchema,
 } from "@creel/shared/api/stacks";
-import { DEPLOYING, nodesWithout } from "@creel/shared/features";
+import { CANCELLING, DEPLOYING, nodesWithout, requireFeatures } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { DEPLOYMENTS, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { DEPLOYMENTS, deploymentsOf, hasEnded, stackValue } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { validStackName } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
@@ -36,6 +37,7 @@ import { checkStackVolumes } from "../stack-volumes.ts";
 
 const readDeploy = bodyOf(DeploySchema);
 const readRollback = bodyOf(RollbackSchema);
+const readCancel = bodyOf(CancelSchema);
 const readValue = bodyOf(StackValueSchema);
 const readPaths = bodyOf(PathsSchema);
 const MAX_PATHS = 2_000;
@@ -59,6 +61,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       content,
       values,
       prune: body.Prune ?? false,
+      immediate: body.Now || undefined,
       partial: body.Partial ?? false,
       remove: body.Remove ?? [],
       recreate: body.Recreate ?? [],
@@ -77,6 +80,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   ): Promise<T> {
     const body = readDeploy(request.body);
     const view = await currentView();
+    // an older leader would drop the field
+    if (body.Now) requireFeatures([CANCELLING], view.nodes());
     const env = new EnvValues(view, callerOf(request), body.ValuesFrom ?? []);
     return await env.hideInErrors(async () => {
       const { deploy, warnings, external } = await deployOf(request, body, env);
@@ -139,6 +144,21 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   rest.add("POST /creel/stacks/:name/rollback/plan", { access: "deploy:stack", changes: false }, (request) =>
     planOf(rollbackOf(request), []),
   );
+
+  rest.add("POST /creel/stacks/:name/cancel", "deploy:stack", async (request) => {
+    const body = readCancel(request.body ?? {});
+    const { stack, author } = baseOf(request, { Author: body.Author });
+    const ended = deploymentsOf(await currentView(), stack)
+      .filter(hasEnded)
+      .map(({ id }) => id);
+    const value = { stack, author, number: body.Number ?? 0, killJobs: body.KillJobs ?? false };
+    const { warnings } = await cluster.control({ kind: { $case: "cancelDeployments", value } });
+    const view = await cluster.view();
+    const cancelled = deploymentsOf(view, stack).filter(
+      ({ id, cancellation }) => cancellation && !ended.includes(id),
+    );
+    return { Deployments: cancelled.map((each) => toDeployment(each, view)), Warnings: warnings };
+  });
 
   rest.add("POST /creel/stacks/:name/values", "deploy:stack", async (request, reply) => {
     const value = stackValue(stackOf(request), fromBase64(readValue(request.body).Data));

@@ -1,14 +1,19 @@
 import type { Deployment, StackChange } from "@creel/shared/api/stacks";
 import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
+import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import type { ClusterView } from "../backend.ts";
 import { fromMillis } from "../http/time.ts";
 
 /** A deployment without its specs and values. */
 export function toDeployment(deployment: Stored, view: ClusterView): Deployment {
   const { stack, number, state, steps } = deployment;
-  const current = state === "queued" ? currentDeployment(view, stack)?.number : undefined;
+  const current =
+    state === "queued"
+      ? deploymentsOf(view, stack).find(
+          (each) => each.number < number && !hasEnded(each) && !each.cancellation,
+        )?.number
+      : undefined;
   const dependencies = new Map(
     contentOf(view, deployment.content).services.map(({ spec, dependsOn }) => [spec.name, dependsOn]),
   );
@@ -19,7 +24,10 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Commit: toCommit(deployment.commit),
     RollbackTo: deployment.rollbackTo || undefined,
     State: state === "preparing" ? "running" : state,
-    Behind: current === number ? undefined : current,
+    Behind: current ?? deployment.wait?.deployment,
+    Waiting: deployment.wait?.text,
+    Cancelled: deployment.cancellation ? true : undefined,
+    Now: deployment.immediate,
     CreatedAt: fromMillis(deployment.meta?.createdAt ?? 0),
     EndedAt: deployment.endedAt > 0 ? fromMillis(deployment.endedAt) : undefined,
     ProbationUntil: deployment.probationUntil > 0 ? fromMillis(deployment.probationUntil) : undefined,

@@ -30,6 +30,8 @@ export async function checkChange(
       return checkStack(scope, kind.value.id.split("/")[0]);
     case "changeStackEnv":
       return checkEnvChange(scope, kind.value.stack);
+    case "cancelDeployments":
+      return checkStack(scope, kind.value.stack);
     case "forgetStack":
       return checkStack(scope, kind.value);
     case "createService":

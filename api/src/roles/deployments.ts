@@ -3,7 +3,7 @@ import { CreelError, isCreelError } from "@creel/shared";
 import { nodesWithout } from "@creel/shared/features";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deploy, StackContent, StackFile, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { contentOf, deploymentsOf, previousDeployment, stackValue } from "@creel/shared/kinds/deployment";
+import { contentOf, rollbackTarget, stackValue } from "@creel/shared/kinds/deployment";
 import { GRANTS } from "@creel/shared/kinds/users";
 import type { ImageContext } from "../image-digest.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, type FileKind } from "./objects.ts";
@@ -49,12 +49,7 @@ export function checkStack(scope: Scope, stack: string): void {
 }
 
 function rollbackContent({ view }: Scope, request: Deploy): StackContent {
-  const { stack, rollbackTo } = request;
-  const history = deploymentsOf(view, stack);
-  const earlier =
-    rollbackTo > 0 ? history.find(({ number }) => number === rollbackTo) : previousDeployment(history);
-  const which = rollbackTo > 0 ? `deployment ${rollbackTo}` : "earlier deployment that has completed";
-  if (!earlier) throw new CreelError("no_such_deployment", { stack, which });
+  const earlier = rollbackTarget(view, request.stack, request.rollbackTo);
   request.rollbackTo = earlier.number;
   return contentOf(view, earlier.content);
 }

@@ -10,6 +10,8 @@ const TITLES: Record<Action["Kind"], string> = {
   restart: "Restart",
   rollback: "Roll back",
   "rollback-stack": "Roll back",
+  cancel: "Cancel deployment",
+  "kill-jobs": "Kill jobs",
   run: "Run",
   drain: "Drain",
   activate: "Activate",
@@ -122,7 +124,7 @@ function ActionDialog({ action: first, name, close }: ActionProps & { close(): v
         </div>
         <div class="buttons">
           <button type="button" onClick={() => dialog.current!.close()}>
-            {outcome.warnings ? "Close" : "Cancel"}
+            {outcome.warnings || first.Kind === "cancel" ? "Close" : "Cancel"}
           </button>
           <button type="submit" class="primary" disabled={!isReady}>
             {planned.Plan?.Fits === false ? `${title} anyway` : title}

@@ -80,7 +80,7 @@ const TONES: Record<string, string[]> = {
     "node removed",
     "expired",
   ],
-  warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "replaced"],
+  warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "cancelled", "replaced"],
   idle: ["stopped", "asleep", "shutdown", "stopping", "never run", "scheduled"],
 };
 const RANKS = ["bad", "warn", "busy", "good", "idle"];

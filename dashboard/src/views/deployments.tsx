@@ -1,7 +1,7 @@
 import type { Deployment } from "@creel/shared/api/stacks";
 import { commitText, shortCommit } from "@creel/shared/commit";
 import { href } from "../address.ts";
-import { mayChange } from "../cluster.ts";
+import { cluster, isJob, mayChange } from "../cluster.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, Note, Page, Search, searched, Time } from "../parts/basics.tsx";
 import { NONE, stateColumn } from "../parts/columns.tsx";
@@ -10,7 +10,7 @@ import { useRead } from "../use-read.ts";
 
 const MAX_CHANGES = 4;
 
-function changeLines({ Changes, RollbackTo, Steps, State }: Deployment): string[] {
+function changeLines({ Changes, RollbackTo, Steps, State, Waiting }: Deployment): string[] {
   const changes = Changes.map(
     ({ Name, Action, Details, Keys = Details }) => `${Name}: ${Keys.join(", ") || `${Action}d`}`,
   );
@@ -18,6 +18,7 @@ function changeLines({ Changes, RollbackTo, Steps, State }: Deployment): string[
   const done = Steps.filter((step) => step.State === "done").length;
   return [
     ...(State === "running" ? [`${done} of ${Steps.length} services are done`] : []),
+    ...(Waiting ? [`waits: ${Waiting}`] : []),
     ...(RollbackTo ? [`rollback to deployment ${RollbackTo}`] : []),
     ...changes.slice(0, MAX_CHANGES),
     ...more,
@@ -34,7 +35,9 @@ const COLUMNS: Column<Deployment>[] = [
     ),
   },
   // not the green of a service that runs
-  stateColumn(({ State }) => (State === "running" ? "under way" : State)),
+  stateColumn(({ State, Cancelled }) =>
+    Cancelled ? "cancelled" : State === "running" ? "under way" : State,
+  ),
   { title: "Started", class: "narrow", cell: ({ CreatedAt }) => <Time at={CreatedAt} /> },
   { title: "By", class: "minor", cell: ({ Author }) => Author || NONE },
   {
@@ -56,21 +59,42 @@ const COLUMNS: Column<Deployment>[] = [
   },
 ];
 
-/** A button for each completed deployment that a later one has followed. */
-function rollbackColumn(all: Deployment[]): Column<Deployment> {
+function hasRunningJob({ Steps }: Deployment): boolean {
+  const open = Steps.filter(({ State, Changes }) => Changes && (State === "running" || State === "failed"));
+  return open.some(({ Service }) =>
+    [...cluster.services.values()].some((each) => each.Name === Service && isJob(each) && each.Running > 0),
+  );
+}
+
+/** Buttons that cancel a deployment, or restore a completed one that a later one has followed. */
+function actionsColumn(all: Deployment[]): Column<Deployment> {
   const isEarlier = ({ Stack, Number: number }: Deployment) =>
     all.some((each) => each.Stack === Stack && each.Number > number);
   return {
     title: "Actions",
     class: "narrow",
     cell: (each) =>
-      each.State === "completed" &&
-      isEarlier(each) &&
       mayChange(each) && (
-        <ActionButton
-          action={{ Kind: "rollback-stack", ID: each.Stack, To: each.Number }}
-          name={`${each.Stack} to deployment ${each.Number}`}
-        />
+        <>
+          {each.State === "completed" && isEarlier(each) && (
+            <ActionButton
+              action={{ Kind: "rollback-stack", ID: each.Stack, To: each.Number }}
+              name={`${each.Stack} to deployment ${each.Number}`}
+            />
+          )}
+          {!each.EndedAt && (
+            <ActionButton
+              action={{ Kind: "cancel", ID: each.Stack, To: each.Number }}
+              name={`${each.Stack} #${each.Number}`}
+            />
+          )}
+          {hasRunningJob(each) && (
+            <ActionButton
+              action={{ Kind: "kill-jobs", ID: each.Stack, To: each.Number }}
+              name={`of ${each.Stack} #${each.Number}`}
+            />
+          )}
+        </>
       ),
   };
 }
@@ -108,7 +132,7 @@ export function Deployments({ stack }: { stack?: string }) {
           <Table
             label="deployments"
             items={found}
-            columns={[...COLUMNS, rollbackColumn(value)]}
+            columns={[...COLUMNS, actionsColumn(value)]}
             keyOf={(each) => `${each.Stack} ${each.Number}`}
             empty={empty}
           />

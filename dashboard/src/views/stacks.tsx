@@ -16,7 +16,7 @@ import { ServiceTable } from "./services.tsx";
 interface Stack {
   name: string;
   services: ServiceSummary[];
-  /** That of its worst service. */
+  /** That of its worst service, or `deploying` if they are well and a deployment is under way. */
   state: string;
   Running: number;
   Desired: number;
@@ -45,6 +45,10 @@ export function stacks(): Stack[] {
     if (isJob(service)) continue;
     stack.Running += service.Running;
     stack.Desired += service.Desired;
+  }
+  for (const { Kind, Severity, Subject } of cluster.status?.Problems ?? []) {
+    const stack = Kind === "deployment-failed" && Severity === "pending" && found.get(Subject.Name);
+    if (stack && rankOf(stack.state) > rankOf("deploying")) stack.state = "deploying";
   }
   // a stack of which something runs is not down as a whole
   return [...found.values()].map((stack) =>

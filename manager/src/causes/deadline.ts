@@ -4,7 +4,7 @@ import { hasFailed, isJob, isLive, isUpdating, type StoreView, type TaskRecord }
 import { type Progress, STARTED_MS } from "./progress.ts";
 
 /** How long a service may be without progress: by default, while an image is fetched, and while a job runs. */
-const PROGRESS_TIMEOUT_MS = { default: 5 * 60_000, preparing: 30 * 60_000, job: 6 * 3_600_000 };
+export const PROGRESS_TIMEOUT_MS = { default: 5 * 60_000, preparing: 30 * 60_000, job: 6 * 3_600_000 };
 
 /** A task gets its grace period for each of these: its open requests, its pre_stop hooks, and its stop signal. */
 const GRACE_PERIODS = 3;

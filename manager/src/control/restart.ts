@@ -18,7 +18,10 @@ export function restartService(id: string, { view, clock }: RequestContext): Pro
     throw conflict(`its update has failed; go back with creel service rollback ${name}, or update it again`);
   if (isUpdating(existing) && !status?.restart) throw conflict("it is being updated");
   const deployment = currentDeployment(view, stackOf(existing));
-  if (deployment) throw conflict(`deployment ${deployment.number} of its stack is under way`);
+  if (deployment)
+    throw conflict(
+      `deployment ${deployment.number} of its stack is under way; wait for it, or run creel stack cancel ${deployment.stack}`,
+    );
 
   const task = { ...existing.spec.task, forceUpdate: existing.spec.task.forceUpdate + 1 };
   const updateStatus = UpdateStatus.fromPartial({

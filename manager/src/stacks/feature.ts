@@ -1,13 +1,15 @@
-import { DEPLOYING } from "@creel/shared/features";
+import { CANCELLING, DEPLOYING } from "@creel/shared/features";
 import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { KEEPING_VALUES } from "@creel/shared/kinds/stack-env";
 import type { ManagerFeature } from "../feature.ts";
 import { withPreview } from "../previews/requests.ts";
+import { cancelDeployments } from "./cancel.ts";
 import { cleanup } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
 import { changeStackEnv } from "./env.ts";
 import { findPaths } from "./find-paths.ts";
 import { keptImages } from "./kept-images.ts";
+import { recordManualChange } from "./manual-changes.ts";
 import { compareVolumes } from "./node-resources.ts";
 import { probations } from "./probation/controller.ts";
 import { stackRecords, withRecord } from "./records.ts";
@@ -24,10 +26,12 @@ export const stacks = {
       needs: DEPLOYING,
       retries: true,
     },
+    cancelDeployments: { propose: cancelDeployments, needs: CANCELLING, retries: true },
     storeStackValue: { propose: storeStackValue, needs: DEPLOYING },
     changeStackEnv: { propose: changeStackEnv, needs: KEEPING_VALUES },
     forgetStack: { propose: forgetStack, needs: undefined },
   },
+  afterRequest: recordManualChange,
   firstLoops: (options) => [
     { name: "deployments", run: deployments(options) },
     ...(options.planning ? [] : [{ name: "deployment history", run: cleanup() }]),

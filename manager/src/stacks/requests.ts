@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { append, CreelError, invalid, messageOf } from "@creel/shared";
+import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deploy,
@@ -16,7 +17,7 @@ import {
   DEPLOYMENTS,
   deploymentsOf,
   hasEnded,
-  previousDeployment,
+  rollbackTarget,
   STACK_VALUES,
   stackValue,
 } from "@creel/shared/kinds/deployment";
@@ -28,10 +29,14 @@ import { fitContent } from "../previews/limits.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { checkObjectOwners } from "../users/checks.ts";
+import { cancel } from "./cancel.ts";
 import { filesOf, valuesOf } from "./changes.ts";
 import { workOf } from "./deployments/phases.ts";
+import { goesFirst, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
+import { isChangedManually } from "./manual-changes.ts";
 import { checkNetworks } from "./networks.ts";
+import { leaveOutJobs } from "./running-jobs.ts";
 
 const MAX_SERVICES = 500;
 /** Deployments of one stack that have not ended. */
@@ -42,7 +47,8 @@ type Scope = { content: StackContent } & Pick<Deployment, "untouched" | "remove"
 
 /** Stores a deployment, which the loop then carries through. Returns the last one instead if it does or did the same. */
 export function deploy(request: Deploy, { view }: RequestContext): Proposal {
-  const { stack, author, timeout, probation } = request;
+  const { stack, author, timeout, probation, immediate } = request;
+  if (immediate) requireFeatures([CANCELLING], view.nodes());
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
   const history = deploymentsOf(view, stack);
   const sent = new Map(request.values.map((value) => [checked(value).id, value]));
@@ -76,6 +82,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
     author,
     timeout,
     probation,
+    immediate,
     commit: request.content
       ? request.commit
       : history.find((each) => each.number === scope.rollbackTo)?.commit,
@@ -84,12 +91,17 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
     content: stored.id,
     state: "queued",
   });
+  const isFirst = goesFirst(view, deployment);
+  if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
   const { changes, steps, warnings } = workOf({ view, deployment, content }, readValue);
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   const isSame = last !== undefined && haveSameMeaning(contentOf(view, last.content), content);
+  const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
   if (
     isSame &&
-    !hasEnded(last) &&
+    open.includes(last) &&
+    (!isFirst || (goesFirst(view, last) && last.immediate === immediate)) &&
+    !content.services.some((each) => isChangedManually(view, last, nameOf(each))) &&
     request.recreate.length === 0 &&
     isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove])
   )
@@ -105,14 +117,20 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
       warnings,
     };
   }
-  if (history.filter((each) => !hasEnded(each)).length >= MAX_OPEN)
+  if (!isFirst && open.length >= MAX_OPEN)
     throw new CreelError("conflict", {
-      message: `${MAX_OPEN} deployments of stack ${stack} have not ended: see creel stack history ${stack}`,
+      message: `${MAX_OPEN} deployments of stack ${stack} have not ended: see creel stack history ${stack}, or end them with creel stack cancel ${stack}`,
     });
   const values = [stored, ...used.flatMap((id) => (view.of(STACK_VALUES).get(id) ? [] : sent.get(id)!))];
+  const overtaken = isFirst ? open : [];
+  for (const each of overtaken)
+    warnings.push(`Cancelling deployment ${each.number}${each.author && ` by ${each.author}`}`);
+  const reason = `it was cancelled for deployment ${number}${author && ` by ${author}`}, ${immediate ? "made with --now" : "a rollback"}`;
+  const wait = isFirst ? undefined : waitOf(view, deployment, changes);
   const writes = [
+    ...overtaken.map((each) => cancel(each, reason)),
     ...values.map((value) => STACK_VALUES.put(value)),
-    DEPLOYMENTS.put({ ...deployment, changes, steps }, ABSENT),
+    DEPLOYMENTS.put({ ...deployment, changes, steps, wait }, ABSENT),
   ];
   return { actions: [write(writes)], id: deployment.id, warnings };
 }
@@ -150,7 +168,7 @@ const nameOf = ({ spec }: { spec?: { name: string } | undefined }) => spec?.name
 
 /** With only some services, the deployment also records the others as they were last deployed, so that it can be restored as a whole. */
 function scopeOfFiles(
-  { stack, partial, prune, remove }: Deploy,
+  { stack, partial, prune, remove, immediate }: Deploy,
   given: StackContent,
   history: Deployment[],
   view: StoreView,
@@ -173,7 +191,10 @@ function scopeOfFiles(
       throw new CreelError("service_name_taken", { name: spec.name });
   }
   const names = given.services.map(nameOf);
-  const last = partial ? history.findLast(({ state }) => state !== "failed") : undefined;
+  const ahead = immediate ? [] : history.filter((each) => !hasEnded(each) && !each.cancellation);
+  const last = partial ? (ahead.at(-1) ?? history.findLast(({ state }) => state === "completed")) : undefined;
+  // the deployments ahead may yet create services
+  const expected = [...view.services(), ...ahead.flatMap((each) => contentOf(view, each.content).services)];
   const before = contentOf(view, last?.content ?? "");
   const isHookOfGiven = ({ spec }: Service | StackService) =>
     names.includes(factsIn(spec.labels).preStartOf ?? "");
@@ -184,7 +205,7 @@ function scopeOfFiles(
       !remove.includes(nameOf(each)) &&
       view.serviceByName(nameOf(each)),
   );
-  const isObsolete = (service: Service) =>
+  const isObsolete = (service: Service | StackService) =>
     stackOf(service) === stack &&
     !names.includes(nameOf(service)) &&
     factsIn(service.spec.labels).runOf === undefined &&
@@ -207,7 +228,7 @@ function scopeOfFiles(
       ...others.map(nameOf),
       ...filesOf({ ...before, secrets, configs }).map(({ kind, name }) => `${kind.name} ${name}`),
     ],
-    remove: view.services().filter(isObsolete).map(nameOf),
+    remove: [...new Set(expected.filter(isObsolete).map(nameOf))],
     rollbackTo: 0,
   };
 }
@@ -218,13 +239,7 @@ function scopeOfRollback(
   history: Deployment[],
   view: StoreView,
 ): Scope {
-  const earlier =
-    rollbackTo > 0 ? history.find(({ number }) => number === rollbackTo) : previousDeployment(history);
-  if (!earlier)
-    throw new CreelError("no_such_deployment", {
-      stack,
-      which: rollbackTo > 0 ? `deployment ${rollbackTo}` : "earlier deployment that has completed",
-    });
+  const earlier = rollbackTarget(view, stack, rollbackTo);
   const content = contentOf(view, earlier.content);
   const names = content.services.map(nameOf);
   const added = history

@@ -26,7 +26,7 @@ export function deploymentFindings({ view }: Facts, services: ServiceHealth[]): 
         ? steps.some((step) => step.changes && step.service === Name)
         : stackOf(view.service(ID)) === stack;
     for (const finding of failures) if (concerns(finding.Subject)) finding.CausedBy = ID;
-    const outcome = deployment.undone ? "has failed and was undone" : "has failed";
+    const outcome = `${deployment.cancellation ? "was cancelled" : "has failed"}${deployment.undone ? " and was undone" : ""}`;
     return [
       {
         ID,

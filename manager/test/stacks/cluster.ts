@@ -15,7 +15,14 @@ const JOB = { $case: "replicatedJob", value: { maxConcurrent: 1, totalCompletion
 type Spec = NonNullable<Parameters<typeof ServiceSpec.fromPartial>[0]>;
 type Options = Spec & { after?: Record<string, string>; job?: boolean; container?: object };
 type Services = ReturnType<typeof service>[] | undefined;
-type More = { key?: string; partial?: boolean; prune?: boolean };
+type More = {
+  key?: string;
+  partial?: boolean;
+  prune?: boolean;
+  immediate?: boolean;
+  timeout?: number;
+  rollbackTo?: number;
+};
 
 /** A service of the stack `s`; `after` maps the keys of its dependencies to their conditions. */
 export function service(

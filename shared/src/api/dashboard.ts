@@ -42,6 +42,8 @@ export interface Action {
     | "restart"
     | "rollback"
     | "rollback-stack"
+    | "cancel"
+    | "kill-jobs"
     | "run"
     | "drain"
     | "activate"
@@ -51,7 +53,7 @@ export interface Action {
   ID: string;
   /** The host name of the node whose volume is meant, if several have one of that name. */
   From?: string;
-  /** The number of the deployment that a stack goes back to. */
+  /** The number of the deployment that a stack goes back to, or that is cancelled. */
   To?: number;
   Replicas?: number;
   /** The version of the object that was planned with, or a stack's last deployment; a change since then refuses the action. */

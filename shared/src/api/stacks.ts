@@ -71,6 +71,8 @@ export const DeploySchema = Type.Object({
   ValuesFrom: maybe(Type.Array(Type.String({ maxLength: 63 }))),
   /** Removes the stack's other services. */
   Prune: Flag,
+  /** Cancels the deployments ahead, has no probation, and is not undone if it fails. */
+  Now: Flag,
   /** These are only some of the stack's services. */
   Partial: Flag,
   /** Other services of the stack that are removed, also with `Partial`. */
@@ -95,6 +97,15 @@ export const RollbackSchema = Type.Object({
   /** Leaves jobs as they are. */
   SkipJobs: Flag,
   ...common,
+});
+
+/** The body of POST /creel/stacks/{name}/cancel. */
+export const CancelSchema = Type.Object({
+  /** The deployment to cancel; absent: all that have not ended. */
+  Number: maybe(Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER })),
+  /** Stops and removes their running jobs, even if the deployment has ended. */
+  KillJobs: Flag,
+  Author: common.Author,
 });
 
 /** The body of POST /creel/stacks/{name}/values. */
@@ -157,6 +168,12 @@ export interface Deployment {
   State: "queued" | "running" | "completed" | "failed";
   /** The number of the earlier deployment that this one waits for. */
   Behind?: number;
+  /** What it waits for, and how to get past that. */
+  Waiting?: string;
+  /** It was cancelled. Its last state is then `failed`. */
+  Cancelled?: boolean;
+  /** It was requested with `Now`. */
+  Now?: boolean;
   CreatedAt: string;
   EndedAt?: string;
   /** When the probation ends; absent until all services are ready, and after the deployment. */
@@ -191,6 +208,11 @@ export interface StackApi {
   "POST /creel/stacks/:name/rollback": { body: Static<typeof RollbackSchema>; response: DeployResponse };
   /** Shows what that would do. */
   "POST /creel/stacks/:name/rollback/plan": { body: Static<typeof RollbackSchema>; response: StackPlan };
+  /** Cancels deployments, and returns them, the oldest first. What they have updated is rolled back. */
+  "POST /creel/stacks/:name/cancel": {
+    body: Static<typeof CancelSchema>;
+    response: { Deployments: Deployment[]; Warnings: string[] };
+  };
   /** Stores a value that does not fit into the request of a deployment. It waits for that for ten minutes. */
   "POST /creel/stacks/:name/values": {
     body: Static<typeof StackValueSchema>;

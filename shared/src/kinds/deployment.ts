@@ -1,11 +1,14 @@
 import { createHash } from "node:crypto";
-import { Deployment, StackContent, StackValue } from "../gen/creel/cluster/v1/stacks.ts";
+import { CreelError } from "../errors/error.ts";
+import { Deployment, ManualChange, StackContent, StackValue } from "../gen/creel/cluster/v1/stacks.ts";
 import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
 
 /** The deployments of stacks: the last ten of each. */
 export const DEPLOYMENTS = defineKind("deployment", Deployment);
 /** What deployments consist of, by the digest of its data. */
 export const STACK_VALUES = defineKind("stack-value", StackValue);
+/** The services that users have changed while a deployment was queued or under way. */
+export const MANUAL_CHANGES = defineKind("manual-change", ManualChange);
 
 interface View {
   of<T extends Stored>(kind: Kind<T>): Objects<T>;
@@ -17,10 +20,16 @@ export function deploymentsOf(view: View, stack: string | undefined): WithMeta<D
   return all.filter((each) => each.stack === stack).sort((a, b) => a.number - b.number);
 }
 
-/** The newest deployment of each stack. */
+/** The newest deployment of each stack. One that has not ended counts as newer than those that were cancelled behind it. */
 export function latestDeployments(view: View): Deployment[] {
   const all = view.of(DEPLOYMENTS).list();
-  return [...new Map(all.sort((a, b) => a.number - b.number).map((each) => [each.stack, each])).values()];
+  return [
+    ...new Map(
+      all
+        .sort((a, b) => Number(hasEnded(b)) - Number(hasEnded(a)) || a.number - b.number)
+        .map((each) => [each.stack, each]),
+    ).values(),
+  ];
 }
 
 /** Whether the deployment has completed or failed. */
@@ -44,6 +53,42 @@ export function previousDeployment(history: Deployment[]): Deployment | undefine
   return history.findLast(
     (each) => each.number < (newest?.number ?? 0) && each.state === "completed" && isOther(each),
   );
+}
+
+/** The deployment that a rollback restores: the one with this number, or with 0 the one before that which runs. */
+export function rollbackTarget(view: View, stack: string, number: number): Deployment {
+  const history = deploymentsOf(view, stack);
+  const begun = history.filter((each) => each.startedAt > 0 || !hasEnded(each));
+  const last = begun.at(-1);
+  // a rollback that has not completed is tried again
+  const wanted = number || (last?.state !== "completed" && last?.rollbackTo);
+  const target = wanted ? history.find((each) => each.number === wanted) : previousDeployment(begun);
+  if (!target) {
+    const which = wanted ? `deployment ${wanted}` : "earlier deployment that has completed";
+    throw new CreelError("no_such_deployment", { stack, which });
+  }
+  const later = begun.filter((each) => each.number > target.number);
+  if (wanted || !later.every((each) => hasLeftNoChange(view, each))) return target;
+  // Only the user knows whether the running release is the good one, or the one that the failed deployment was to fix.
+  const earlier = previousDeployment(begun.filter((each) => each.number <= target.number));
+  const command = `creel stack rollback ${stack}`;
+  const lines = [
+    `nothing was rolled back: deployment ${last?.number} has failed, so the services of deployment ${target.number} still run`,
+    ...(earlier ? [`To restore the release before that: ${command} ${earlier.number}`] : []),
+    `To deploy the running release again, without what was added or changed since: ${command} ${target.number}`,
+  ];
+  throw new CreelError("conflict", { message: lines.join("\n") });
+}
+
+/** Whether the deployment has failed, and the services that ran before it are as they were, apart from jobs. */
+function hasLeftNoChange(view: View, { state, steps, changes, content }: Deployment): boolean {
+  const isKept = (name: string): boolean =>
+    steps.some((step) => step.service === name && step.attempts > 0 && step.state !== "undone") &&
+    changes.some((each) => each.kind === "service" && each.name === name && each.action !== "create");
+  const servers = contentOf(view, content).services.filter(
+    ({ spec: { mode } }) => mode?.$case !== "replicatedJob" && mode?.$case !== "globalJob",
+  );
+  return state === "failed" && !servers.some(({ spec }) => isKept(spec.name));
 }
 
 /** Data as a value of a stack. */

@@ -13,12 +13,21 @@ const KINDS: Action["Kind"][] = [
   "restart",
   "rollback",
   "rollback-stack",
+  "cancel",
+  "kill-jobs",
   "run",
   "drain",
   "activate",
   "backup",
   "restore",
 ];
+
+/** The plans of the actions that cancel a deployment. */
+const CANCEL_TEXTS: Partial<Record<Action["Kind"], string>> = {
+  cancel: "The deployment ends, and its services are rolled back as if it had failed. Running jobs go on.",
+  "kill-jobs":
+    "The deployment is cancelled, and its running jobs are stopped. A migration may be left half done.",
+};
 
 /** The request of an action, and the same as a plan takes it. */
 interface Change {
@@ -40,10 +49,13 @@ export function readAction(body: unknown): Action {
     throw invalid("the number of replicas must be a whole number");
   if (Kind === "rollback-stack" && !Number.isSafeInteger(To))
     throw invalid("a rollback needs the number of a deployment");
+  if (CANCEL_TEXTS[Kind] && !Number.isSafeInteger(To))
+    throw invalid("a cancellation needs the number of a deployment");
   return { Kind, ID, Replicas, To, Version, ...(typeof From === "string" && { From }) };
 }
 
 export async function planAction(client: Client, action: Action): Promise<PlannedChange> {
+  if (CANCEL_TEXTS[action.Kind]) return { Text: CANCEL_TEXTS[action.Kind], Version: 0 };
   if (isOfVolume(action)) return await planBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
     const Version = await lastDeployment(client, action.ID);
@@ -68,6 +80,14 @@ export async function carryOut(client: Client, action: Action): Promise<{ Warnin
   if (action.Kind === "rollback-stack") {
     if ((await lastDeployment(client, action.ID)) !== action.Version) throw new CreelError("out_of_sequence");
     const { Warnings } = await client.call("POST /creel/stacks/:name/rollback", stackRollback(action));
+    return { Warnings };
+  }
+  if (CANCEL_TEXTS[action.Kind]) {
+    const body = { Number: action.To, KillJobs: action.Kind === "kill-jobs", Author: author() };
+    const { Warnings } = await client.call("POST /creel/stacks/:name/cancel", {
+      params: { name: action.ID },
+      body,
+    });
     return { Warnings };
   }
   if (action.Kind !== "drain") return await send(client, action);

@@ -37,6 +37,7 @@ type UpOptions = FileOptions &
     from?: string;
     json?: boolean;
     probation?: number;
+    now?: boolean;
     expires?: number;
     /** Called when the managers have accepted the deployment. */
     onStart?(response: DeployResponse): void;
@@ -52,6 +53,10 @@ function deployOptions(command: Command): Command {
   );
   waitOptions(command, "give up after this time without progress (default: 5m, and more for jobs and pulls)")
     .addOption(probationOption())
+    .option(
+      "--now",
+      "for emergencies: cancel the deployments ahead, skip the probation, and do not roll back",
+    )
     .option("--build", "build also the services that name an image")
     .option("--no-build", "build nothing")
     .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")
@@ -203,6 +208,7 @@ async function run(
       ...scope,
       Timeout: o.timeout,
       Probation: o.probation,
+      Now: o.now,
       Author: author(),
       Commit,
       Preview: previewBody(context, o.expires),
@@ -241,6 +247,8 @@ async function run(
   const waiting = { ...o, quiet: o.quiet || o.json };
   const changes = New ? Deployment.Changes : [];
   for (const warning of Warnings) context.warn(warning);
+  if (o.now && !Deployment.Now && Deployment.State !== "completed")
+    context.warn("WARNING: --now is ignored until the managers are upgraded");
   tellOrigins(
     context,
     prepared,
@@ -248,7 +256,8 @@ async function run(
   );
   for (const change of changes) context.print(changeLine(change));
   warnOfIgnored(context, scope, changes);
-  if (changes.length === 0) context.print(`Nothing to change in stack ${name}`);
+  // behind another deployment, its changes are known only when it begins
+  if (changes.length === 0 && !Deployment.Behind) context.print(`Nothing to change in stack ${name}`);
   if (New || Deployment.State !== "completed")
     return await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, waiting);
   await waitFor(context, await unready(context, name, prepared), waiting);

@@ -20,14 +20,14 @@ export async function followDeployment(context: Context, first: Deployment, o: W
   const isDetached = o.detach && !o.wait;
   const display = new Display(context, Boolean(o.quiet || isDetached));
   const { deployment } = await follow(context, {
-    afterwards: `the deployment continues: see creel why stack ${first.Stack}`,
+    afterwards: `the deployment continues: see creel why stack ${first.Stack}, or end it with creel stack cancel ${first.Stack} ${first.Number}`,
     states: (signal) => statesOf(context, first, signal),
     show({ deployment, verdicts }) {
       display.show(deployment, verdicts);
       return hasEnded(deployment) || Boolean(isDetached && hasBegun(deployment));
     },
   });
-  if (isDetached && deployment.Behind)
+  if (isDetached && deployment.Behind && !deployment.Waiting)
     context.warn(`Deployment ${deployment.Number} begins when deployment ${deployment.Behind} has ended`);
   if (deployment.State !== "failed") {
     for (const line of notesOf(deployment)) context.warn(line);
@@ -38,6 +38,18 @@ export async function followDeployment(context: Context, first: Deployment, o: W
   for (const line of await failureLines(context, deployment)) context.warn(line);
   if (!isDetached) await waitForUndone(context, deployment, o);
   throw new Exit(1);
+}
+
+/** Waits until a cancelled deployment has ended and its services have been rolled back. */
+export async function followCancellation(context: Context, first: Deployment, o: WaitOptions): Promise<void> {
+  const { deployment } = await follow(context, {
+    afterwards: `the cancellation continues: see creel why stack ${first.Stack}`,
+    states: (signal) => statesOf(context, first, signal),
+    show: (state) => hasEnded(state.deployment),
+  });
+  context.print(`Deployment ${first.Number} of stack ${first.Stack} is cancelled`);
+  for (const line of notesOf(deployment)) context.warn(line);
+  await waitForUndone(context, deployment, o);
 }
 
 function hasBegun({ State, Behind, Steps }: Deployment): boolean {
@@ -121,8 +133,9 @@ class Display {
   }
 
   show(deployment: Deployment, verdicts: ServiceVerdict[]): void {
-    const { Steps, Warnings, Behind, Stack, Number: number, State } = deployment;
-    for (const warning of Warnings.filter((each) => this.#isNew(each))) {
+    const { Steps, Warnings, Behind, Waiting, Stack, Number: number, State } = deployment;
+    const waits = Waiting ? [`Deployment ${number} waits: ${Waiting}`] : [];
+    for (const warning of [...Warnings, ...waits].filter((each) => this.#isNew(each))) {
       this.#lines.clear();
       this.#context.warn(warning);
     }

@@ -9,7 +9,7 @@ import { formatList, type ListOptions, listOptions } from "../../output/listing.
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
-import { failureLines, followDeployment } from "./follow.ts";
+import { failureLines, followCancellation, followDeployment } from "./follow.ts";
 import { author } from "./prepare.ts";
 import { probationOption } from "./probation-option.ts";
 
@@ -28,7 +28,7 @@ export function history(command: Command, bind: Bind): void {
       const view = {
         fields: {
           Number: (each: Deployment) => each.Number,
-          State: (each: Deployment) => each.State,
+          State: (each: Deployment) => (each.Cancelled ? "cancelled" : each.State),
           Created: (each: Deployment) => ago(each.CreatedAt),
           CreatedAt: (each: Deployment) => each.CreatedAt,
           Author: (each: Deployment) => each.Author,
@@ -72,6 +72,48 @@ function summaryOf({ Stack, Changes, RollbackTo }: Deployment, isShort: boolean)
   return [...start, ...texts.slice(0, MAX_LISTED), ...more].join(", ") || "none";
 }
 
+/** Reads the arguments `[stack] [number]`. */
+async function stackAndNumber(
+  context: Context,
+  first: string | undefined,
+  second: string | undefined,
+  o: FileOptions,
+): Promise<{ name: string; number: number | undefined }> {
+  const [given, number] =
+    second === undefined && /^\d+$/.test(first ?? "") ? [undefined, first] : [first, second];
+  if (number !== undefined && !/^[1-9]\d{0,9}$/.test(number))
+    throw invalid(`"${number}" is not the number of a deployment: see creel stack history`);
+  const name = await projectOf(context, { ...o, project: given ?? o.project });
+  return { name, number: number ? Number(number) : undefined };
+}
+
+/** `creel stack cancel` */
+export function cancel(command: Command, bind: Bind): void {
+  waitOptions(projectOptions(command))
+    .argument("[stack]", STACK)
+    .argument("[number]", "the deployment to cancel (default: all that are under way or queued)")
+    .option("--kill-jobs", "also stop its running jobs; a migration may be left half done")
+    .action(
+      bind(
+        async (
+          context: Context,
+          first: string | undefined,
+          second: string | undefined,
+          o: FileOptions & WaitOptions & { killJobs?: boolean },
+        ) => {
+          const { name, number } = await stackAndNumber(context, first, second, o);
+          const { Deployments, Warnings } = await context.client.call("POST /creel/stacks/:name/cancel", {
+            params: { name },
+            body: { Number: number, KillJobs: o.killJobs, Author: author() },
+          });
+          for (const warning of Warnings) context.warn(warning);
+          for (const deployment of Deployments.toReversed()) await followCancellation(context, deployment, o);
+        },
+      ),
+    );
+  examples(command, "creel stack cancel", "creel stack cancel --kill-jobs shop 7");
+}
+
 /** `creel stack rollback` */
 export function rollback(command: Command, bind: Bind): void {
   waitOptions(projectOptions(command), "give up after this time without progress (default: 5m)")
@@ -90,13 +132,9 @@ export function rollback(command: Command, bind: Bind): void {
           second: string | undefined,
           o: FileOptions & WaitOptions & { skipJobs?: boolean; probation?: number },
         ) => {
-          const [given, number] =
-            second === undefined && /^\d+$/.test(first ?? "") ? [undefined, first] : [first, second];
-          if (number !== undefined && !/^[1-9]\d{0,9}$/.test(number))
-            throw invalid(`"${number}" is not the number of a deployment: see creel stack history`);
-          const name = await projectOf(context, { ...o, project: given ?? o.project });
+          const { name, number } = await stackAndNumber(context, first, second, o);
           const body = {
-            To: number ? Number(number) : undefined,
+            To: number,
             SkipJobs: o.skipJobs,
             Timeout: o.timeout,
             Probation: o.probation,
@@ -136,7 +174,8 @@ export function whyStack(command: Command, bind: Bind): void {
 
 /** Prints the state of a stack's last deployment; false if it has none. */
 export async function explainStack(context: Context, stack: string, o: { json?: boolean }): Promise<boolean> {
-  const [last] = await context.client.call("GET /creel/deployments", { query: { stack } });
+  const all = await context.client.call("GET /creel/deployments", { query: { stack } });
+  const last = all.find(({ EndedAt }) => !EndedAt) ?? all.at(0);
   if (!last) return false;
   for (const line of o.json ? [JSON.stringify(last, undefined, 2)] : await explain(context, last))
     context.print(line);
@@ -150,6 +189,7 @@ async function explain(context: Context, deployment: Deployment): Promise<string
     return [`${head}, has failed`, ...(await failureLines(context, deployment)).slice(1)];
   if (State === "completed")
     return [`${head}, is complete`, ...deployment.Changes.map((change) => `  ${plannedLine(change)}`)];
+  if (deployment.Waiting) return [`${head}, waits: ${deployment.Waiting}`];
   if (Behind) return [`${head}, waits for deployment ${Behind} to end`];
   const open = Steps.filter((step) => step.State !== "done");
   const isOpen = (name: string) => open.some(({ Service }) => Service === name);

@@ -5,8 +5,10 @@ import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { LoopOptions } from "../../feature.ts";
 import type { Loop } from "../../loops/mod.ts";
-import { advance } from "./phases.ts";
+import { forgetManualChanges } from "../manual-changes.ts";
+import { advance, noteWait } from "./phases.ts";
 import { removeEndedProbations, skipProbations } from "./probation.ts";
+import { removeKilledJobs } from "./queue.ts";
 import { restoreDisplaced } from "./removals.ts";
 import { type Round, requestContext } from "./round.ts";
 
@@ -25,9 +27,16 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
       .filter((each) => !hasEnded(each))
       .sort((a, b) => a.number - b.number);
     const requests = requestContext(view, context, checks);
-    const actions: Action[] = [...removeEndedProbations(view), ...restoreDisplaced(requests)];
+    const actions: Action[] = [
+      ...removeEndedProbations(view),
+      ...restoreDisplaced(requests),
+      ...removeKilledJobs(view),
+      ...forgetManualChanges(view),
+    ];
     let wakeAt = Number.POSITIVE_INFINITY;
-    for (const [stored, next] of Map.groupBy(open, ({ stack }) => stack).values()) {
+    const queues = Map.groupBy(open, ({ stack }) => stack);
+    for (const stored of open) {
+      const [first, ...later] = queues.get(stored.stack) ?? [];
       const round: Round = {
         view,
         now: context.now,
@@ -36,13 +45,14 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
         content: contentOf(view, stored.content),
         requests,
         planning,
-        isAwaited: next !== undefined,
+        isAwaited: later.some(({ cancellation }) => !cancellation),
         actions: [],
         warnings: [],
         wakeAt,
       };
-      advance(round);
       const { deployment } = round;
+      if (stored === first || stored.cancellation) advance(round);
+      else noteWait(round, stored.changes);
       deployment.warnings = [...new Set([...deployment.warnings, ...round.warnings])].slice(0, MAX_WARNINGS);
       append(actions, round.actions);
       if (!isDeepStrictEqual(deployment, stored))

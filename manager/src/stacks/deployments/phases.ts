@@ -1,18 +1,22 @@
 // The steps of a deployment, in their order, and what takes a deployment through them.
 
-import { append, CreelError, messageOf } from "@creel/shared";
+import { append, CreelError, maxOf, messageOf } from "@creel/shared";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { contentValue, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { contentValue, deploymentsOf, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { planOf, type Step } from "@creel/shared/long-work";
+import { PROGRESS_TIMEOUT_MS } from "../../causes/deadline.ts";
 import { awaitsCopy } from "../../previews/copy.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
+import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { leaveOutJobs } from "../running-jobs.ts";
 import { isOptional } from "./optional.ts";
 import { prepare, readValue, spreadValues } from "./prepare.ts";
 import { abortProbations } from "./probation.ts";
+import { goesFirst, waitOf } from "./queue.ts";
 import { keptWarnings, removeObsolete } from "./removals.ts";
 import { type Round, serviceIn } from "./round.ts";
-import { mustStop, rollOut } from "./steps.ts";
+import { interrupt, mustStop, rollOut } from "./steps.ts";
 import { undo } from "./undo.ts";
 import { awaitWakes } from "./wakes.ts";
 
@@ -37,23 +41,32 @@ export function workOf(
 
 /** Takes a deployment as far as this round can. */
 export function advance(round: Round): void {
+  const { cancellation, state, immediate } = round.deployment;
+  if (cancellation) {
+    if (state !== "queued") {
+      interrupt(round);
+      if (!immediate) undo(round);
+    }
+    end(round, [cancellation]);
+    return;
+  }
   try {
-    if (round.deployment.state === "queued") {
+    if (state === "queued") {
       if (!round.planning && awaitsCopy(round.view, round.deployment.stack)) return;
-      begin(round);
+      if (!begin(round)) return;
     }
     if (!STEPS.every((step) => step.run(round))) return;
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
     round.deployment.refused = true;
     abortProbations(round);
-    undo(round);
+    if (!immediate) undo(round);
     end(round, [messageOf(error)]);
     return;
   }
   const errors = errorsOf(round);
   append(round.warnings, keptWarnings(round));
-  if (mustStop(round)) undo(round);
+  if (mustStop(round) && !immediate) undo(round);
   else {
     spreadValues(round);
     if (errors.length > 0) warnOfKeptUpdates(round);
@@ -75,10 +88,42 @@ function warnOfKeptUpdates({ deployment, warnings }: Round): void {
     );
 }
 
-/** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. */
-function begin(round: Round): void {
+/** Stores what a queued deployment waits for. */
+export function noteWait({ view, deployment, planning }: Round, changes: StackChange[]): void {
+  const wait = planning ? undefined : waitOf(view, deployment, changes);
+  if (wait || deployment.wait) deployment.wait = wait;
+}
+
+/** Gives up on an earlier deployment's job after the time that a job of its own would get. */
+function limitWait(round: Round, text: string): void {
   const { view, deployment, now } = round;
+  if (deployment.timeout < 0) return;
+  const since = maxOf(
+    deploymentsOf(view, deployment.stack).map(({ endedAt }) => endedAt),
+    deployment.meta?.createdAt ?? now,
+  );
+  const deadline = since + (deployment.timeout || PROGRESS_TIMEOUT_MS.job);
+  if (now >= deadline) end(round, [`it could not begin in time: ${text}`]);
+  else round.wakeAt = Math.min(round.wakeAt, deadline);
+}
+
+/** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. False if it cannot begin. */
+function begin(round: Round): boolean {
+  const { view, deployment, now } = round;
+  if (goesFirst(view, deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
   const { changes, steps } = workOf(round, (id) => readValue(round, id));
+  const manual = changes.find(
+    ({ kind, name }) => kind === "service" && isChangedManually(view, deployment, name),
+  );
+  if (manual) {
+    deployment.cancellation = `service ${manual.name} ${CHANGED_MANUALLY}`;
+    return false;
+  }
+  noteWait(round, changes);
+  if (deployment.wait) {
+    limitWait(round, deployment.wait.text);
+    return false;
+  }
   const updated = changes.filter(({ kind, action }) => kind === "service" && action === "update");
   const services = updated.map(({ name }) =>
     StackService.fromPartial({ spec: view.serviceByName(name)!.spec }),
@@ -86,6 +131,7 @@ function begin(round: Round): void {
   const before = contentValue(deployment.stack, StackContent.fromPartial({ services }));
   round.actions.push(write([STACK_VALUES.put(before)]));
   Object.assign(deployment, { changes, steps, before: before.id, state: "preparing", startedAt: now });
+  return true;
 }
 
 function errorsOf(round: Round): string[] {
@@ -100,5 +146,12 @@ function end({ deployment, now }: Round, errors: string[]): void {
   for (const step of deployment.steps)
     if (step.state === "waiting" || step.state === "due") step.state = "skipped";
   const state = errors.length > 0 ? "failed" : "completed";
-  Object.assign(deployment, { state, error: errors.join("\n"), endedAt: now, probationUntil: 0, before: "" });
+  Object.assign(deployment, {
+    state,
+    error: errors.join("\n"),
+    endedAt: now,
+    probationUntil: 0,
+    before: "",
+    wait: undefined,
+  });
 }

@@ -112,7 +112,7 @@ function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Probat
     deployment: deployment.id,
     overlap: Overlap.OVERLAP_NEVER,
     hasChecks,
-    passed: round.planning,
+    passed: round.planning || deployment.immediate,
     ...more,
   });
   round.actions.push(write([PROBATIONS.put(probation)]));

@@ -1,5 +1,6 @@
 // A deployment removes services last, so that its failure is no outage. One that stands in the way of a new spec goes just before that,
 // and comes back if the deployment fails.
+
 import { CreelError, maxOf, messageOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -12,7 +13,8 @@ import { isTaskReady } from "../../causes/progress.ts";
 import type { RequestContext } from "../../control/proposal.ts";
 import { createService } from "../../control/services.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
-import { isDown, isJob, occupiesNode, type StoreView, withRequestedPorts } from "../../store/mod.ts";
+import { isDown, isJob, occupiesNode, type StoreView, stackOf, withRequestedPorts } from "../../store/mod.ts";
+import { isChangedManually } from "../manual-changes.ts";
 import { targetOf } from "../target.ts";
 import { type Round, request, serviceIn } from "./round.ts";
 
@@ -35,7 +37,10 @@ export function keptWarnings(round: Round): string[] {
 
 /** The services that the deployment has yet to remove. */
 export function obsolete({ view, deployment }: Round): Service[] {
-  return deployment.remove.flatMap((name) => view.serviceByName(name) ?? []);
+  return deployment.remove
+    .filter((name) => !isChangedManually(view, deployment, name))
+    .flatMap((name) => view.serviceByName(name) ?? [])
+    .filter((service) => stackOf(service) === deployment.stack);
 }
 
 /** Removes the next service that cannot run beside the step's. Returns true if there is none. */
@@ -140,7 +145,9 @@ function restoreNext(deployment: Deployment, requests: RequestContext): Action[]
   };
   const hasSucceeded =
     !deployment.undone && deployment.steps.some((s) => s.service === by && s.state === "done");
-  const isLast = deploymentsOf(view, deployment.stack).at(-1)?.id === deployment.id;
+  const isLast =
+    deploymentsOf(view, deployment.stack).findLast((each) => each.startedAt > 0 || !each.cancellation)?.id ===
+    deployment.id;
   if (!spec || hasSucceeded || !isLast || view.serviceByName(spec.name)) return finish();
 
   const successor = view.serviceByName(by);

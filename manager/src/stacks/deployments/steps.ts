@@ -2,10 +2,13 @@ import { CreelError, invalid, messageOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { toAllocate } from "@creel/shared/overlay-addresses";
+import { hasSchedule } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
+import { currentTasks } from "../../causes/progress.ts";
 import { withAwaitedPorts } from "../../control/awaited-ports.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
+import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { type Target, targetOf } from "../target.ts";
 import { goOnWithout, isOptional } from "./optional.ts";
 import {
@@ -40,10 +43,28 @@ export function rollOut(round: Round): boolean {
   const next = steps.some(({ state }) => state === "applied")
     ? undefined
     : steps.find(({ state }) => state === "due");
-  if (next && !mustStop(round) && displace(round, next)) apply(round, next);
+  if (next && isChangedManually(round.view, round.deployment, next.service))
+    Object.assign(next, { state: "failed", error: CHANGED_MANUALLY });
+  else if (next && !mustStop(round) && displace(round, next)) apply(round, next);
   if (mustStop(round)) abortProbations(round);
   else passProbations(round);
   return mustStop(round) || steps.every(({ state }) => ["done", "failed", "skipped"].includes(state));
+}
+
+/** Stops the steps of a cancelled deployment. A job that no node has got yet is removed, or it would start afterwards. */
+export function interrupt(round: Round): void {
+  abortProbations(round);
+  for (const step of round.deployment.steps) {
+    const service = round.view.serviceByName(step.service);
+    if (!service) continue;
+    // the cancellation may have been stored just before the round that applied the step, whose own record was then refused
+    if (step.changes && step.attempts === 0 && targetFor(round, step).differences.length === 0)
+      Object.assign(step, { state: "running", attempts: 1 });
+    const isOpenJob =
+      isJob(service) && !hasSchedule(service.spec) && step.attempts > 0 && step.state !== "done";
+    if (isOpenJob && currentTasks(round.view, service).every(({ nodeId }) => nodeId === ""))
+      round.actions.push({ kind: { $case: "removeService", value: service.id } });
+  }
 }
 
 /** Whether a step has failed so that the deployment must not go on: the services would be left in different versions. */
@@ -77,6 +98,10 @@ function awaitDependencies(
     isDue &&= !other || other.state === "done" || progress.get(service)?.[condition as "started"] === true;
   }
   if (!isDue) return;
+  if (round.deployment.immediate && !step.changes) {
+    step.state = "done";
+    return;
+  }
   const unchanged = step.changes ? undefined : round.view.serviceByName(step.service);
   if (unchanged?.spec) beginAfterFailure(round, unchanged, unchanged.spec);
   // it is judged when its probation is stored

@@ -12,6 +12,7 @@ import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { currentTasks } from "../../causes/progress.ts";
 import { updateService } from "../../control/services.ts";
 import { isJob, isLive, servingTasks, type TaskRecord } from "../../store/mod.ts";
+import { isChangedManually } from "../manual-changes.ts";
 import { checksOfService } from "../probation/judgement.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 import type { Round } from "./round.ts";
@@ -43,6 +44,9 @@ function reasonToStay(
   service: Service,
   before: ServiceSpec,
 ): string | undefined {
+  if (round.deployment.immediate) return "it keeps the new spec, as it was deployed with --now";
+  if (isChangedManually(round.view, round.deployment, step.service))
+    return "it keeps the spec that it was given by hand";
   const { update, task } = service.spec;
   const action = update?.failureAction ?? "";
   if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))

@@ -9,7 +9,7 @@ const MAX_WAIT_MS = 30_000;
 export function awaitWakes(round: Round): boolean {
   const { view, deployment, now } = round;
   const until = deployment.startedAt + MAX_WAIT_MS;
-  if (deployment.state !== "preparing" || now >= until) return true;
+  if (deployment.state !== "preparing" || deployment.immediate || now >= until) return true;
   const isAwaited = sleepsEndedBy(view, deployment).some(({ id, phase, failure }) => {
     if (phase !== "due" && phase !== "starting") return true;
     return !failure && !view.recordsOfService(id).some(endedByItself);
