@@ -105,6 +105,7 @@ async function readService(
     })),
     origin: body.Origin ?? "",
     buildInputs: body.BuildInputs ?? "",
+    ownImage: Boolean(body.OwnImage || body.ImageID) || undefined,
     mayKeepRunning: body.MayKeepRunning ?? false,
   };
 }

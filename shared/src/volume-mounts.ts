@@ -17,6 +17,17 @@ export function writtenVolumes(mounts: readonly Mount[] = []): string[] {
   return mounts.filter((mount) => isNamedVolume(mount) && !mount.readOnly).map(({ source }) => source);
 }
 
+/** Paths of a node that are mounted for its sockets, devices, settings or logs. */
+const SYSTEM_PATH = /^\/(dev|proc|sys|etc|run|tmp|var\/run|var\/log)(\/|$)|^\/$|\.sock$/;
+
+/** The named volumes and the node's folders in which a container with these mounts can keep data. */
+export function dataMounts(mounts: readonly Mount[] = []): Mount[] {
+  return mounts.filter(
+    (mount) =>
+      !mount.readOnly && (isNamedVolume(mount) || (mount.type === "bind" && !SYSTEM_PATH.test(mount.source))),
+  );
+}
+
 /** A named volume that both containers can write to. */
 export function sharedVolume(a: readonly Mount[] = [], b: readonly Mount[] = []): string | undefined {
   const others = writtenVolumes(b);

@@ -33,6 +33,8 @@ export interface Engine {
   volumeCreatedAt(name: string): Promise<number | undefined>;
   /** Also asks the plugins; undefined if there is none of that name. */
   findVolume(name: string): Promise<Volume | undefined>;
+  /** Whether the container's volumes and folders are known to be unmodified since this time, in ms since the epoch. */
+  isDataUnchanged?(containerId: string, since: number, signal: AbortSignal): Promise<boolean>;
   /** Sets these labels of a volume that exists; its others stay. */
   labelVolume(name: string, labels: Record<string, string>): Promise<void>;
   networks(): Promise<Network[]>;

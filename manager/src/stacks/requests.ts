@@ -151,7 +151,12 @@ function haveSameMeaning(a: StackContent, b: StackContent): boolean {
   const meaning = (content: StackContent) =>
     contentValue("", {
       ...content,
-      services: content.services.map((each) => ({ ...each, origin: "", buildInputs: "" })),
+      services: content.services.map((each) => ({
+        ...each,
+        origin: "",
+        buildInputs: "",
+        ownImage: undefined,
+      })),
     }).id;
   return meaning(a) === meaning(b);
 }

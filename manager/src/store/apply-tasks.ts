@@ -179,6 +179,7 @@ function updateStatus(tx: Transaction, nodeId: string, { taskId, status }: TaskS
   row.containerId = status.containerId;
   row.pid = status.pid;
   row.exitCode = status.exitCode;
+  if (status.dataUnchanged) row.dataUnchanged = true;
   if (row.spec.members) {
     row.checkExit = status.checkExit;
     if (row.checkExit !== 0) row.promotedAt = 0;
@@ -195,7 +196,7 @@ export function removeTasks(tx: Transaction, action: RemoveTasks): void {
   }
 }
 
-/** Without `errCode`, which older managers drop: all have to agree on whether a task has changed. */
+/** Without `errCode` and `dataUnchanged`, which older managers drop: all have to agree on whether a task has changed. */
 function sameStatus(a: TaskRow, b: TaskRow): boolean {
   return (
     a.state === b.state &&

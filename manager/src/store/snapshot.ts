@@ -136,6 +136,7 @@ function readTask(tables: Tables, group: TaskGroup, task: Task): TaskRow {
     row.containerId = status.containerId;
     row.pid = status.pid;
     row.exitCode = status.exitCode;
+    if (status.dataUnchanged) row.dataUnchanged = true;
     row.checkExit = status.checkExit;
     if (status.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
   }

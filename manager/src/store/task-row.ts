@@ -55,6 +55,8 @@ export class TaskRow {
   containerId = "";
   pid = 0;
   exitCode = 0;
+  /** Only the few rows that have it get the property. */
+  declare dataUnchanged?: true;
   /** The last exit status of a member's check. */
   checkExit: number | undefined = undefined;
   /** The log index at which it began to pass that check after it had not; 0: it does not pass, or always has. */
@@ -130,6 +132,7 @@ export class TaskRow {
         exitCode: this.exitCode,
         hostPorts: this.hostPorts,
         checkExit: this.checkExit,
+        ...(this.dataUnchanged && { dataUnchanged: true }),
       },
       attachments: this.attachments(),
       ports: this.group.ports,

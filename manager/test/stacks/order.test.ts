@@ -119,11 +119,21 @@ describe("a deployment that removes services", () => {
       sim.lossRate = 0.1;
       sim.up([service("old", "old:1", options)]);
       sim.onApply = () => assert.notEqual(names(sim), "s_new s_old");
-      assert.equal(sim.up([service("new", "broken:1", options)], { prune: true }).state, "failed");
+      assert.equal(
+        sim.up([{ ...service("new", "broken:1", options), ownImage: true }], { prune: true }).state,
+        "failed",
+      );
       assert.deepEqual([names(sim), sim.images("old")], ["s_old", "old:1"]);
       assert.equal(sim.up([service("new", "new:1", options)], { prune: true }).state, "completed");
       assert.deepEqual([names(sim), sim.history.flatMap(({ displaced }) => displaced)], ["s_new", []]);
     });
+
+  it("does not bring one back whose volume someone else's image may have converted", () => {
+    const sim = new Cluster();
+    sim.up([service("old", "old:1", writing("s_data"))]);
+    const { warnings } = sim.up([service("new", "broken:1", writing("s_data"))], { prune: true });
+    assert.match(warnings.join(), /s_old does not come back: s_new keeps its data in s_data/);
+  });
 
   const reserving = (gib: number) => ({
     task: { reservations: { memoryBytes: gib * 2 ** 30 }, placement: { constraints: ["node.id==a"] } },

@@ -31,6 +31,8 @@ const StackServiceSchema = Type.Object({
   ImageID: Text,
   /** A digest of what went into that build. If an earlier deployment has the same, its image is taken instead. */
   BuildInputs: Text,
+  /** The project has the source of the image. If it fails, it is rolled back even after it has written to its volumes. */
+  OwnImage: Flag,
   /** As in the header X-Registry-Auth. */
   RegistryAuth: maybe(Type.String()),
   /** A job that may turn out to be a server: it is waited for only for a minute. */

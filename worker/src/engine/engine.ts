@@ -12,11 +12,12 @@ import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { describePlugins } from "@creel/shared/plugins";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { nodeTlsInfo } from "@creel/shared/tls";
-import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
+import { dataMounts, MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 import { exec } from "./exec.ts";
 import { DiskWatch } from "./full-disk.ts";
+import { isDataUnchanged } from "./unchanged-data.ts";
 import { volumeFacts } from "./volume-facts.ts";
 
 /** The part of a node's description that does not come from the engine. */
@@ -133,6 +134,10 @@ export function workerEngine(
     exec: (id, hook, signal) => exec(client, id, hook, signal),
     volumeCreatedAt: (name) => findVolume(name).then((volume) => volume && createdAt(volume)),
     findVolume,
+    async isDataUnchanged(id, since, signal) {
+      const { spec } = await containers.inspect({ id });
+      return await isDataUnchanged(findVolume, dataMounts(spec.mounts), since, signal);
+    },
     async labelVolume(name, labels) {
       await client.volumes.label({ name, labels });
     },

@@ -1,8 +1,8 @@
-import { isCreelError, messageOf, sleep } from "@creel/shared";
+import { isCreelError, messageOf, sleep, withTimeout } from "@creel/shared";
 import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
+import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
 import { CONTAINER_GONE, type End, failed, shutdownBefore, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { watchMember } from "./member-check.ts";
@@ -15,6 +15,8 @@ import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
 
 /** How often a task looks whether the previous user of its volume has ended. */
 const VOLUME_POLL_MS = 100;
+/** How long the report of a failure may wait for a look at the task's data. */
+const DATA_SCAN_MS = 3_000;
 
 const UNWANTED = Symbol("the task is to stop");
 
@@ -38,6 +40,9 @@ export class TaskRunner {
   #status: TaskStatus | undefined;
   #containerId: string;
   #pid = 0;
+  /** Unknown if an earlier worker has started the container. */
+  #startedAt: number | undefined;
+  #dataUnchanged = false;
   #removed = false;
   #changed: () => void = () => {};
   #ending = false;
@@ -124,8 +129,32 @@ export class TaskRunner {
     if (this.#containerId !== "" && (end || !this.hadEnded))
       await this.#stopContainer(hasExited ? 0 : graceSeconds(this.#task));
     if (end && !hasExited && neverStarted(existing)) await this.#removeIfSecrets();
+    if (hasExited && end.state === TaskState.TASK_STATE_FAILED) await this.#scanData();
     this.#ended = true;
     if (end) this.#report(end.state, end.message, end.trouble, end.exitCode);
+  }
+
+  /** Finds out whether the task has left its data as it was. Then the managers can safely go back to an older image. */
+  async #scanData(): Promise<void> {
+    const { engine, clock } = this.#env;
+    if (
+      this.#startedAt === undefined ||
+      !engine.isDataUnchanged ||
+      dataMounts(this.#task.spec.container.mounts).length === 0
+    )
+      return;
+    const abort = new AbortController();
+    try {
+      const scan = engine.isDataUnchanged(this.#containerId, this.#startedAt, abort.signal);
+      this.#dataUnchanged = await withTimeout(clock, DATA_SCAN_MS, "the task's volumes", scan);
+    } catch (error) {
+      abort.abort();
+      this.#log(
+        "info",
+        { error: messageOf(error) },
+        "cannot tell whether a failed task has changed its data",
+      );
+    }
   }
 
   async #runToEnd(existing: Container | undefined): Promise<End> {
@@ -220,6 +249,7 @@ export class TaskRunner {
     try {
       if (sent) await this.#preparation.fillVolumes(this.#containerId, { dryRun: false });
       if (this.#isUnwanted) return shutdownBefore("started");
+      this.#startedAt = this.#env.clock.now();
       this.#report(TaskState.TASK_STATE_STARTING, "starting");
       if (runOptions?.startedByClient) {
         const inspect = () => calls.retry(() => engine.inspectContainer(this.#containerId));
@@ -273,6 +303,7 @@ export class TaskRunner {
       message,
       err,
       ...(trouble && { errCode: trouble.code }),
+      ...(this.#dataUnchanged && { dataUnchanged: true }),
       containerId: this.#containerId,
       pid: state === TaskState.TASK_STATE_RUNNING ? this.#pid : 0,
       exitCode,

@@ -149,9 +149,15 @@ export async function prepare(
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
   const services = deployedServices(specs, stack, keys, places, values, foreign, handOn);
+  const nameOfImage = (key: string): string =>
+    withDefaultTag(imageName(name, key, model.services[key]?.image));
+  const ownImages = Object.keys(model.services)
+    .filter((key) => model.services[key]?.build)
+    .map(nameOfImage);
   const setImage = (service: DeployedService, image: string, build: Built | undefined): void => {
     service.Spec.TaskTemplate.ContainerSpec.Image = image;
     service.ImageID = build?.id;
+    service.OwnImage = ownImages.includes(nameOfImage(service.key)) || undefined;
     service.BuildInputs = build?.inputs;
     if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(image);
   };

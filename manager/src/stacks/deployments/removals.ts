@@ -9,13 +9,13 @@ import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { validRoutesOf } from "@creel/shared/route-labels";
 import { factsIn } from "@creel/shared/service-facts";
-import { isTaskReady } from "../../causes/progress.ts";
 import type { RequestContext } from "../../control/proposal.ts";
 import { createService } from "../../control/services.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
-import { isDown, isJob, occupiesNode, type StoreView, stackOf, withRequestedPorts } from "../../store/mod.ts";
+import { isDown, isJob, occupiesNode, stackOf, withRequestedPorts } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { targetOf } from "../target.ts";
+import { convertedData } from "./converted-data.ts";
 import { type Round, request, serviceIn } from "./round.ts";
 
 /** How long a removed service's task may take to end, beyond its grace period. */
@@ -157,7 +157,7 @@ function restoreNext(deployment: Deployment, requests: RequestContext): Action[]
   const hasItsRoom = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
   const kept = successor?.spec && (contested(spec, successor.spec) ?? (hasItsRoom ? "room" : undefined));
   if (successor && kept) {
-    if (isNew && !mayHaveConverted(view, deployment, successor, spec))
+    if (isNew && !convertedData(view, deployment, successor, spec))
       return [{ kind: { $case: "removeService", value: successor.id } }];
     return finish(`service ${spec.name} does not come back: ${by} keeps its ${kept}`);
   }
@@ -168,19 +168,4 @@ function restoreNext(deployment: Deployment, requests: RequestContext): Action[]
     if (!(error instanceof CreelError)) throw error;
     return finish(`service ${spec.name} cannot come back: ${messageOf(error)}`);
   }
-}
-
-/** Whether the successor runs well on the old service's data, with another image. */
-function mayHaveConverted(
-  view: StoreView,
-  { steps }: Deployment,
-  successor: Service,
-  old: ServiceSpec,
-): boolean {
-  return (
-    !steps.some(({ service, state }) => service === successor.spec?.name && state === "failed") &&
-    successor.spec?.task?.container?.image !== old.task?.container?.image &&
-    writtenBy(old).some((source) => writtenBy(successor.spec).includes(source)) &&
-    view.recordsOfService(successor.id).some(isTaskReady)
-  );
 }

@@ -1,19 +1,11 @@
 import { CreelError, messageOf } from "@creel/shared";
-import {
-  type Service,
-  type ServiceSpec,
-  type TaskSpec,
-  TaskState,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { digestOf } from "@creel/shared/image-reference";
 import { contentOf } from "@creel/shared/kinds/deployment";
-import { writtenVolumes } from "@creel/shared/volume-mounts";
-import { currentTasks } from "../../causes/progress.ts";
 import { updateService } from "../../control/services.ts";
-import { isJob, isLive, servingTasks, type TaskRecord } from "../../store/mod.ts";
+import { isJob } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
-import { checksOfService } from "../probation/judgement.ts";
+import { convertedData } from "./converted-data.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 import type { Round } from "./round.ts";
 
@@ -47,40 +39,21 @@ function reasonToStay(
   if (round.deployment.immediate) return "it keeps the new spec, as it was deployed with --now";
   if (isChangedManually(round.view, round.deployment, step.service))
     return "it keeps the spec that it was given by hand";
-  const { update, task } = service.spec;
+  const { update } = service.spec;
   const action = update?.failureAction ?? "";
   if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))
     return `it keeps the new spec, as its failure_action is ${action}`;
-  const runs = currentTasks(round.view, service).some(
-    (each) => isLive(each) && each.state === TaskState.TASK_STATE_RUNNING,
-  );
-  const hasData = writtenVolumes(task.container.mounts).some(
-    (volume) => !isServedFrom(round, step, before, volume),
-  );
-  return step.state !== "failed" && runs && hasData && task.container.image !== before.task.container.image
-    ? "it keeps the new spec, as its new image may have converted the data in its volumes"
-    : undefined;
-}
-
-/**
- * Whether another service's server still runs the earlier image on this volume, as the site does beside its worker. Then that image
- * can read the data.
- */
-function isServedFrom(
-  { view, deployment }: Round,
-  own: DeploymentStep,
-  before: ServiceSpec,
-  volume: string,
-): boolean {
-  // each service has its own tag for an image that several build
-  const imageOf = (task: TaskSpec | undefined) =>
-    digestOf(task?.container?.image ?? "") ?? task?.container?.image;
-  const isEarlierWriter = ({ spec }: TaskRecord) =>
-    imageOf(spec) === imageOf(before.task) && writtenVolumes(spec.container?.mounts ?? []).includes(volume);
-  return deployment.steps.some((step) => {
-    const other = step === own ? undefined : view.serviceByName(step.service);
-    return other && checksOfService(other.spec).length > 0 && servingTasks(view, other).some(isEarlierWriter);
-  });
+  const data = convertedData(round.view, round.deployment, service, before);
+  if (data === undefined) return undefined;
+  const reason = `it keeps the new spec, as its new image may have converted the data in ${data}`;
+  if (step.state !== "failed") return reason;
+  const rollback = `creel stack rollback ${round.deployment.stack}`;
+  return [
+    `${reason}. You can:`,
+    "  keep the new image: correct the cause, and run creel up",
+    `  go back, if the old image can read the data: ${rollback}`,
+    `  go back to the last backup: creel service scale ${step.service}=0, creel backup restore ${data}, ${rollback}`,
+  ].join("\n");
 }
 
 /** Returns why that is not possible, if it is not. */

@@ -1,0 +1,68 @@
+// A new image may convert its data to a format that the old one cannot read. Going back would then make things worse.
+import {
+  type Service,
+  type ServiceSpec,
+  type TaskSpec,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { digestOf } from "@creel/shared/image-reference";
+import { contentOf } from "@creel/shared/kinds/deployment";
+import { dataMounts } from "@creel/shared/volume-mounts";
+import { currentTasks } from "../../causes/progress.ts";
+import { isTemplate } from "../../locations/mod.ts";
+import { couldNotStart, isLive, type StoreView, servingTasks, type TaskRecord } from "../../store/mod.ts";
+import { checksOfService } from "../probation/judgement.ts";
+
+/** By its digest, as each service has its own tag for an image that several build. */
+const imageOf = ({ container }: TaskSpec): string => digestOf(container.image) ?? container.image;
+const dataOf = ({ container }: TaskSpec): string[] =>
+  dataMounts(container.mounts).map(({ source }) => source);
+
+/** A volume or folder because of which a failed deployment must not give the service the spec `before` again. */
+export function convertedData(
+  view: StoreView,
+  deployment: Deployment,
+  service: Service,
+  before: ServiceSpec,
+): string | undefined {
+  const { task } = service.spec;
+  if (imageOf(task) === imageOf(before.task)) return undefined;
+  const writers = possibleConverters(view, deployment, service);
+  // The old image can read the data from which it still serves, as a site does beside its worker or its new version.
+  const readers = deployment.steps
+    .flatMap((step) => view.serviceByName(step.service) ?? [])
+    .filter((each) => each.id === service.id || checksOfService(each.spec).length > 0)
+    .flatMap((each) => servingTasks(view, each))
+    .filter(({ spec }) => imageOf(spec) === imageOf(before.task));
+  const isRead = (source: string, { nodeId }: TaskRecord): boolean =>
+    !isTemplate(source) &&
+    readers.some(
+      (each) =>
+        (each.nodeId === nodeId || each.serviceId !== service.id) && dataOf(each.spec).includes(source),
+    );
+  return dataOf(task).find(
+    (source) => dataOf(before.task).includes(source) && writers.some((writer) => !isRead(source, writer)),
+  );
+}
+
+/** A prepared task that is told to run starts before the managers hear of that. */
+const mayHaveStarted = ({ state, desiredState }: TaskRecord): boolean =>
+  state > TaskState.TASK_STATE_READY ||
+  (state === TaskState.TASK_STATE_READY && desiredState === TaskState.TASK_STATE_RUNNING);
+
+function possibleConverters(view: StoreView, deployment: Deployment, service: Service): TaskRecord[] {
+  const { name, update } = service.spec;
+  const tasks = currentTasks(view, service);
+  const isOwn = contentOf(view, deployment.content).services.some(
+    (each) => each.spec.name === name && (each.ownImage || each.buildInputs !== ""),
+  );
+  // Users answer for the data of their own code, and undoing a rollback is no downgrade: such a version stays only if it works.
+  if (isOwn || update?.failureAction === "rollback" || deployment.rollbackTo > 0) {
+    const hasFailed = deployment.steps.some((step) => step.service === name && step.state === "failed");
+    return hasFailed
+      ? []
+      : tasks.filter((task) => isLive(task) && task.state === TaskState.TASK_STATE_RUNNING);
+  }
+  return tasks.filter((task) => mayHaveStarted(task) && !couldNotStart(task) && !task.dataUnchanged);
+}

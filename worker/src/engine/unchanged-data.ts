@@ -1,0 +1,43 @@
+import { lstat, opendir, realpath } from "node:fs/promises";
+import { join } from "node:path";
+import type { Millis } from "@creel/shared";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Engine } from "../dependencies.ts";
+
+/** Files are stamped by a clock that may be one tick of the kernel behind. */
+const TICK_MS = 10;
+
+/**
+ * Whether nothing in these mounts has been modified since a time. False if that cannot be seen, or `signal` aborts first. Owners and
+ * modes do not count, as entrypoints set them at each start.
+ */
+export async function isDataUnchanged(
+  findVolume: Engine["findVolume"],
+  mounts: Mount[],
+  since: Millis,
+  signal: AbortSignal,
+): Promise<boolean> {
+  async function isUnchanged(path: string): Promise<boolean> {
+    const stats = await lstat(path);
+    // some file systems keep only whole seconds
+    const margin = stats.mtimeMs % 1000 === 0 ? 1000 : TICK_MS;
+    if (signal.aborted || stats.mtimeMs >= since - margin) return false;
+    if (!stats.isDirectory()) return true;
+    for await (const { name } of await opendir(path))
+      if (!(await isUnchanged(join(path, name)))) return false;
+    return true;
+  }
+
+  async function pathOf({ type, source }: Mount): Promise<string | undefined> {
+    if (type === "bind") return await realpath(source);
+    const volume = await findVolume(source);
+    // any other is mounted only while a container runs
+    return volume?.driver === "local" && !volume.options.device ? volume.mountpoint : undefined;
+  }
+
+  for (const mount of mounts) {
+    const path = await pathOf(mount);
+    if (!path || !(await isUnchanged(path))) return false;
+  }
+  return true;
+}
