@@ -285,10 +285,15 @@ describe("stacks", () => {
       await on.ok("network", "create", "-d", "overlay", "external-net");
       assert.equal((await on.run(["secret", "create", "external-file", "-"], { input: "x" })).code, 0);
       const given = ["-c", join(stack("keys"), "every-key.yaml"), "-c", file("none.yaml", NOTHING_RUNS)];
+      // with tasks that find no node, its update would fail after 5 s and be rolled back
+      given.push("-c", file("idle.yaml", 'version: "3.13"\nservices: {long: {deploy: {replicas: 0}}}'));
       await on.ok("stack", "deploy", ...given, "keys");
       // docker drops this one key silently
       const once = await cli.ok("stack", "deploy", "-d", ...given, "keys");
       assert.match(once, /^Updating service keys_long \(id: \w+\): oom_score_adj$/);
+      await until("the deployment has ended", async () =>
+        /completed|failed/.test(await cli.ok("stack", "history", "--format", "{{.State}}", "keys")),
+      );
       assert.match(
         await cli.ok("stack", "deploy", "-d", ...given, "keys"),
         /^Nothing to change in stack keys$/,
