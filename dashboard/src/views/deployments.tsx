@@ -62,7 +62,9 @@ const COLUMNS: Column<Deployment>[] = [
 function hasRunningJob({ Steps }: Deployment): boolean {
   const open = Steps.filter(({ State, Changes }) => Changes && (State === "running" || State === "failed"));
   return open.some(({ Service }) =>
-    [...cluster.services.values()].some((each) => each.Name === Service && isJob(each) && each.Running > 0),
+    [...cluster.services.values()].some(
+      (each) => each.Name === Service && isJob(each) && each.State === "running",
+    ),
   );
 }
 

@@ -6,8 +6,7 @@ import { Project } from "../../src/project.ts";
 import { addUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 
-describe("a deployment that hangs", function () {
-  this.timeout(300_000);
+describe("a deployment that hangs", () => {
   const { fixture, view, shows, press } = useDashboard();
   before(async () => {
     takeOffline(fixture.lab);
@@ -21,7 +20,7 @@ describe("a deployment that hangs", function () {
   migrate: {image: busybox, command: sleep 1000, stop_signal: SIGKILL, deploy: {mode: replicated-job}}`,
     });
     await project.ok("up", "-d");
-    await until("the migration runs", () => containerOf(project, name));
+    await until("the migration runs", async () => (await containerOf(project, name)) !== "");
     return project;
   }
 

@@ -5,8 +5,7 @@ import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 import { until } from "../../src/wait.ts";
 
-describe("a migration that hangs", function () {
-  this.timeout(300_000);
+describe("a migration that hangs", () => {
   const fixture = useLab({ nodes: 1 });
   before(async () => {
     takeOffline(fixture.lab);
@@ -31,7 +30,7 @@ describe("a migration that hangs", function () {
     const migration = (): Promise<string> => shop.ok("ps", "-q", "-f", "name=shop_migrate");
     await up(1, "true", "-q");
     await up(2, "sleep 1000", "-d");
-    const hung = await until("the migration runs", migration);
+    const hung = await until("the migration runs", async () => (await migration()) || false);
     assert.match(await up(3, "true", "-d"), /3 waits: job shop_migrate .* cancel --kill-jobs shop 2/);
     assert.equal(await shop.ok("stack", "cancel", "3"), "Deployment 3 of stack shop is cancelled");
     assert.match(await shop.ok("stack", "rollback"), /Cancelling deployment 2/);

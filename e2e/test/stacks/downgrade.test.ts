@@ -4,8 +4,7 @@ import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 
-describe("someone else's image that fails", function () {
-  this.timeout(300_000);
+describe("someone else's image that fails", () => {
   const fixture = useLab({ nodes: 1 });
   before(async () => {
     takeOffline(fixture.lab);

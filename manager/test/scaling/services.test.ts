@@ -140,7 +140,7 @@ describe("a service that scales by its load", () => {
     assert.match(sim.warnings.join(), /s_worker has 7 replicas, not 3/);
     assert.equal(sim.up(worker("broken:1")).state, "failed");
     assert.equal(sim.replicas, 7);
-    assert.equal(sim.up(undefined).state, "completed");
+    assert.equal(sim.up(undefined, { rollbackTo: 3 }).state, "completed");
     assert.equal(sim.running("worker").length, 7);
   });
 

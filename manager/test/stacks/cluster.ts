@@ -14,7 +14,7 @@ const JOB = { $case: "replicatedJob", value: { maxConcurrent: 1, totalCompletion
 
 type Spec = NonNullable<Parameters<typeof ServiceSpec.fromPartial>[0]>;
 type Options = Spec & { after?: Record<string, string>; job?: boolean; container?: object };
-type Services = ReturnType<typeof service>[] | undefined;
+type Services = (ReturnType<typeof service> & { ownImage?: boolean | undefined })[] | undefined;
 type More = {
   key?: string;
   partial?: boolean;
