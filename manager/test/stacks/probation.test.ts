@@ -317,7 +317,7 @@ describe("a probation", () => {
       sim.up([web(1, { ...replicas(1), ...more })]);
       sim.onApply = () =>
         assert.ok(sim.tasks("web").filter(({ state }) => state === TaskState.TASK_STATE_RUNNING).length <= 1);
-      sim.onProbation([web(2, { ...replicas(1), ...more })]);
+      sim.onProbation([{ ...web(2, { ...replicas(1), ...more }), ownImage: true }]);
       sim.run(15_000);
       sim.failNew("web", "web:2");
       sim.finish();
