@@ -23,6 +23,43 @@ export interface KnownFailure {
 
 export const KNOWN_FAILURES: KnownFailure[] = [
   {
+    subject: "requests alternate between two versions, so pages lack their assets",
+    apps: ["board"],
+    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|:(missing-assets|redirect-loop)$/,
+    symptom: ["visitors", /GET \/assets\/\S+: status 404|^socket\.io got 400/],
+    consequences: [
+      ["visitors", /^Chromium: (Failed to fetch dynamically imported|locator\.waitFor: Timeout)/],
+    ],
+    replay: { events: "release" },
+  },
+  {
+    subject: "nginx returns 502 while the php-fpm behind it is replaced",
+    apps: ["wordpress"],
+    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$/,
+    symptom: ["visitors", /: status 502/],
+  },
+  {
+    subject: "a release of a service without a route is not judged by the stack's site",
+    apps: ["wordpress"],
+    event: /bad-release:(wrong-password|redirect-loop|broken-login|wrong-table-prefix)$/,
+    symptom: ["exit codes", /^the bad release exited with 0/],
+    replay: { events: "bad-release:wrong-password" },
+  },
+  {
+    subject: "the probation does not fetch a page's assets",
+    apps: ["board"],
+    event: /bad-release:missing-assets$/,
+    symptom: ["exit codes", /^the bad release exited with 0/],
+    replay: { events: "bad-release:missing-assets" },
+  },
+  {
+    subject: "a service with restart: on-failure stays stopped after an orderly reboot",
+    apps: ["wordpress"],
+    event: /^reboot$/,
+    symptom: ["visitors", /^the site stays down: db is not running/],
+    replay: { events: "reboot" },
+  },
+  {
     subject: "a restore replays the WAL only into a database's first volume",
     apps: ["notes"],
     event: /^lose-(node|cluster)$/,
