@@ -3,8 +3,7 @@ import type { Application } from "./application.ts";
 import type { Visit, Write } from "./invariants.ts";
 import type { Visitor } from "./visitor.ts";
 
-const PAUSE_MS = 1500;
-const MAX_PAUSE_MS = 5000;
+const MAX_PAUSE_MS = 10_000;
 
 /** Production's visitors, who view a page and write in turn, and the ledger of their acknowledged writes. */
 export class Audience {
@@ -14,12 +13,14 @@ export class Audience {
   expected: number | undefined;
   lastVersion: number | undefined;
   readonly #app: Application;
+  readonly #pauseMs: number;
   readonly #byVisitor = new Map<Visitor, Visit[]>();
   readonly #loops: Promise<void>[] = [];
   #tokens = 0;
   #isStopped = false;
 
-  constructor(app: Application) {
+  constructor(app: Application, pauseMs: number) {
+    this.#pauseMs = pauseMs;
     this.#app = app;
   }
 
@@ -48,7 +49,7 @@ export class Audience {
       own.push(visit);
       this.visits.push(visit);
       // Slow responses mean that the machine is short of CPU.
-      await delay(Math.min(PAUSE_MS + 3 * (Date.now() - visit.began), MAX_PAUSE_MS));
+      await delay(Math.min(this.#pauseMs + 3 * (Date.now() - visit.began), MAX_PAUSE_MS));
     }
     visitor.close();
   }
