@@ -1,4 +1,4 @@
-import { CreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import { CreelError, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
 import type { RaftServer } from "node-raft-server";
 import type { Dispatcher } from "../dispatcher/dispatcher.ts";
 import type { Membership } from "../membership/service.ts";
@@ -7,7 +7,7 @@ import { bootstrap } from "./bootstrap.ts";
 import type { ManagerOptions } from "./options.ts";
 import { reportAddress } from "./raft-member.ts";
 
-/** How long a new manager waits for a leader, and for its vote. */
+/** How long a new manager waits for a leader, for the log, and for its vote. */
 const JOIN_TIMEOUT_MS = 60_000;
 /** How long a restarted manager waits for a leader before it serves without one: the others may start later. */
 const RESUME_TIMEOUT_MS = 5_000;
@@ -40,7 +40,7 @@ export class Startup {
   async join(): Promise<void> {
     await this.#waitForLeader(JOIN_TIMEOUT_MS);
     await this.#bootstrap();
-    await this.#replica.linearizableView();
+    await this.#catchUp();
     const isVoter = () => {
       const { voters, id, removed } = this.#raft.status();
       if (removed) throw new CreelError("node_removed", { id: this.#nodeId });
@@ -51,6 +51,20 @@ export class Startup {
       "timeout",
       `the leader did not make this manager a voter within ${JOIN_TIMEOUT_MS / 1000} s; check that the managers can reach ${this.#options.addr}`,
     );
+  }
+
+  /** Receiving and applying the whole log can take longer than one read may. */
+  async #catchUp(): Promise<void> {
+    const { clock } = this.#options;
+    const end = clock.now() + JOIN_TIMEOUT_MS;
+    for (;;) {
+      try {
+        await this.#replica.linearizableView();
+        return;
+      } catch (error) {
+        if (!isCreelError(error, "timeout") || this.#cancelled || clock.now() >= end) throw error;
+      }
+    }
   }
 
   /** Of a restarted manager: resolves when the store is up to date, or without a leader after a short wait. */

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { isCreelError } from "@creel/shared";
+import { CreelError, isCreelError } from "@creel/shared";
 import { NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { renewIdentity } from "../../src/mod.ts";
+import { Replica } from "../../src/replica/replica.ts";
 import { TestAgent } from "../harness/agent.ts";
 import { TestCluster, TestNode, until } from "../harness/cluster.ts";
 
@@ -65,6 +66,22 @@ describe("membership", () => {
     assert.equal((await renewIdentity(node.live, cluster.addrs())).role, WORKER);
     assert.equal(await voters(), 3);
   }
+
+  it("adds a manager that needs longer to catch up than one read may take", async () => {
+    cluster = await TestCluster.start(1);
+    const read = Replica.prototype.linearizableView;
+    let timeouts = 2;
+    Replica.prototype.linearizableView = async function () {
+      if (!this.leading && timeouts-- > 0) throw new CreelError("timeout", { what: "the leader", ms: 5000 });
+      return await read.call(this);
+    };
+    try {
+      await cluster.addManager();
+    } finally {
+      Replica.prototype.linearizableView = read;
+    }
+    assert.equal(await voters(), 2);
+  });
 
   it("a worker joins the group with a manager's certificate when promoted, and leaves it when demoted", async () => {
     cluster = await TestCluster.start(3);
