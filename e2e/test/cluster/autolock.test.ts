@@ -91,6 +91,8 @@ describe("autolock, and loss of the quorum", () => {
 
   it("a restarted manager stays locked until it is unlocked, while containers keep running", async () => {
     await createCluster(fixture.lab, ROLES);
+    // A locked node sends no heartbeats, and must keep its task however long the commands below take.
+    await on("node1").ok("swarm", "update", "--dispatcher-heartbeat", "2m");
     await createWeb();
     await enableAutolock();
     const before = await processIds(fixture.lab, "node2");
