@@ -72,7 +72,7 @@ export interface Application {
   startJob?(site: Site, seconds: number): Promise<() => Promise<boolean>>;
 
   /** The servers that must never run twice on one volume. `process` matches the command line of a process in the container. */
-  databases: { service: string; volume: string; process: RegExp }[];
+  databases: { service: string; volume: string; process: RegExp; hasContinuousBackup?: boolean }[];
   /**
    * A secret of the compose file that can take any new value, and a service that has it in /run/secrets. With `endsSessions`,
    * errors that contain "logged in" or "logged out" are expected when it changes.

@@ -66,6 +66,30 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     symptom: ["data", /^notes_pgdata lacks/],
     replay: { events: "lose-node", nodes: 3 },
   },
+  {
+    subject: "the probation does not follow redirects",
+    apps: ["notes", "board"],
+    event: /bad-release:(redirect-loop|broken-login)$/,
+    symptom: ["exit codes", /^the bad release exited with 0/],
+    consequences: [["visitors", /redirect loop|^GET \/login: status 500/]],
+    replay: { events: "bad-release:redirect-loop" },
+  },
+  {
+    subject: "a deployer cannot make a preview of a database with a continuous backup",
+    apps: ["notes"],
+    event: /^ci-preview$/,
+    symptom: ["exit codes", /may not give the service \S+ the label creel\.backup\.continuous$/],
+    replay: { events: "ci-preview" },
+  },
+  {
+    subject: "managers with very slow disks keep no leader",
+    apps: ["notes", "board", "wordpress", "gitea"],
+    event: /^stalled-disk$/,
+    symptom: [
+      "exit codes",
+      /^creel node update .*(does not have a leader|leader changed|leader did not answer)/,
+    ],
+  },
 ];
 
 /** The subject of the known failure that explains one of a step's findings. */

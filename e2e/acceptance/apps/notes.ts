@@ -24,7 +24,7 @@ export const notes: Application = {
   files: ["compose.yaml", "compose.prod.yaml", "compose.backup.yaml"],
   variables: () => ({ POSTGRES_PASSWORD: "dev-password" }),
   images: djangoImages,
-  databases: [{ service: "db", volume: "pgdata", process: /^postgres$/ }],
+  databases: [{ service: "db", volume: "pgdata", process: /^postgres$/, hasContinuousBackup: true }],
   secret: { name: "django_key", service: "web", endsSessions: true },
 
   release(checkout, version) {

@@ -4,16 +4,24 @@ import { setTimeout as delay } from "node:timers/promises";
 import { lossWindows, REPORT_WITHIN_MS } from "../invariants.ts";
 import type { World } from "../world.ts";
 
-/** Ends with writes that the backup does not have. */
-export async function backUp(world: World): Promise<void> {
+/** What a continuous backup may lose, with some slack: a second, or a minute without its receiver (docs/continuous-backup.md). */
+export const WAL_LOSS_MS = { withReceiver: 5000, withoutReceiver: 70_000 };
+
+const continuousVolumes = ({ app }: World): string[] =>
+  app.databases.filter((each) => each.hasContinuousBackup).map(({ volume }) => `${app.name}_${volume}`);
+
+/** Ends with writes that the backup does not have, and that are too old for a continuous backup to lose. */
+export async function backUp(world: World, walLossMs = WAL_LOSS_MS.withReceiver): Promise<void> {
   await world.ok(["backup", "run"]);
-  for (let i = 0; i < 3; i++) await world.served();
+  await world.served();
+  if (continuousVolumes(world).length > 0) await delay(walLossMs);
 }
 
-/** Runs `creel backup restore`, and accepts the loss that it prints. */
-export async function restore(world: World, what: string): Promise<void> {
+/** Runs `creel backup restore`, and accepts the loss that it prints. A continuous backup must also reach `walUntil`. */
+export async function restore(world: World, what: string, walUntil: number): Promise<void> {
   const output = await world.ok(["backup", "restore", what]);
   for (const window of lossWindows(output, Date.now())) {
+    if (continuousVolumes(world).includes(window.volume)) window.from = Math.max(window.from, walUntil);
     world.lossWindows.push(window);
     world.timeline.print(
       `    ${window.volume} may lose the last ${Math.round((window.to - window.from) / 1000)} s`,
@@ -23,7 +31,7 @@ export async function restore(world: World, what: string): Promise<void> {
 
 export async function backUpAndRestore(world: World): Promise<void> {
   await backUp(world);
-  await restore(world, world.database().volume);
+  await restore(world, world.database().volume, Date.now() - WAL_LOSS_MS.withReceiver);
 }
 
 export async function unreachableRepository(world: World): Promise<void> {

@@ -9,7 +9,7 @@ import { FolderRepository } from "../../src/database/backups.ts";
 import { leader, nodeState } from "../../src/faults.ts";
 import { dataRoot, shutDown, slowDisk } from "../machines.ts";
 import type { World } from "../world.ts";
-import { backUp, restore } from "./data.ts";
+import { backUp, restore, WAL_LOSS_MS } from "./data.ts";
 
 /** Longer than the 15 s after which a node counts as down. */
 const CRASH_MS = 25_000;
@@ -60,9 +60,10 @@ async function joinCluster(world: World, node: string): Promise<void> {
 export async function loseNode(world: World): Promise<void> {
   await backUp(world);
   const { node } = world.database();
+  const walUntil = Date.now() - WAL_LOSS_MS.withReceiver;
   await powerOff(world, node);
   await nodeState(world.lab, world.node(), node, "down", world.deadlineMs);
-  await restore(world, "--lost");
+  await restore(world, "--lost", walUntil);
   await world.ok(["node", "demote", node]);
   await world.ok(["node", "rm", node]);
   await replace(world, node);
@@ -72,7 +73,8 @@ export async function loseNode(world: World): Promise<void> {
 /** Follows "By hand" in docs/recovery.md. */
 export async function loseCluster(world: World): Promise<void> {
   const { lab } = world;
-  await backUp(world);
+  await backUp(world, WAL_LOSS_MS.withoutReceiver);
+  const walUntil = Date.now() - WAL_LOSS_MS.withoutReceiver;
   const lostIds = (await world.ok(["node", "ls", "--quiet"])).split("\n");
   const nodes = lab.nodes.map(({ name }) => name);
   await Promise.all(nodes.map((node) => powerOff(world, node)));
@@ -91,7 +93,7 @@ export async function loseCluster(world: World): Promise<void> {
   await world.ok(["cluster", "restore", join(recovered, "cluster.backup"), ...options]);
   rmSync(recovered, { recursive: true });
   for (const node of nodes.slice(1)) await joinCluster(world, node);
-  await restore(world, "--lost");
+  await restore(world, "--lost", walUntil);
   await world.ok(["node", "rm", ...lostIds]);
 }
 
