@@ -75,7 +75,6 @@ export async function loseCluster(world: World): Promise<void> {
   const { lab } = world;
   await backUp(world, WAL_LOSS_MS.withoutReceiver);
   const walUntil = Date.now() - WAL_LOSS_MS.withoutReceiver;
-  const lostIds = (await world.ok(["node", "ls", "--quiet"])).split("\n");
   const nodes = lab.nodes.map(({ name }) => name);
   await Promise.all(nodes.map((node) => powerOff(world, node)));
   await replace(world, ...nodes);
@@ -94,7 +93,8 @@ export async function loseCluster(world: World): Promise<void> {
   rmSync(recovered, { recursive: true });
   for (const node of nodes.slice(1)) await joinCluster(world, node);
   await restore(world, "--lost", walUntil);
-  await world.ok(["node", "rm", ...lostIds]);
+  const listed = await world.ok(["node", "ls", "--format={{.ID}} {{.Status}}"]);
+  for (const id of listed.match(/^\w+(?= Down$)/gm) ?? []) await world.ok(["node", "rm", id]);
 }
 
 /** The cluster must keep accepting changes while each fsync takes `ms`. */
