@@ -46,6 +46,25 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     replay: { events: "bad-release:wrong-password" },
   },
   {
+    subject: "up does not warn of a check that gets 404, or of a much slower page",
+    apps: ["board"],
+    event: /bad-release:(mistyped-check|slow-page)$/,
+    symptom: ["exit codes", /^the bad release exited with 0 and no warning/],
+    replay: { events: "bad-release:mistyped-check" },
+  },
+  {
+    subject: "status calls a site down while the proxy holds its requests for a stop-first update",
+    apps: ["gitea"],
+    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$/,
+    symptom: ["status", /^false alarm site-failing: .* no task of gitea_gitea is ready/],
+  },
+  {
+    subject: "a published port does not hold connections during a stop-first update",
+    apps: ["gitea"],
+    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$/,
+    symptom: ["visitors", /^Command failed: git push/],
+  },
+  {
     subject: "the probation does not fetch a page's assets",
     apps: ["board"],
     event: /bad-release:missing-assets$/,
