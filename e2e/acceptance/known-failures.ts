@@ -83,7 +83,7 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     apps: ["notes"],
     event: /^lose-(node|cluster)$/,
     symptom: ["data", /^notes_pgdata lacks/],
-    replay: { events: "lose-node", nodes: 3 },
+    replay: { events: "lose-cluster" },
   },
   {
     subject: "the probation does not follow redirects",
