@@ -1,8 +1,9 @@
 import { commitText, toCommit } from "@creel/shared/commit";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
 import type { Facts, Finding } from "../causes/finding.ts";
 import type { ServiceHealth } from "../status/services.ts";
-import { stackOf } from "../store/mod.ts";
+import { isJob, type StoreView, stackOf } from "../store/mod.ts";
 
 const MAX_LINES = 4;
 
@@ -10,7 +11,7 @@ const MAX_LINES = 4;
  * The stacks whose last deployment has failed or is under way. The failed updates and jobs of `services` that are part of such a
  * deployment are marked as its consequences.
  */
-export function deploymentFindings({ view }: Facts, services: ServiceHealth[]): Finding[] {
+export function deploymentFindings({ view }: Pick<Facts, "view">, services: ServiceHealth[]): Finding[] {
   const failures = services
     .flatMap(({ findings }) => findings)
     .filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
@@ -26,14 +27,13 @@ export function deploymentFindings({ view }: Facts, services: ServiceHealth[]): 
         ? steps.some((step) => step.changes && step.service === Name)
         : stackOf(view.service(ID)) === stack;
     for (const finding of failures) if (concerns(finding.Subject)) finding.CausedBy = ID;
-    const outcome = `${deployment.cancellation ? "was cancelled" : "has failed"}${deployment.undone ? " and was undone" : ""}`;
     return [
       {
         ID,
         Kind: "deployment-failed",
         Severity: hasFailed ? "warning" : "pending",
         Subject: { Kind: "stack", ID: stack, Name: stack },
-        Summary: `deployment ${number} of ${stack} ${hasFailed ? outcome : "is under way"}`,
+        Summary: `deployment ${number} of ${stack} ${hasFailed ? outcomeOf(view, deployment) : "is under way"}`,
         since: deployment.endedAt || deployment.meta!.createdAt,
         alertDelay: 0,
         causes: () => [
@@ -46,4 +46,16 @@ export function deploymentFindings({ view }: Facts, services: ServiceHealth[]): 
       },
     ];
   });
+}
+
+function outcomeOf(view: StoreView, deployment: Deployment): string {
+  const outcome = deployment.cancellation ? "was cancelled" : "has failed";
+  if (!deployment.undone) return outcome;
+  const updated = deployment.changes.filter(({ kind, action }) => kind === "service" && action === "update");
+  const kept = deployment.steps
+    .filter(({ attempts, state }) => attempts > 0 && state !== "undone")
+    .flatMap(({ service }) => view.serviceByName(service) ?? [])
+    .filter((service) => !isJob(service) && updated.some(({ name }) => name === service.spec.name))
+    .map(({ spec }) => spec.name);
+  return kept.length > 0 ? `${outcome}; not rolled back: ${kept.join(", ")}` : `${outcome} and was undone`;
 }

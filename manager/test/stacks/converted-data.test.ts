@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
+import { deploymentFindings } from "../../src/stacks/status.ts";
 import { Cluster, service } from "./cluster.ts";
 
 interface Case {
@@ -34,6 +35,10 @@ describe("a new image that fails", () => {
       assert.equal(
         sim.view.serviceByName("s_db")?.spec.task.container.image,
         outcome === "stays" ? "db:8" : "db:7",
+      );
+      assert.equal(
+        deploymentFindings({ view: sim.view }, [])[0]?.Summary,
+        `deployment 2 of s has failed${outcome === "stays" ? "; not rolled back: s_db" : " and was undone"}`,
       );
       if (outcome !== "stays") return;
       assert.match(sim.last.steps[0]?.note ?? "", /may have converted the data.*creel stack rollback s/s);
