@@ -71,6 +71,11 @@ describe("the test runner", () => {
     assert.partialDeepStrictEqual(await runStage(stage("crash", { command })), { passed: 3, failed: 1 });
   });
 
+  it("counts tests that exit with 0 before their summary as a failure", async () => {
+    const exits = stage("exit", { command: [process.execPath, "-e", "process.exit(0)"], files: ["x"] });
+    assert.partialDeepStrictEqual(await runStage(exits), { passed: 0, failed: 1 });
+  });
+
   it("leaves tagged tests, and the hooks that only they need, to the long tier", () => {
     const dir = mkdtempSync(join(tmpdir(), "creel-runner-"));
     const file = join(dir, "tags.cjs");

@@ -26,7 +26,9 @@ export function runStage(stage: Stage, onOutput?: (text: string) => void): Promi
     child.on("error", (error) => append(`${error.message}\n`));
     child.on("close", (code) => {
       const count = countTests(output) ?? { passed: code === 0 && !stage.files ? 1 : 0, failed: 0 };
-      if (code !== 0 && count.failed === 0) count.failed = 1;
+      const isIncomplete = stage.files !== undefined && !/^ *\d+ passing/m.test(output);
+      if (isIncomplete) append("\nmocha exited before its summary\n");
+      if ((code !== 0 || isIncomplete) && count.failed === 0) count.failed = 1;
       resolve({ ...count, stage, output, seconds: Math.round((performance.now() - start) / 1000) });
     });
   });

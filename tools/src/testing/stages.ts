@@ -12,6 +12,8 @@ const node = (script: string, ...args: string[]): string[] => [process.execPath,
 const MOCHA = node(
   "node_modules/mocha/bin/mocha.js",
   "--exit",
+  "--forbid-only",
+  "--no-color",
   "--reporter",
   join(root, "tools/src/reporter.cjs"),
 );
