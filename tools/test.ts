@@ -52,5 +52,7 @@ for (const { stage, failed, output } of results)
 console.log(`\n${seed}`);
 for (const line of results.flatMap(({ output }) => uncheckedIn(output))) console.log(line);
 const total = (key: "passed" | "failed"): number => results.reduce((sum, result) => sum + result[key], 0);
+if (total("passed") + total("failed") === 0)
+  console.log("No test ran. Those tagged [long] run in npm run test:long.");
 console.log(`${total("passed")} passed, ${total("failed")} failed`);
 process.exitCode = total("failed") === 0 && total("passed") > 0 ? 0 : 1;

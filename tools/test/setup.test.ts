@@ -53,6 +53,7 @@ describe("a setup step", () => {
     "a deleted input": () => rmSync(join(dir, "runtime-native/apparmor.profile")),
     "an input that did not exist before": () => write("config"),
     "a deleted output": () => rmSync(join(dir, "out")),
+    "a damaged output": () => write("out", ""),
   };
   for (const [name, change] of Object.entries(changes))
     it(`notices ${name}`, async () => {

@@ -1,4 +1,4 @@
-// A build step runs when its inputs have changed or an output is missing, and counts as done only once its result is checked.
+// A build step runs when its inputs or outputs have changed, and counts as done only once its result is checked.
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve, sep } from "node:path";
@@ -25,7 +25,7 @@ const isWithin = (path, parent) => `${path}/`.startsWith(`${parent}/`);
 /** @param {string} path */
 const isDerived = (path) => DERIVED.some((dir) => `/${path}/`.includes(`/${dir}/`));
 
-/** @type {(step: Step, base: string) => string} */
+/** @type {(step: Pick<Step, "inputs" | "settings">, base: string) => string} */
 function digest({ inputs, settings }, base) {
   const hash = createHash("sha256").update(JSON.stringify([settings]));
   /** @param {string} path */
@@ -40,6 +40,9 @@ function digest({ inputs, settings }, base) {
   return hash.digest("hex");
 }
 
+/** @type {(step: Step, base: string) => string} */
+const outputDigest = ({ outputs }, base) => digest({ inputs: outputs }, base);
+
 /** @type {(step: Step, base: string) => void} */
 function checkResult({ inputs, outputs, filesRead }, base) {
   const missing = outputs.find((path) => !existsSync(resolve(base, path)));
@@ -52,13 +55,13 @@ function checkResult({ inputs, outputs, filesRead }, base) {
 }
 
 /**
- * Whether the outputs exist and were made from the current inputs.
+ * Whether the outputs are intact and were made from the current inputs.
  * @param {Step} step
  */
 export function isFresh(step, base = root) {
   return (
     [step.stamp, ...step.outputs].every((path) => existsSync(resolve(base, path))) &&
-    readFileSync(join(base, step.stamp), "utf8") === digest(step, base)
+    readFileSync(join(base, step.stamp), "utf8") === digest(step, base) + outputDigest(step, base)
   );
 }
 
@@ -77,5 +80,5 @@ export async function runStep(step, base = root) {
     checkResult(step, base);
   });
   mkdirSync(dirname(stamp), { recursive: true });
-  writeFileSync(stamp, value);
+  writeFileSync(stamp, value + outputDigest(step, base));
 }

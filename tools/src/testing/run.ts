@@ -24,7 +24,8 @@ export function runStage(stage: Stage, onOutput?: (text: string) => void): Promi
     child.stdout.setEncoding("utf8").on("data", append);
     child.stderr.setEncoding("utf8").on("data", append);
     child.on("error", (error) => append(`${error.message}\n`));
-    child.on("close", (code) => {
+    child.on("close", (code, signal) => {
+      if (signal) append(`\nkilled by ${signal}\n`);
       const count = countTests(output) ?? { passed: code === 0 && !stage.files ? 1 : 0, failed: 0 };
       const isIncomplete = stage.files !== undefined && !/^ *\d+ passing/m.test(output);
       if (isIncomplete) append("\nmocha exited before its summary\n");
