@@ -14,6 +14,8 @@ import { planOf } from "./src/setup/plan.mjs";
 import { stopPrograms, withProgress } from "./src/setup/progress.mjs";
 
 const [command = "start", ...args] = process.argv.slice(2);
+// `npm run` exports this from .npmrc, but `npm ci` refuses it in the environment (EALLOWSCRIPTS).
+delete process.env.npm_config_allow_scripts;
 
 /** @param {string[]} selection */
 async function installTestPackages(selection) {

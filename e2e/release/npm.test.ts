@@ -71,6 +71,7 @@ describe("installing with npm", function () {
     userEnv.npm_config_update_notifier = "false";
     execFileSync("git", ["clone", "--quiet", "--bare", root, at("creel.git")]);
     for (const name of ["shell", "cargo", "home"]) mkdirSync(at(name));
+    writeFileSync(at("npmrc"), "allow-scripts=esbuild\n");
     symlinkSync("/bin/sh", at("shell/sh"));
     writeFileSync(at("cargo/cargo"), cargoWrapper(output("command -v cargo")), { mode: 0o755 });
     workflowInstall = installStepOfInit(at("project"));
@@ -110,6 +111,7 @@ describe("installing with npm", function () {
           HOME: at("home"),
           PATH: `${npmDirectory(npm)}:${at("shell")}`,
           NODE_ENV: "production",
+          npm_config_userconfig: at("npmrc"),
         };
         const inClone = (script: string) => sh(script, at("home/a clone"), bare, NOBODY);
         const archive = await inClone("npm run package:client");

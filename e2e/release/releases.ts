@@ -31,7 +31,12 @@ export function buildRelease(commit: string): string {
   for (const script of ["test.ts", "test-packages.ts"]) writeFileSync(join(dir, "tools", script), "");
   // Releases up to 0.4.0 get their Node from an install script, which npm 12 runs only if it is allowed.
   writeFileSync(join(dir, ".npmrc"), "allow-scripts=node\n");
-  execFileSync("npm", ["test"], { cwd: dir, env: { ...process.env, ...QUICK_BUILD }, stdio: "inherit" });
+  // Not through npm, which would export that setting to the nested `npm ci`, where it is refused.
+  execFileSync("node", ["tools/setup.mjs", "test"], {
+    cwd: dir,
+    env: { ...process.env, ...QUICK_BUILD },
+    stdio: "inherit",
+  });
   return dir;
 }
 
