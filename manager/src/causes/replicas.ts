@@ -1,6 +1,7 @@
 import type { Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
+import type { TaskErrorCode } from "@creel/shared/verdict";
 import { endedByItself, endedWithin, STARTUP_PERIOD } from "../loops/restart-policy.ts";
 import { slotsOf } from "../loops/slots.ts";
 import {
@@ -22,6 +23,8 @@ import {
 const CRASHES = 3;
 const CRASH_WINDOW_MS = 10 * 60_000;
 const STABLE_MS = 60_000;
+/** A new task may take its time to get its volumes, to listen and to become healthy. */
+const STARTUP_WAITS: TaskErrorCode[] = ["volume-in-use", "unreachable", "unhealthy"];
 
 /** A replica that does not run. */
 export interface MissingReplica {
@@ -129,13 +132,11 @@ function missingReplica(view: StoreView, task: TaskRecord): MissingReplica {
   const movedFrom = madeBy?.kind === CauseKind.CAUSE_NODE_DOWN ? madeBy.subject : "";
   const lostNodeId = [nodeId, movedFrom].find((id) => view.node(id) && !isReady(view.node(id))) ?? "";
   const hasRun = task.state >= TaskState.TASK_STATE_RUNNING;
-  // a server may take its time to listen and to become healthy
   const code = errorCodeOf(task);
   const isReplacement = madeBy?.kind === CauseKind.CAUSE_RESTART || movedFrom !== "";
   return {
     since: hasRun ? Math.max(task.updatedAt, view.node(nodeId)?.status?.since ?? 0) : task.createdAt,
-    isStarting:
-      !hasRun && !isReplacement && (code === undefined || code === "unreachable" || code === "unhealthy"),
+    isStarting: !hasRun && !isReplacement && (code === undefined || STARTUP_WAITS.includes(code)),
     lostNodeId,
   };
 }

@@ -69,7 +69,7 @@ export function presentCauses(
     case TaskState.TASK_STATE_ASSIGNED:
       return [newCause("preparing", at, `${on} has not accepted it yet`)];
     default:
-      return [newCause("preparing", at, `${on} is preparing it: image, mounts, networks`)];
+      return [newCause("preparing", at, `${on} is preparing it: ${task.err || "image, mounts, networks"}`)];
   }
 }
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Availability, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Availability, TaskError, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
@@ -35,6 +35,26 @@ describe("the cluster's health", () => {
     assert.deepEqual(cluster.problems(), []);
     assert.deepEqual(cluster.status().Tasks, { Well: 7, Total: 7 });
     assert.equal(summariesOf(cluster.health()).tasks.size, 7);
+  });
+
+  it("gives a new task its time to start while it waits for a volume, and then says why it waits", () => {
+    cluster.service("web", aServiceSpec("web", 1));
+    cluster.settle();
+    const task = cluster.view.recordsOfService("web")[0]!;
+    cluster.stalled.add(task.id);
+    const status = {
+      ...task.toTask().status!,
+      state: TaskState.TASK_STATE_READY,
+      err: "waiting for volume media, which worker.1 uses until it has stopped",
+      errCode: TaskError.TASK_ERROR_VOLUME_IN_USE,
+    };
+    cluster.apply({
+      kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates: [{ taskId: task.id, status }] } },
+    });
+    staysHealthy(100);
+    cluster.run(30_000);
+    assert.deepEqual(cluster.problems(), ["critical replicas-missing: web: 0 of 1 task runs"]);
+    assert.match(cluster.status().Problems[0]!.Causes.join(), /volume media, which worker\.1 uses/);
   });
 
   it("says why a task has no node", () => {
