@@ -10,6 +10,7 @@ import {
 import { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { START_MS } from "../../causes/shortfall.ts";
 import type { ControllerContext } from "../../controllers/controller.ts";
 import { nodeAddress } from "../../grpc/addresses.ts";
 import { concerns, isActive, operationsIn } from "../../locations/mod.ts";
@@ -23,7 +24,7 @@ import { numbered, operationsOn, refusal } from "../requests.ts";
 import type { StreamNodes } from "./nodes.ts";
 import { hasBase, isCurrent, lastRestoreOf, receiverFor, wantedFor, withReceiver } from "./streams.ts";
 
-/** A database that starts, and a creeld that restarts, are back within this. */
+/** A database that restarts, and a creeld that restarts, are back within this. */
 const GRACE_MS = 20_000;
 /** A receiver that does not get going for so long gives way to another. */
 const GIVE_WAY_MS = 60_000;
@@ -47,6 +48,8 @@ export class StreamKeeper {
   #nudge = new AbortController();
   #offered: { key: string; at: Millis } | undefined;
   #report: { key: string; value: LogReceived } | undefined;
+  /** The chain is new, and its database may still be initializing, or its receiver pulling the image. */
+  #isStarting = false;
   #failingSince: Millis | undefined;
   #receiverFailsSince: Millis | undefined;
   #failing: string[] = [];
@@ -238,8 +241,10 @@ export class StreamKeeper {
     const now = this.#context.clock.now();
     this.#failingSince = message ? (this.#failingSince ?? now) : undefined;
     const since = this.#failingSince;
+    if (change.streaming) this.#isStarting = false;
     await this.#update((old) => {
-      const isShown = since !== undefined && (old.trouble || now - since >= GRACE_MS);
+      const grace = this.#isStarting && !old.synchronous ? START_MS : GRACE_MS;
+      const isShown = since !== undefined && (old.trouble || now - since >= grace);
       const isHealed =
         change.streaming && hasBase(this.#view, old) && now - (old.gap?.since ?? 0) > GAP_SHOWN_MS;
       return {
@@ -267,6 +272,7 @@ export class StreamKeeper {
       gap: gap ? { since: clock.now(), message: gap } : old?.gap,
     });
     this.#bases = { tried: 0, at: 0 };
+    this.#isStarting = true;
     await propose([write([LOG_STREAMS.put(stream, old?.meta?.version)])]);
     return true;
   }

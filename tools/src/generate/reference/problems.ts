@@ -40,7 +40,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "10 s",
   ],
   "backup-stream": [
-    "a [continuous backup](../continuous-backup.md#when-something-goes-wrong) has lagged for 20 s, or has a gap; all are one problem",
+    "a [continuous backup](../continuous-backup.md#when-something-goes-wrong) has lagged for 20 s (a new one has two minutes to start, unless commits wait for it), or has a gap; all are one problem",
     "10 s",
   ],
   "cluster-twin": ["another cluster with this id [writes backups](../recovery.md#rehearse)", "10 s"],

@@ -1,0 +1,76 @@
+import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
+import { createLogger, sleep } from "@creel/shared";
+import { LogOffered, LogReceived } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import { write } from "@creel/shared/kind";
+import { BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
+import { StreamKeeper } from "../../src/backups/continuous/keeper.ts";
+import type { StreamNodes } from "../../src/backups/continuous/nodes.ts";
+import { streamProblems } from "../../src/backups/continuous/status.ts";
+import { defaultConfig } from "../../src/backups/settings.ts";
+import type { ControllerContext } from "../../src/controllers/controller.ts";
+import { HandClock } from "../support/hand-clock.ts";
+import { Sim } from "../support/sim.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+
+/** Starts the keeper of a new database. The result lets time pass with the receiver connected or not, and returns the problems. */
+function newStream(synchronous: boolean): (seconds: number, streaming: boolean) => Promise<string> {
+  const sim = new Sim();
+  sim.cluster();
+  sim.nodes("n1");
+  sim.giveProxies();
+  sim.apply(write([BACKUP_CONFIGS.put(defaultConfig(sim.now))]));
+  const mounts = [{ type: "volume", source: "v", target: "/data" }];
+  const labels = { "creel.backup.continuous": "postgres", "creel.backup.synchronous": String(synchronous) };
+  sim.service(
+    "db",
+    aServiceSpec("db", 1, { task: aTaskSpec({ container: { image: "postgres", mounts } }), labels }),
+  );
+  sim.run(10_000);
+
+  const clock = new HandClock();
+  clock.jump(sim.now);
+  let received = LogReceived.fromPartial({});
+  const nodes: Pick<StreamNodes, "offer" | "receive"> = {
+    offer: async () => LogOffered.fromPartial({ layout: { system: "1" }, keepsChain: true }),
+    receive: () => sleep(clock, 1000).then(() => received),
+  };
+  const context: ControllerContext = {
+    view: () => sim.view,
+    propose: async (actions) => void sim.apply(...actions),
+    wake: () => {},
+    signal: new AbortController().signal,
+    clock,
+    random: sim.random,
+    logger: createLogger("silent"),
+  };
+  void new StreamKeeper(context, nodes as StreamNodes, "v").run();
+  return async (seconds, streaming) => {
+    received = LogReceived.fromPartial({ streaming });
+    for (let i = 0; i < seconds; i++) {
+      await setImmediate();
+      clock.advance(1000);
+    }
+    return streamProblems(sim.view)
+      .map(({ text }) => text)
+      .join();
+  };
+}
+
+describe("a continuous backup whose receiver is not connected", () => {
+  it("has as long to start as a new task", async () => {
+    const after = newStream(false);
+    assert.equal(await after(100, false), "");
+    assert.match(await after(30, false), /it is connecting/);
+  });
+
+  it("is a problem after 20 s once it has been connected", async () => {
+    const after = newStream(false);
+    assert.equal(await after(5, true), "");
+    assert.match(await after(25, false), /it is connecting/);
+  });
+
+  it("is a problem after 20 s if commits wait for it", async () => {
+    assert.match(await newStream(true)(25, false), /it is connecting/);
+  });
+});
