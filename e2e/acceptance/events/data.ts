@@ -1,7 +1,10 @@
 // Backups, restores and moves.
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { lossWindows, REPORT_WITHIN_MS } from "../invariants.ts";
+import { dataRoot } from "../machines.ts";
 import type { World } from "../world.ts";
 
 /** What a continuous backup may lose, with some slack: a second, or a minute without its receiver (docs/continuous-backup.md). */
@@ -60,7 +63,10 @@ export async function drain(world: World): Promise<void> {
 
 async function expectMoved(world: World, from: string): Promise<void> {
   await world.served();
-  if (world.database().node === from) world.report("exit codes", [`the database still runs on ${from}`]);
+  const { node, volume } = world.database();
+  if (node === from) world.report("exit codes", [`the database still runs on ${from}`]);
+  if (existsSync(join(dataRoot(world.lab, from), "volumes", volume)))
+    world.report("growth", [`${from} has kept its copy of ${volume}`]);
 }
 
 /** An outage that lasts long enough that it must be reported. */

@@ -14,7 +14,6 @@ import {
   query,
   removeReplaced,
   startPgbench,
-  volumesOnDisk,
 } from "../../src/database/backups.ts";
 import { Ledger } from "../../src/database/ledger.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -25,12 +24,11 @@ import { requireStatus, until } from "../../src/wait.ts";
 const LONG = process.env.CREEL_TEST_LONG !== undefined;
 const SLOW = { timeout: 400_000 };
 
-describe("PostgreSQL under pgbench is backed up, restored and moved", function () {
+describe("PostgreSQL under pgbench is backed up and restored", function () {
   this.timeout(900_000);
   const fixture = useLab({ nodes: 2, managers: 1 });
   let ledger: Ledger;
   let repository: FolderRepository;
-  const other = (node: string) => (node === "node1" ? "node2" : "node1");
   const ok = async (...args: string[]) => {
     const { code, stdout, stderr } = await creel(fixture.lab).run(args, SLOW);
     requireStatus(code, 0, stdout + stderr);
@@ -39,7 +37,7 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
 
   before(async () => {
     ledger = await Ledger.start(fixture.lab);
-    // a busy node that counts as down would end a move
+    // a busy node that counts as down would end a restore
     await docker(fixture.lab).ok("swarm", "update", "--dispatcher-heartbeat", "4s");
     await ledger.verify();
     await startPgbench(fixture.lab);
@@ -53,20 +51,6 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
     assert.equal(await query(fixture.lab, BALANCED), "t");
   });
   after(() => ledger?.client.stop());
-
-  it("it moves to the other node, and back with a drain", async () => {
-    const from = ledger.home;
-    assert.match(
-      await ok("volume", "move", "ledger_data", other(from)),
-      /moved from node\d to node\d; its tasks stood still/,
-    );
-    assert.equal(ledger.home, other(from));
-    assert.deepEqual(volumesOnDisk(fixture.lab, from), []);
-    await ledger.verify();
-    await ok("node", "drain", "--move-volumes", other(from));
-    await ok("node", "update", "--availability", "active", other(from));
-    assert.equal(ledger.home, from);
-  });
 
   it("its backup opens with plain restic, and a restore keeps what it replaces", async () => {
     const { lab } = fixture;
