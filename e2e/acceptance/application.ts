@@ -74,8 +74,13 @@ export interface Application {
   /** The servers that must never run twice on one volume. `process` matches the command line of a process in the container. */
   databases: { service: string; volume: string; process: RegExp; hasContinuousBackup?: boolean }[];
   /**
-   * A secret of the compose file that can take any new value, and a service that has it in /run/secrets. With `endsSessions`,
-   * errors that contain "logged in" or "logged out" are expected when it changes.
+   * A secret of the compose file that can take any new value, and a service that has it in /run/secrets. If it signs sessions,
+   * `loggedOut` matches the errors that visitors get when it changes. `use` rejects unless the site accepts the value.
    */
-  secret?: { name: string; service: string; endsSessions?: boolean };
+  secret: {
+    name: string;
+    service: string;
+    loggedOut?: RegExp;
+    use?(visitor: Visitor, value: string): Promise<unknown>;
+  };
 }

@@ -4,6 +4,8 @@ import type { Visit, Write } from "./invariants.ts";
 import type { Visitor } from "./visitor.ts";
 
 const MAX_PAUSE_MS = 10_000;
+/** A slower visit has failed, even if it gets its responses in the end. */
+const PATIENCE_MS = 60_000;
 
 /** Production's visitors, who view a page and write in turn, and the ledger of their acknowledged writes. */
 export class Audience {
@@ -14,13 +16,15 @@ export class Audience {
   lastVersion: number | undefined;
   readonly #app: Application;
   readonly #pauseMs: number;
+  readonly #patienceMs: number;
   readonly #byVisitor = new Map<Visitor, Visit[]>();
   readonly #loops: Promise<void>[] = [];
   #tokens = 0;
   #isStopped = false;
 
-  constructor(app: Application, pauseMs: number) {
-    this.#pauseMs = pauseMs;
+  constructor(app: Application, busyMachine = false) {
+    this.#pauseMs = busyMachine ? 3000 : 1500;
+    this.#patienceMs = busyMachine ? Infinity : PATIENCE_MS;
     this.#app = app;
   }
 
@@ -68,6 +72,8 @@ export class Audience {
     } catch (error) {
       visit.error = (error as Error).message.split("\n")[0] || String(error);
     }
+    visit.ended = Date.now();
+    if (visit.ended - visit.began > this.#patienceMs) visit.error ??= "the visit took over a minute";
     return visit;
   }
 }

@@ -5,6 +5,7 @@ export type Invariant = "visitors" | "data" | "exit codes" | "status" | "isolati
 /** One page view followed by one write, or an error in the browser. */
 export interface Visit {
   began: number;
+  ended?: number;
   error?: string;
   /** The version that served the page. */
   version?: number;
@@ -38,6 +39,7 @@ export interface Problem {
   ID: string;
   Kind: string;
   Summary: string;
+  Causes?: string[];
 }
 
 export interface StatusSample {
@@ -105,10 +107,12 @@ export const REPORT_WITHIN_MS = 90_000;
 export function unreportedOutages(visits: Visit[], samples: StatusSample[], alerts: Alert[]): string[] {
   const found = new Set<string>();
   for (const { at, problems } of samples) {
-    // From the last visit that began 90 s or more before the sample, to the first that began after it.
     const from = visits.findLastIndex(({ began }) => began <= at - REPORT_WITHIN_MS);
-    const to = visits.findIndex(({ began }) => began > at);
-    if (from < 0 || to < 0 || visits.slice(from, to + 1).some(({ error }) => !error)) continue;
+    const next = visits.findLastIndex(({ began }) => began <= at) + 1;
+    const period = visits.slice(from, next);
+    if (from < 0 || period.some(({ error }) => !error)) continue;
+    // The outage may have ended before the sample, unless a visit was still hanging or the next one failed too.
+    if (!period.some(({ ended = 0 }) => ended > at) && !visits[next]?.error) continue;
     if (problems.length === 0) found.add("visitors have failed for 90 s, but status says that all is well");
     if (firingAt(alerts, at).length === 0) found.add("visitors have failed for 90 s, but no alert is firing");
   }
@@ -120,8 +124,13 @@ function firingAt(alerts: Alert[], time: number): Alert[] {
   return [...latest.values()].filter(({ State }) => State === "firing");
 }
 
-/** Lists what was reported after `since`, for a period in which nothing was broken. */
-export function falseAlarms(samples: StatusSample[], alerts: Alert[], since: number): string[] {
+/** Lists what was reported after `since`, for a period in which nothing was broken. With `kinds`, only those count. */
+export function falseAlarms(
+  samples: StatusSample[],
+  alerts: Alert[],
+  since: number,
+  kinds?: string[],
+): string[] {
   // Alerts are batched, so one for an earlier problem may arrive late.
   const earlier = samples
     .filter(({ at }) => at <= since && at > since - 30_000)
@@ -131,10 +140,10 @@ export function falseAlarms(samples: StatusSample[], alerts: Alert[], since: num
     ...alerts.filter(
       ({ at, State, ID }) => at > since && State === "firing" && !earlier.some((each) => each.ID === ID),
     ),
-  ];
-  return [
-    ...new Map(reported.map(({ ID, Kind, Summary }) => [ID, `false alarm ${Kind}: ${Summary}`])).values(),
-  ];
+  ].filter(({ Kind }) => kinds?.includes(Kind) ?? true);
+  const line = ({ Kind, Summary, Causes = [] }: Problem): string =>
+    `false alarm ${Kind}: ${[Summary, ...Causes].join("; ")}`;
+  return [...new Map(reported.map((problem) => [problem.ID, line(problem)])).values()];
 }
 
 /** An alert resolves 10 s after its problem, and four times later with each repetition (docs/alerts.md). */

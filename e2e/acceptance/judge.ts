@@ -50,8 +50,10 @@ export async function judgeStep(
   world.report("growth", steadyGrowth(world.usage));
   if (!world.settings.busyMachine) {
     world.report("status", staleAlerts(samples, alerts, Date.now()));
-    if (isIntact && failed.length === 0 && !step.some(({ breaks, disruption }) => breaks || disruption))
-      world.report("status", falseAlarms(samples, alerts, began));
+    const isBroken =
+      !isIntact || failed.length > 0 || step.some(({ breaks, disruption }) => breaks || disruption);
+    const kinds = isBroken ? step.flatMap(({ neverReports }) => neverReports ?? []) : undefined;
+    world.report("status", falseAlarms(samples, alerts, began, kinds));
   }
   timeline.print(
     `  ${visits.length} visits, ${failed.length} failed; ${audience.ledger.length} writes in the ledger`,

@@ -35,7 +35,7 @@ export const KNOWN_FAILURES: KnownFailure[] = [
   {
     subject: "nginx returns 502 while the php-fpm behind it is replaced",
     apps: ["wordpress"],
-    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$/,
+    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|^secret$/,
     symptom: ["visitors", /: status 502/],
   },
   {
@@ -55,13 +55,13 @@ export const KNOWN_FAILURES: KnownFailure[] = [
   {
     subject: "status calls a site down while the proxy holds its requests for a stop-first update",
     apps: ["gitea"],
-    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$/,
+    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|^secret$/,
     symptom: ["status", /^false alarm site-failing: .* no task of gitea_gitea is ready/],
   },
   {
     subject: "a published port does not hold connections during a stop-first update",
     apps: ["gitea"],
-    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$/,
+    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|^secret$/,
     symptom: ["visitors", /^Command failed: git push/],
   },
   {
@@ -99,6 +99,26 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     event: /^ci-preview$/,
     symptom: ["exit codes", /may not give the service \S+ the label creel\.backup\.continuous$/],
     replay: { events: "ci-preview" },
+  },
+  {
+    subject: "a restart of creeld that takes over 15 s counts as a crash, and interrupts the node's tasks",
+    apps: ["notes", "board", "wordpress", "gitea"],
+    event: /^upgrade$/,
+    symptom: ["status", /^false alarm node-down: /],
+    consequences: [["visitors", /: status 50[0234]|^Command failed: git push/]],
+  },
+  {
+    subject: "Creel's own prune locks the repository, and raises an alert for the continuous backup",
+    apps: ["notes"],
+    event: /^backup$/,
+    symptom: ["status", /^false alarm backup-stream: .* is locked: exclusively/],
+  },
+  {
+    subject: "status does not notice a site whose requests hang",
+    apps: ["board"],
+    event: /^stop-database$/,
+    symptom: ["status", /^visitors have failed for 90 s, but /],
+    replay: { events: "stop-database" },
   },
   {
     subject: "managers with very slow disks keep no leader",

@@ -6,12 +6,21 @@ import { APPLICATIONS } from "./apps/all.ts";
 import { drawSteps, eventsFor, parseSteps } from "./events/table.ts";
 import { type RunOptions, runAcceptance } from "./run.ts";
 
-const USAGE = "npm run acceptance -- [--seed N] [--minutes M] [--app NAME] [--nodes 1|3] [--events A,B+C]";
+const USAGE =
+  "npm run acceptance -- [--seed N] [--minutes M] [--app NAME] [--nodes 1|3] [--events A,B+C] [--probation TIME] [--keep-going]";
 
 function plan(): RunOptions[] {
   const text = { type: "string" } as const;
   const { values } = parseArgs({
-    options: { seed: text, minutes: text, app: text, nodes: text, events: text },
+    options: {
+      seed: text,
+      minutes: text,
+      app: text,
+      nodes: text,
+      events: text,
+      probation: text,
+      "keep-going": { type: "boolean" },
+    },
   });
   const seed = Number(values.seed ?? randomInt(1_000_000));
   const minutes = Number(values.minutes ?? 40);
@@ -26,10 +35,11 @@ function plan(): RunOptions[] {
   return apps.flatMap((app) =>
     sizes.map((nodes) => {
       const events = eventsFor(app, nodes);
-      if (values.events !== undefined) return { app, nodes, steps: parseSteps(events, values.events) };
+      const run = { app, nodes, probation: values.probation, keepGoing: values["keep-going"] };
+      if (values.events !== undefined) return { ...run, steps: parseSteps(events, values.events) };
       // Each combination has its own sequence, which --app and --nodes do not change.
       const steps = drawSteps(events, seed * 100 + APPLICATIONS.indexOf(app) * 4 + nodes);
-      return { app, nodes, steps, minutes: minutes / apps.length / sizes.length };
+      return { ...run, steps, minutes: minutes / apps.length / sizes.length };
     }),
   );
 }
@@ -43,7 +53,7 @@ try {
 }
 
 const interrupt = new AbortController();
-for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => interrupt.abort());
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => interrupt.abort());
 const summary: string[] = [];
 for (const run of runs) {
   const title = `${run.app.name}, --nodes ${run.nodes}`;

@@ -1,10 +1,9 @@
-import { cpSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { Lab } from "../../tools/src/lab/lab.ts";
+import { appendFileSync, cpSync, globSync } from "node:fs";
+import { basename, join } from "node:path";
 import { weighContainers } from "../../tools/src/lab/shares.ts";
 import { buildRelease } from "../release/releases.ts";
 import { FolderRepository } from "../src/database/backups.ts";
+import { startLab } from "../src/fixture.ts";
 import { StorageServer } from "../src/storage-servers.ts";
 import { Webhooks } from "../src/webhooks.ts";
 import { type Event, type Step, stepName } from "./events/table.ts";
@@ -29,6 +28,8 @@ export interface RunOptions extends Settings {
   withoutBackups?: boolean;
   /** No step begins later than this after the first deployment. */
   minutes?: number;
+  /** Continues after a violation. */
+  keepGoing?: boolean;
   /** Ends the run and removes its lab. */
   signal?: AbortSignal;
 }
@@ -43,7 +44,7 @@ export interface Outcome {
 
 /** Takes an application through the steps, until one has a violation that is not a known failure. */
 export async function runAcceptance(options: RunOptions): Promise<Outcome> {
-  const { app, nodes, minutes = Infinity, signal } = options;
+  const { app, nodes, minutes = Infinity, keepGoing, signal } = options;
   const timeline = new Timeline();
   const outcome: Outcome = { failures: [], known: new Set(), logs: timeline.dir };
   const aborted = new Promise<never>((_, reject) =>
@@ -54,15 +55,16 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
   const steps = Iterator.from(options.steps);
   let next = steps.next().value;
   let end: number | undefined;
-  const isOver = (): boolean => outcome.failures.length > 0 || Date.now() > (end ?? Infinity);
+  const isOver = (): boolean => (outcome.failures.length > 0 && !keepGoing) || Date.now() > (end ?? Infinity);
 
-  // If a known failure leaves the cluster broken, the remaining steps get a new one.
+  // If a step leaves the cluster broken, the remaining steps get a new one.
   while (next && !isOver()) {
     timeline.print(`${app.name} on ${nodes} node${nodes > 1 ? "s" : ""}; logs in ${timeline.dir}`);
     await using cleanup = new AsyncDisposableStack();
     const installation = next.some(({ name }) => name === "upgrade") ? buildRelease(LAST_RELEASE) : undefined;
     const { world, monitor } = await createWorld(options, timeline, cleanup, installation);
     const play = async (step: Step): Promise<boolean> => {
+      signal?.throwIfAborted();
       const { findings, isIntact } = await Promise.race([judgeStep(world, monitor, step), aborted]);
       for (const finding of findings) {
         const subject = knownAs(finding, findings);
@@ -74,6 +76,7 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
       }
       return isIntact;
     };
+    const earlierFailures = outcome.failures.length;
     let isIntact = await play([FIRST_DEPLOYMENT]);
     end ??= Date.now() + minutes * 60_000;
     const played: string[] = [];
@@ -85,16 +88,18 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
       timeline.print(
         `growth was not judged: that takes ${GROWTH_SAMPLES} deployments, as in the event many-releases`,
       );
-    if (outcome.failures.length > 0) {
+    if (outcome.failures.length > earlierFailures) {
       const { stdout, stderr } = await world.creel(["stack", "logs", PRODUCTION, "--timestamps"], {
         quiet: true,
       });
-      writeFileSync(join(timeline.dir, "services.log"), stdout + stderr);
+      appendFileSync(join(timeline.dir, "services.log"), stdout + stderr);
       timeline.print(
         `replay: npm run acceptance -- --app ${app.name} --nodes ${nodes} --events ${played.join() || "release"}`,
       );
       timeline.print(`logs: ${timeline.dir}`);
     }
+    // The first deployment has failed.
+    if (played.length === 0) break;
   }
   if (outcome.failures.length === 0) timeline.remove();
   return outcome;
@@ -109,13 +114,13 @@ export async function createWorld(
 ): Promise<{ world: World; monitor: Monitor }> {
   const { app, nodes } = options;
   const images = await app.images();
-  const dir = cleanup.adopt(mkdtempSync(join(tmpdir(), "ce-")), (path) => rmSync(path, { recursive: true }));
-  const lab = await Lab.up({ dir, nodes, managers: nodes, join: true, installation, flags: [NO_REGISTRIES] });
-  cleanup.defer(() => lab.down());
+  const { lab, remove } = await startLab({ nodes, installation, flags: [NO_REGISTRIES] });
+  cleanup.defer(remove);
+  const { dir } = lab;
   weighContainers(lab, TYPICAL_CONTAINERS);
   cleanup.defer(() => {
     for (const log of globSync("node*/{.,run,data,data/proxy}/*.log", { cwd: dir }))
-      cpSync(join(dir, log), join(timeline.dir, log));
+      cpSync(join(dir, log), join(timeline.dir, basename(dir), log));
   });
   const repository = options.withoutBackups
     ? undefined

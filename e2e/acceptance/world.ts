@@ -79,7 +79,7 @@ export class World {
     this.timeline = timeline;
     this.repository = repository;
     this.deadlineMs = settings.busyMachine ? 600_000 : 150_000;
-    this.audience = new Audience(this.app, settings.busyMachine ? 3000 : 1500);
+    this.audience = new Audience(this.app, settings.busyMachine);
     this.production = this.site(`${this.app.name}.internal`, PRODUCTION);
     this.#project = this.#isolateNodes();
   }

@@ -7,6 +7,7 @@ services:
     restart: unless-stopped
     environment:
       REDIS_URL: redis://redis
+    secrets: [moderator_token]
     depends_on: [redis]
     labels:
       creel.http.hosts: ${HOST:-board.internal}
@@ -20,3 +21,7 @@ services:
 
 volumes:
   cards:
+
+secrets:
+  moderator_token:
+    environment: MODERATOR_TOKEN

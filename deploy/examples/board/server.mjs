@@ -1,9 +1,12 @@
+import { hash } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { createAdapter } from "@socket.io/redis-adapter";
 import express from "express";
 import Redis from "ioredis";
 import { Server } from "socket.io";
 
+const moderator = hash("sha256", `Bearer ${readFileSync("/run/secrets/moderator_token", "utf8").trim()}`);
 // Commands wait while Redis is unreachable.
 const redis = new Redis(process.env.REDIS_URL, { maxRetriesPerRequest: null });
 const app = express();
@@ -19,6 +22,10 @@ app.post("/api/cards", express.urlencoded(), async (request, response) => {
   await redis.lpush("cards", text);
   io.emit("card", text);
   response.sendStatus(201);
+});
+app.delete("/api/cards/:text", async (request, response) => {
+  if (hash("sha256", request.get("authorization") ?? "") !== moderator) return response.sendStatus(403);
+  response.sendStatus((await redis.lrem("cards", 0, request.params.text)) > 0 ? 204 : 404);
 });
 app.use("/assets", express.static("dist/assets", { immutable: true, maxAge: "1y" }));
 app.use(express.static("dist"));

@@ -11,6 +11,9 @@ services:
       GITEA__security__INSTALL_LOCK: "true"
       GITEA__service__DISABLE_REGISTRATION: "true"
       GITEA__session__PROVIDER: db
+      GITEA__metrics__ENABLED: "true"
+      GITEA__metrics__TOKEN__FILE: /run/secrets/metrics_token
+    secrets: [metrics_token]
     ports:
       - ${SSH_PORT:-2222}:22
     volumes:
@@ -35,3 +38,7 @@ services:
 volumes:
   data:
   dumps:
+
+secrets:
+  metrics_token:
+    environment: METRICS_TOKEN

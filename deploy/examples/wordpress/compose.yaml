@@ -20,9 +20,11 @@ services:
       WORDPRESS_DB_NAME: wordpress
       WORDPRESS_DB_USER: wordpress
       WORDPRESS_DB_PASSWORD: ${DB_PASSWORD:?}
+      WORDPRESS_LOGGED_IN_KEY_FILE: /run/secrets/login_key
       WORDPRESS_CONFIG_EXTRA: |
         define('WP_HOME', 'https://${HOST:-wordpress.internal}');
         define('WP_SITEURL', WP_HOME);
+    secrets: [login_key]
     volumes:
       - html:/var/www/html
       - ./mu-plugins:/var/www/html/wp-content/mu-plugins:ro
@@ -45,3 +47,7 @@ services:
 volumes:
   html:
   db:
+
+secrets:
+  login_key:
+    environment: LOGIN_KEY

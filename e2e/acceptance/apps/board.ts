@@ -35,7 +35,7 @@ async function addCard(page: Page): Promise<void> {
 export const board: Application = {
   name: "board",
   files: ["compose.yaml"],
-  variables: () => ({}),
+  variables: (environment) => ({ MODERATOR_TOKEN: `for-${environment}` }),
   images: () => Promise.all([nodeImage(join(root, "deploy/examples/board")), redisImage(7), redisImage(8)]),
   release: (checkout, version) => checkout.replace("compose.yaml", 'RELEASE: "1"', `RELEASE: "${version}"`),
   badReleases: {
@@ -112,4 +112,14 @@ export const board: Application = {
   },
 
   databases: [{ service: "redis", volume: "cards", process: /^redis-server/ }],
+  secret: {
+    name: "moderator_token",
+    service: "web",
+    use: (visitor, token) =>
+      visitor.request("/api/cards/spam", {
+        method: "DELETE",
+        headers: { authorization: `Bearer ${token}` },
+        accept: [404],
+      }),
+  },
 };

@@ -60,7 +60,7 @@ async function storedTokens(visitor: Visitor): Promise<string[]> {
 export const gitea: Application = {
   name: "gitea",
   files: ["compose.yaml"],
-  variables: (environment) => ({ SSH_PORT: SSH_PORTS[environment] }),
+  variables: (environment) => ({ SSH_PORT: SSH_PORTS[environment], METRICS_TOKEN: `for-${environment}` }),
   images: () => Promise.all([giteaImage(tagOf(1)), giteaImage(tagOf(2))]),
   release(checkout, version) {
     checkout.replace("compose.yaml", tagOf(1), tagOf(version));
@@ -126,4 +126,9 @@ export const gitea: Application = {
   },
 
   databases: [{ service: "gitea", volume: "data", process: /^\/app\/gitea\/gitea web/ }],
+  secret: {
+    name: "metrics_token",
+    service: "gitea",
+    use: (visitor, token) => visitor.request("/metrics", { headers: { authorization: `Bearer ${token}` } }),
+  },
 };

@@ -25,7 +25,7 @@ export const notes: Application = {
   variables: () => ({ POSTGRES_PASSWORD: "dev-password" }),
   images: djangoImages,
   databases: [{ service: "db", volume: "pgdata", process: /^postgres$/, hasContinuousBackup: true }],
-  secret: { name: "django_key", service: "web", endsSessions: true },
+  secret: { name: "django_key", service: "web", loggedOut: /^not logged in/ },
 
   release(checkout, version) {
     checkout.replace("app/views.py", '"v1"', `"v${version}"`);

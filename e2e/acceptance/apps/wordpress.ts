@@ -41,7 +41,7 @@ async function postTitles(visitor: Visitor): Promise<string[]> {
 export const wordpress: Application = {
   name: "wordpress",
   files: ["compose.yaml"],
-  variables: () => ({ DB_PASSWORD: "for-the-database" }),
+  variables: (environment) => ({ DB_PASSWORD: "for-the-database", LOGIN_KEY: `for-${environment}` }),
   images: () => Promise.all([nginxImage(), wordpressImage(), mariadbImage()]),
   release: (checkout, version) => checkout.replace(PLUGIN, "RELEASE = 1", `RELEASE = ${version}`),
   badReleases: {
@@ -131,4 +131,5 @@ export const wordpress: Application = {
   },
 
   databases: [{ service: "db", volume: "db", process: /^mariadbd/ }],
+  secret: { name: "login_key", service: "wordpress", loggedOut: /^not logged in|^POST \/: status 403/ },
 };

@@ -13,8 +13,7 @@ async function fingerprint({ app, lab, production }: World): Promise<Record<stri
   for (const node of lab.nodes)
     for (const [name, pid] of await processIds(lab, node.name))
       if (name.startsWith(`/${app.name}_`)) found[`container ${name.slice(1)}`] = `process ${pid}`;
-  if (app.secret)
-    found.secret = await production.exec(app.secret.service, "cat", `/run/secrets/${app.secret.name}`);
+  found.secret = await production.exec(app.secret.service, "cat", `/run/secrets/${app.secret.name}`);
   for (const [volume, tokens] of Object.entries(await app.read(production)))
     if (tokens.includes(FOREIGN_TOKEN)) found[`foreign data in ${volume}`] = FOREIGN_TOKEN;
   return found;
@@ -60,7 +59,7 @@ export function staging(world: World): Promise<void> {
   const target = "--environment=staging";
   return isolated(world, async () => {
     const site = await tryOut(world, "staging", target);
-    if (world.app.secret) await rotateSecret(world, site, target);
+    await rotateSecret(world, site, target);
     for (const { volume } of world.app.databases)
       for (const verb of ["run", "restore"]) await world.ok(["backup", verb, target, volume]);
     await world.ok(["down", target, "--volumes", "--yes"]);

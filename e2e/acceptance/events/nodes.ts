@@ -1,6 +1,7 @@
 // Reboots, failures and upgrades of nodes.
 import assert from "node:assert/strict";
-import { existsSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { root } from "../../../tools/src/root.ts";
@@ -42,7 +43,7 @@ async function powerOff(world: World, node: string): Promise<void> {
 
 /** Boots machines with empty disks in place of lost ones. */
 async function replace(world: World, ...nodes: string[]): Promise<void> {
-  for (const node of nodes) rmSync(dataRoot(world.lab, node), { recursive: true });
+  for (const node of nodes) await rm(dataRoot(world.lab, node), { recursive: true });
   await world.boot(...nodes);
   for (const node of nodes) await world.load(node, world.images);
 }
@@ -90,7 +91,7 @@ export async function loseCluster(world: World): Promise<void> {
     `--advertise-addr=${lab.node("node1").address}`,
   ];
   await world.ok(["cluster", "restore", join(recovered, "cluster.backup"), ...options]);
-  rmSync(recovered, { recursive: true });
+  await rm(recovered, { recursive: true });
   for (const node of nodes.slice(1)) await joinCluster(world, node);
   await restore(world, "--lost", walUntil);
   const listed = await world.ok(["node", "ls", "--format={{.ID}} {{.Status}}"]);

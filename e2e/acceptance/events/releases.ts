@@ -76,9 +76,14 @@ export async function rotateSecret(
   site = world.production,
   target = PRODUCTION,
 ): Promise<void> {
-  const { name, service } = world.app.secret ?? assert.fail("no secret");
+  const { name, service, use } = world.app.secret;
   const input = randomBytes(32).toString("hex");
   await world.ok(["secret", "rotate", target, name, "--from=-"], { input });
   if ((await site.exec(service, "cat", `/run/secrets/${name}`)) !== input)
     world.report("exit codes", [`${service} does not have the new value of ${name}`]);
+  const visitor = site.visitor();
+  await use?.(visitor, input).catch((error: Error) =>
+    world.report("exit codes", [`the site rejects the new value of ${name}: ${error.message}`]),
+  );
+  visitor.close();
 }

@@ -23,6 +23,8 @@ export interface Event {
   disruption?: Disruption;
   /** Something is broken meanwhile, so `status` and alerts may say so. A disruption implies this. */
   breaks?: boolean;
+  /** The kinds of problems that are false alarms even so. */
+  neverReports?: string[];
   /** A `background` event may be drawn together with a `foreground` one. */
   overlap?: "foreground" | "background";
   /** How often it is drawn, relative to the others. Default: 1. */
@@ -55,9 +57,8 @@ export function eventsFor(app: Application, nodes: number): Event[] {
       name: "secret",
       run: rotateSecret,
       overlap: "foreground",
-      applies: app.secret !== undefined,
-      ...(app.secret?.endsSessions && {
-        disruption: { reason: "the key signs sessions", only: /logged (in|out)/ },
+      ...(app.secret.loggedOut && {
+        disruption: { reason: "the key signs sessions", only: app.secret.loggedOut },
       }),
     },
     { name: "staging", run: staging },
@@ -87,7 +88,7 @@ export function eventsFor(app: Application, nodes: number): Event[] {
     { name: "slow-disk", run: (world) => slowDisks(world, 200), breaks: true, overlap: "background" },
     { name: "stalled-disk", run: (world) => slowDisks(world, 2500), breaks: true, weight: 0.5 },
     // Only ever the first event: the cluster then starts on the last release.
-    { name: "upgrade", run: upgrade, breaks: true, weight: 0 },
+    { name: "upgrade", run: upgrade, breaks: true, neverReports: ["node-down"], weight: 0 },
   ];
   return table.filter(({ applies = true }) => applies);
 }

@@ -25,11 +25,15 @@ ROOT_PATH = /data/gitea/log
 ENABLED = false
 `;
 
-// Variables of the form GITEA__section__KEY are written to app.ini, and stay there. Of two values for a key, Gitea takes the last.
+// Variables of the form GITEA__section__KEY[__FILE] are written to app.ini, and stay there. Of two values for a key, Gitea takes the last.
 const RUN_GITEA = `
 ini=/data/gitea/conf/app.ini
 mkdir -p /data/gitea/conf /data/gitea/log /data/git/.ssh
 [ -f $ini ] || cp /etc/templates/app.ini $ini
+for name in $(env | sed -nE 's/^(GITEA__[^=]+)__FILE=.*/\\1/p'); do
+  eval "export $name=\\"\\$(cat \\$\${name}__FILE)\\""
+  unset "\${name}__FILE"
+done
 env | sed -nE 's/^GITEA____/GITEA__DEFAULT__/; s/^GITEA__([^=]+)__([^=]+)=/[\\1]\\n\\2 = /p' >> $ini
 [ "$(stat -c %U /data/gitea)" = git ] || chown -R git:git /data/git /data/gitea
 cd /app/gitea

@@ -19,7 +19,8 @@ exec "$@"`;
 const WP_CONFIG = `<?php
 foreach (['HOST', 'NAME', 'USER', 'PASSWORD'] as $name) define("DB_$name", getenv("WORDPRESS_DB_$name"));
 foreach (['AUTH', 'SECURE_AUTH', 'LOGGED_IN', 'NONCE'] as $use)
-  foreach (["{$use}_KEY", "{$use}_SALT"] as $name) define($name, "$name RANDOM");
+  foreach (["{$use}_KEY", "{$use}_SALT"] as $name)
+    define($name, ($file = getenv("WORDPRESS_{$name}_FILE")) ? rtrim(file_get_contents($file)) : "$name RANDOM");
 define('DB_CHARSET', 'utf8mb4');
 $table_prefix = getenv('WORDPRESS_TABLE_PREFIX') ?: 'wp_';
 if (str_contains($_SERVER['HTTP_X_FORWARDED_PROTO'] ?? '', 'https')) $_SERVER['HTTPS'] = 'on';

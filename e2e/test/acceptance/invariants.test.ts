@@ -66,11 +66,19 @@ describe("the acceptance suite's invariants", () => {
       assert.deepEqual(unreportedOutages(outage.with(i, visit(50 * i)), quiet, []), []);
   });
 
+  it("count a visit that hangs as an outage, until it ends", () => {
+    const visits = [{ began: 0, ended: 110_000, error: "slow" }, visit(120)];
+    const foundAt = (at: number): number => unreportedOutages(visits, [{ at, problems: [] }], []).length;
+    assert.deepEqual([80_000, 100_000, 115_000].map(foundAt), [0, 2, 0]);
+  });
+
   it("find false alarms, but not the late alert of an earlier problem", () => {
     const samples = [{ at: 9000, problems: [problem] }];
     assert.deepEqual(falseAlarms(samples, [], 0), ["false alarm site-failing: down"]);
     assert.deepEqual(falseAlarms([], [alert(12)], 10_000), ["false alarm site-failing: down"]);
     assert.deepEqual(falseAlarms(samples, [alert(12)], 10_000), []);
+    assert.deepEqual(falseAlarms(samples, [], 0, ["node-down"]), []);
+    assert.equal(falseAlarms(samples, [], 0, ["site-failing"]).length, 1);
   });
 
   it("find an alert that outlasts its problem", () => {
