@@ -14,8 +14,12 @@ const continuousVolumes = ({ app }: World): string[] =>
   app.databases.filter((each) => each.hasContinuousBackup).map(({ volume }) => `${app.name}_${volume}`);
 
 /** Ends with writes that the backup does not have, and that are too old for a continuous backup to lose. */
-export async function backUp(world: World, walLossMs = WAL_LOSS_MS.withReceiver): Promise<void> {
-  await world.ok(["backup", "run"]);
+export async function backUp(
+  world: World,
+  walLossMs = WAL_LOSS_MS.withReceiver,
+  volumes: string[] = [],
+): Promise<void> {
+  await world.ok(["backup", "run", ...volumes]);
   await world.served();
   if (continuousVolumes(world).length > 0) await delay(walLossMs);
 }
@@ -33,8 +37,9 @@ export async function restore(world: World, what: string, walUntil: number): Pro
 }
 
 export async function backUpAndRestore(world: World): Promise<void> {
-  await backUp(world);
-  await restore(world, world.database().volume, Date.now() - WAL_LOSS_MS.withReceiver);
+  const { volume } = world.database();
+  await backUp(world, WAL_LOSS_MS.withReceiver, [volume]);
+  await restore(world, volume, Date.now() - WAL_LOSS_MS.withReceiver);
 }
 
 export async function unreachableRepository(world: World): Promise<void> {
