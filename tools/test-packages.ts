@@ -61,10 +61,7 @@ function attempt(what: string, work: () => void): void {
 
 const path = (process.env.PATH ?? "").split(":");
 const has = (program: string): boolean => path.some((dir) => existsSync(resolve(dir, program)));
-const args = process.argv.slice(2);
-const needs = new Set<string>(
-  args.includes("--list") ? [] : stagesFor(args).flatMap((stage) => stage.needs ?? []),
-);
+const needs = new Set<string>(stagesFor(process.argv.slice(2)).flatMap((stage) => stage.needs ?? []));
 const tools = Object.entries(TOOLS).flatMap(([name, packages]) =>
   needs.has(name) && !has(TOOL_FILES[name] ?? name) ? packages : [],
 );

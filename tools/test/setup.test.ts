@@ -120,8 +120,8 @@ describe("what setup asks of the machine", () => {
     checkMachine(planOf(command, args), { ...linux, ...changes });
   };
 
-  it("is only Node for unit tests and the client", () => {
-    for (const line of ["test --unit", "build-client", "package-client"])
+  it("is only Node for unit tests, the list of stages and the client", () => {
+    for (const line of ["test --unit", "test --long --list", "build-client", "package-client"])
       for (const platform of ["linux", "darwin", "win32"])
         check(line, { platform, isRoot: false, versionOf: assert.fail });
     assert.deepEqual(planOf("test", ["types", "--unit"]), { program: "tools/test.ts" });

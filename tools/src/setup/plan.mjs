@@ -22,7 +22,7 @@ export function planOf(command, args) {
     case "start":
       return { server: true, root: true, profile: "any", program };
     case "test": {
-      if (args.includes("--unit")) return { program };
+      if (args.includes("--unit") || args.includes("--list")) return { program };
       const profile = args.includes("--long") ? "release" : "dev";
       return { server: true, root: true, profile, testPackages: args, program };
     }
