@@ -21,7 +21,6 @@ import { commandsOf } from "../../src/manual.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
-const LONG = process.env.CREEL_TEST_LONG !== undefined;
 const SLOW = { timeout: 400_000 };
 
 describe("PostgreSQL under pgbench is backed up and restored", function () {
@@ -75,7 +74,7 @@ describe("PostgreSQL under pgbench is backed up and restored", function () {
     await assertDatabase(lab, home, kept!, later);
   });
 
-  for (const [name, { dump, restore }] of LONG ? Object.entries(DUMPS) : [])
+  for (const [name, { dump, restore }] of Object.entries(DUMPS))
     it(`a dump by ${name} restores, on trial and in earnest`, async () => {
       const update = (...args: string[]) =>
         ok("service", "update", "-q", "--timeout", "5m", ...args, "ledger_db");

@@ -148,9 +148,6 @@ describe("a node whose machine gets another address", () => {
       await allIsWell();
     });
 
-    // after so many boots, it takes a minute until all is well
-    if (process.env.CREEL_TEST_LONG === undefined) return;
-
     it("is followed by a node that has joined with a release before 0.4.0", async () => {
       const { lab } = fixture;
       await lab.kill("node2");

@@ -111,9 +111,7 @@ describe(`PostgreSQL behind nginx and an application (seed ${SEED})`, () => {
   it("restored managers learn that the tasks of their backup have ended", () =>
     PROCEDURES["backup, a new version, and restore"](atHome()));
 
-  for (const name of LONG
-    ? (["demote and promote", "autolock, a restart, and unlock", "force-new-cluster"] as const)
-    : [])
+  for (const name of ["demote and promote", "autolock, a restart, and unlock", "force-new-cluster"] as const)
     it(`${name}: no row is lost`, () => PROCEDURES[name](atHome(1_000)));
 
   for (let round = 1; round <= ROUNDS; round++) {
@@ -124,7 +122,7 @@ describe(`PostgreSQL behind nginx and an application (seed ${SEED})`, () => {
         const node = pick([ledger.home, ledger.home, ...NODES]);
         const scene = { ledger, node, via: pick(awayFrom(node)), ms: 500 + random(6_000) };
         const events =
-          LONG && random(8) === 0
+          random(8) === 0
             ? [pick(Object.entries(PROCEDURES))]
             : [pick(Object.entries(FAULTS)), pick(Object.entries(COMMANDS))];
         note(`${events.map(([name]) => name).join(", and ")}: ${node}, via ${scene.via}, ${scene.ms} ms`);

@@ -20,12 +20,11 @@ import { recordTime, withGoal } from "../../src/timings.ts";
 import { DEADLINE_MS, eventually, until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
 
-const IS_LONG = process.env.CREEL_TEST_LONG !== undefined;
 /** Within this time a fault has to be known. */
 const PROMISED_MS = 60_000;
 /** The worker, or follower, with the database and a running job. */
 const HOME = "node3";
-/** In the long run, it has a disk of its own. */
+/** It has a disk of its own. */
 const SMALL = "node2";
 const ALL = ["node1", "node2", HOME];
 
@@ -47,7 +46,6 @@ interface Row {
   keepsAll?: true;
   /** The client commits rows while the fault lasts. */
   isServed?: true;
-  inShortRun?: true;
 }
 
 const from = (lab: Lab, node: string) => `ip saddr ${lab.node(node).address}`;
@@ -62,7 +60,6 @@ const ROWS: Row[] = [
     ms: 25_000,
     alert: /^node1, the leader, has lost contact with most nodes\n.*firewall of node1 first/,
     keepsAll: true,
-    inShortRun: true,
   },
   {
     name: "a firewall closes 4789/udp and 2387 on the database's node",
@@ -70,7 +67,6 @@ const ROWS: Row[] = [
     begin: (lab) => dropPackets(lab, HOME, "udp dport 4789", "tcp dport 2387"),
     alert: new RegExp(`${OVERLAY_CLOSED.source}.*\n.*routes to node3: open 2387/tcp`),
     keepsAll: true,
-    inShortRun: true,
   },
   {
     name: "4789/udp is closed every other five seconds",
@@ -212,7 +208,7 @@ describe("faults that leave the machines running, under a database and its clien
     const availability = async (value: string) => {
       for (const node of ["node1", "node2"]) await cli().ok("node", "update", "--availability", value, node);
     };
-    if (IS_LONG) unmount = await giveOwnDisk(lab, SMALL, 600);
+    unmount = await giveOwnDisk(lab, SMALL, 600);
     await availability("pause");
     ledger = await Ledger.start(lab);
     await cli().ok("swarm", "update", "--dispatcher-heartbeat", "5s", "--spread-after", "never");
@@ -269,11 +265,7 @@ describe("faults that leave the machines running, under a database and its clien
     await until("the alerts are forgotten", async () => (await list()).Firing.length === 0);
   });
 
-  for (const [
-    index,
-    { name, managers, begin, ms, alert, keepsAll, isServed, inShortRun },
-  ] of ROWS.entries()) {
-    if (!IS_LONG && !inShortRun) continue;
+  for (const [index, { name, managers, begin, ms, alert, keepsAll, isServed }] of ROWS.entries()) {
     it(name, async () => {
       const { lab } = fixture;
       const path = `/row${index}`;
@@ -311,7 +303,7 @@ describe("faults that leave the machines running, under a database and its clien
         if (isServed)
           await until("rows are committed", async () => ledger.client.committed.length > committed + 3);
         // for the alerts of consequences, which must not come
-        if (!ms && IS_LONG) await delay(left(75_000));
+        if (!ms) await delay(left(75_000));
       } finally {
         await repair();
       }
@@ -319,15 +311,13 @@ describe("faults that leave the machines running, under a database and its clien
       await nodesReady(lab);
       await ledger.verify();
       await until("an alert", async () => alertsAt(path).length > 0);
-      if (IS_LONG) await allIsWell();
+      await allIsWell();
       const texts = alertsAt(path).map(({ Summary, Causes }) => [Summary, ...Causes].join("\n"));
       assert.equal(texts.length, 1, texts.join("\n\n"));
       assert.match(texts[0] ?? "", alert);
       assert.deepEqual(await processes(kept), before, "tasks were stopped that could have gone on");
     });
   }
-
-  if (!IS_LONG) return;
 
   it("replicas that a reboot has gathered spread again, unless that is turned off", async () => {
     const { lab } = fixture;
