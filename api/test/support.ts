@@ -27,6 +27,8 @@ const STREAMS = new Set([
   "readArchive",
   "writeArchive",
   "export",
+  "wait",
+  "begin",
 ]);
 
 /** An engine that is unavailable: every call fails with the error of the daemon's client. */
