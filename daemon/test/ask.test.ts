@@ -41,6 +41,30 @@ describe("Creel's own requests to a task", () => {
     assert.equal((await askAt(port, { h2c: true })).status, 415);
   });
 
+  for (const h2c of [false, true])
+    it(`find the scripts and styles that a browser would load, by HTTP/${h2c ? 2 : 1}`, async () => {
+      const html = `\ufeff<!DOCTYPE html><BASE href=/shop/><link rel="icon" href="no.png"><LINK REL='stylesheet' href='a.css?x=1&amp;y=2'/>
+        <!-- <script src=no.js></script> --><script>write("<script src=no.js>")</script><script nomodule src=no.js></script>
+        <noscript><link rel=stylesheet href=no.css></noscript><script type=text/plain src=no.js></script><script src=""></script>
+        ${"<b>".repeat(100_000)}<script type=module src=" /ä.js "></script>`;
+      const server = (h2c ? http2Server() : httpServer()) as Server;
+      server.on("request", (_, response) =>
+        response.writeHead(200, { "content-type": "text/html", "set-cookie": "a=1; Path=/" }).end(html),
+      );
+      const { content } = await askAt(await listen(server), { loads: "page", h2c });
+      assert.deepEqual(
+        { ...content, ms: 0 },
+        {
+          assets: ["a.css?x=1&y=2", "/ä.js"],
+          base: "/shop/",
+          cookies: ["a=1"],
+          isDocument: true,
+          location: "",
+          ms: 0,
+        },
+      );
+    });
+
   it("tell a closed port, silence and another protocol apart", async () => {
     const silent = await listen(createServer((socket) => socket.resume().on("error", () => {})));
     assert.equal((await askAt(silent, {}, 500)).outcome, Outcome.OUTCOME_TIMEOUT);

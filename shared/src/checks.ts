@@ -21,6 +21,11 @@ export function hasWrongCheckLabel(spec: LabelledSpec): boolean {
   return !LABEL_VALUE.test(labelOf(spec) ?? "/");
 }
 
+/** Whether the user has chosen the path. */
+export function hasCheckLabel(spec: LabelledSpec): boolean {
+  return labelOf(spec) !== undefined && !hasWrongCheckLabel(spec);
+}
+
 /** One check for each port and path of the routes, and for each further published TCP port. Each port comes before a second path. */
 export function checksOf(spec: LabelledSpec, routes: Route[], published: PortConfig[] = []): Check[] {
   const label = hasWrongCheckLabel(spec) ? undefined : labelOf(spec);

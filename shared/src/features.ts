@@ -51,6 +51,9 @@ export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
 /** Deployments that are cancelled, go first, or give way to later changes. */
 export const CANCELLING: Feature = { what: "cancelling or overtaking a deployment", level: 4 };
 
+/** Proxies that know of tasks without traffic. */
+export const STANDBY: Feature = { what: "a task on standby", level: 4, everywhere: true };
+
 /** New versions that prove themselves beside the old ones, and the nodes' part in that. */
 export const PROBATION: Feature = { what: "a probation", level: 3 };
 /** Replacing a service's tasks without a new previous spec. */

@@ -189,6 +189,10 @@ export const labelGroups = (): LabelGroup[] => [
         "The path that Creel asks a [new version](../releases.md) for. With `none`, it only connects.",
         "the route's path, or `/`",
       ],
+      "creel.keep-old": [
+        "How long one task of the [old version](../releases.md#pages-that-are-already-open) stays after a deployment, to serve the assets of open pages, such as `1h`.",
+        "`0`",
+      ],
       "creel.dns.starting": [
         "`true`: `tasks.NAME` also has the tasks that are not healthy yet, for programs that must find each other first.",
         "`false`",

@@ -2,6 +2,7 @@ import type { Deployment, StackChange } from "@creel/shared/api/stacks";
 import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import type { ClusterView } from "../backend.ts";
 import { fromMillis } from "../http/time.ts";
 
@@ -31,6 +32,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     CreatedAt: fromMillis(deployment.meta?.createdAt ?? 0),
     EndedAt: deployment.endedAt > 0 ? fromMillis(deployment.endedAt) : undefined,
     ProbationUntil: deployment.probationUntil > 0 ? fromMillis(deployment.probationUntil) : undefined,
+    SitesAfterRollback: sitesAfterRollback(deployment, view),
     Changes: toChanges(deployment, view),
     Steps: steps.map((step) => ({
       Service: step.service,
@@ -44,6 +46,16 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Error: deployment.error || undefined,
     Warnings: deployment.warnings,
   };
+}
+
+function sitesAfterRollback(
+  { id, stack, undone }: Stored,
+  view: ClusterView,
+): Deployment["SitesAfterRollback"] {
+  const watch = view.of(SITE_WATCHES).get(stack);
+  if (!undone || watch?.deployment !== id) return undefined;
+  if (!watch.isOver) return "checking";
+  return watch.error ? "failing" : "restored";
 }
 
 /** What a deployment changes. */

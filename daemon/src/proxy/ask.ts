@@ -5,11 +5,9 @@ import { connect as connectHttp2 } from "node:http2";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { type Answer, type Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { contentOf, type Reply } from "./content.ts";
 
-const silence = (outcome: Outcome): Answer => ({ outcome, status: 0 });
-const answered = (status: number): Answer => ({ outcome: Outcome.OUTCOME_ANSWERED, status });
-
-/** Sends one request, and waits for the header of its answer. Never rejects. */
+/** Sends one request, and waits for the header of its response, or with `loads` for its content. Never rejects. */
 export async function ask(address: string, check: Check, timeoutMs: number): Promise<Answer> {
   const answer = await askBy(check.h2c ? byHttp2 : byHttp1, address, check, timeoutMs);
   // gRPC passes through any route, and its servers speak nothing else
@@ -19,25 +17,34 @@ export async function ask(address: string, check: Check, timeoutMs: number): Pro
   return second.outcome === Outcome.OUTCOME_ANSWERED ? second : answer;
 }
 
-type Protocol = (socket: Socket, check: Check) => Promise<Answer>;
+type Protocol = (socket: Socket, check: Check) => Promise<Reply>;
 
 async function askBy(protocol: Protocol, host: string, check: Check, timeoutMs: number): Promise<Answer> {
   // errors show in the outcome
   const socket = connect({ host, port: check.port }).on("error", () => {});
   let outcome: Outcome = Outcome.OUTCOME_REFUSED;
-  const exchange = async (): Promise<Answer> => {
+  const exchange = async (): Promise<Reply> => {
     await once(socket, "connect");
     outcome = Outcome.OUTCOME_CLOSED;
-    if (check.path === "") return answered(0);
+    if (check.path === "") return { status: 0, headers: {} };
     return await protocol(check.tls ? secured(socket, check, protocol) : socket, check);
   };
-  const timeout = Promise.withResolvers<Answer>();
+  const timeout = Promise.withResolvers<Outcome>();
   const timer = setTimeout(
-    () => timeout.resolve(silence(outcome === Outcome.OUTCOME_REFUSED ? outcome : Outcome.OUTCOME_TIMEOUT)),
+    () => timeout.resolve(outcome === Outcome.OUTCOME_REFUSED ? outcome : Outcome.OUTCOME_TIMEOUT),
     timeoutMs,
   );
-  const answer = await Promise.race([exchange().catch(() => silence(outcome)), timeout.promise]);
+  const start = performance.now();
+  // errors show in the outcome
+  const reply = await Promise.race([exchange().catch(() => outcome), timeout.promise]);
   clearTimeout(timer);
+  if (typeof reply !== "object") {
+    socket.destroy();
+    return { outcome: reply, status: 0 };
+  }
+  const answer: Answer = { outcome: Outcome.OUTCOME_ANSWERED, status: reply.status };
+  if (check.loads) answer.content = await contentOf(reply, check.loads, performance.now() - start);
+  reply.body?.resume();
   // A server that is cut off in mid-answer logs an error, so it may finish.
   if (answer.status === 0) socket.destroy();
   else setTimeout(() => socket.destroy(), FINISH_MS).unref();
@@ -57,42 +64,49 @@ function secured(socket: Socket, { host }: Check, protocol: Protocol): Socket {
 /** For the body of an answer. */
 const FINISH_MS = 1_000;
 
-function headersOf({ host, isRoute, https }: Check): Record<string, string> {
+function headersOf({ host, isRoute, https, loads, cookie }: Check): Record<string, string> {
   const forwarded = { "x-forwarded-host": host, "x-forwarded-proto": https ? "https" : "http" };
-  return { "user-agent": "creel-check", accept: "*/*", ...(isRoute && forwarded) };
+  return {
+    "user-agent": "creel-check",
+    accept: loads === "page" ? "text/html,*/*;q=0.8" : "*/*",
+    ...(cookie && { cookie }),
+    ...(isRoute && forwarded),
+  };
 }
 
-function byHttp1(socket: Socket, check: Check): Promise<Answer> {
+function byHttp1(socket: Socket, check: Check): Promise<Reply> {
   const headers = { ...headersOf(check), host: check.host, connection: "close" };
   // as lenient as the proxy, or more
   const options = { path: check.path, headers, insecureHTTPParser: true, maxHeaderSize: 1 << 20 };
   return new Promise((resolve, reject) => {
     httpRequest({ ...options, createConnection: () => socket }, (response) => {
-      response.on("error", reject).resume();
-      resolve(answered(response.statusCode ?? 0));
+      resolve({
+        status: response.statusCode ?? 0,
+        headers: response.headers,
+        body: response.on("error", reject),
+      });
     })
       .on("error", reject)
       .end();
   });
 }
 
-function byHttp2(socket: Socket, check: Check): Promise<Answer> {
+function byHttp2(socket: Socket, check: Check): Promise<Reply> {
   return new Promise((resolve, reject) => {
     let speaksHttp2 = false;
     // some servers of gRPC refuse other requests by resetting their stream
     const onEnd = () =>
-      speaksHttp2 ? resolve(answered(400)) : reject(new Error("it does not speak HTTP/2"));
+      speaksHttp2 ? resolve({ status: 400, headers: {} }) : reject(new Error("it does not speak HTTP/2"));
     const session = connectHttp2(`http://${check.host}`, { createConnection: () => socket })
       .on("remoteSettings", () => (speaksHttp2 = true))
       .on("error", reject);
-    session
-      .request({ ...headersOf(check), ":path": check.path })
-      .on("response", (headers) => resolve(answered(headers[":status"] ?? 0)))
+    const body = session.request({ ...headersOf(check), ":path": check.path });
+    body
+      .on("response", (headers) => resolve({ status: headers[":status"] ?? 0, headers, body }))
       .on("error", onEnd)
       .on("close", () => {
         onEnd();
         session.close();
-      })
-      .resume();
+      });
   });
 }

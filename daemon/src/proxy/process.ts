@@ -16,6 +16,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Clock, CreelError, sleep } from "@creel/shared";
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ActivityReport, Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { livePid } from "../pidfile.ts";
 
@@ -48,7 +49,7 @@ export interface ProcessStatus {
   /** Tasks and nodes that accept no connections. */
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
   /** Of the tasks of services on probation; absent from the proxy of an earlier release. */
-  visits?: { id: string; requests: number; errors: number }[];
+  visits?: ({ id: string } & Visits)[];
 }
 
 /** One running creel-proxy, through its control socket. */

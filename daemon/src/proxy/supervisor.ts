@@ -43,6 +43,19 @@ function pathsOf({ engineBinary, dataRoot, execRoot }: Roots): ProxyPaths {
   };
 }
 
+function addVisits(a: Visits, b: Visits | undefined): Visits {
+  const total = (key: "requests" | "errors" | "writes" | "writeErrors"): number =>
+    (a[key] ?? 0) + (b?.[key] ?? 0);
+  return {
+    requests: total("requests"),
+    errors: total("errors"),
+    writes: total("writes"),
+    writeErrors: total("writeErrors"),
+    before: a.before && addVisits(a.before, b?.before),
+    removedPage: a.removedPage ?? b?.removedPage,
+  };
+}
+
 /** Ends the proxies of a node whose creeld is not running. */
 export function killProxies(roots: Roots): void {
   for (const base of basesIn(pathsOf(roots).runDir)) killProxy(base);
@@ -181,11 +194,9 @@ export class ProxySupervisor implements HttpProxy {
   /** The requests to the tasks of services on probation, by their ids. */
   async visits(): Promise<Record<string, Visits>> {
     const tasks: Record<string, Visits> = {};
-    for (const { id, requests, errors } of (await this.#processes.current?.status())?.visits ?? [])
-      tasks[id] = {
-        requests: requests + (tasks[id]?.requests ?? 0),
-        errors: errors + (tasks[id]?.errors ?? 0),
-      };
+    // a task is listed once for each of its ports
+    for (const { id, ...visits } of (await this.#processes.current?.status())?.visits ?? [])
+      tasks[id] = addVisits(visits, tasks[id]);
     return tasks;
   }
 

@@ -85,7 +85,7 @@ export const RELEASES: Release[] = [
     environment: { DELAY_MS: SLOW_MS },
     options: ["--probation", "3s"],
     status: 0,
-    says: /the new version serves beside the old one/,
+    says: /the new version serves with the old one on standby/,
     failures: 0,
   },
   {

@@ -5,9 +5,8 @@ import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation, OperationVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { isFailure } from "@creel/shared/verdict";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { verdictOf } from "../causes/verdict.ts";
+import { verdictOfTasks } from "../causes/task-verdict.ts";
 import { mountsFolder } from "../locations/folder-homes.ts";
 import {
   createdOn,
@@ -131,25 +130,17 @@ export function awaitStart(view: StoreView, operation: Operation, now: Millis): 
     if (!service) return [];
     const isChecked = Boolean(service.spec?.task?.container?.healthcheck?.test.length);
     const steadyMs = operation.kind === "move" && !isChecked ? STEADY_MS : 0;
-    const expected = {
-      since: phaseSince,
-      timeoutMs: -1,
-      only,
-      steadyMs,
-      maxFailures: MAX_FAILURES,
-      mayRepeat: true,
-    };
-    return { name: service.spec?.name, ...verdictOf(view, service, now, expected) };
+    const awaited = { tasks: only, since: phaseSince, steadyMs, maxFailures: MAX_FAILURES };
+    return { name: service.spec?.name, ...verdictOfTasks(view, service, now, awaited) };
   });
-  const stuck = verdicts.find(({ state }) => isFailure(state));
+  const { name, stuck } = verdicts.find((each) => each.stuck) ?? {};
   let problem: string | undefined;
   if (isDown(view.node(toNodeId))) problem = "that node is down";
-  else if (stuck?.cause)
-    problem = `service ${stuck.name} ${stuck.cause.task ? "fails" : "waits"}: ${stuck.cause.text}`;
+  else if (stuck) problem = `service ${name} ${stuck.task ? "fails" : "waits"}: ${stuck.text}`;
   else if (now >= phaseSince + PHASE_TIMEOUT_MS) problem = "its tasks are not healthy after 15 minutes";
   if (problem) return { failure: notStartedText(view, operation, problem) };
 
-  if (verdicts.some(({ state }) => state !== "converged")) return { wakeAt: now + TICK_MS };
+  if (verdicts.some(({ isReady }) => !isReady)) return { wakeAt: now + TICK_MS };
   const live = tasks.filter(isLive);
   const stoppedFor = live.reduce((ms, task) => Math.max(ms, task.runningSince - operation.stoppedAt), 0);
   return { done: { stoppedFor } };

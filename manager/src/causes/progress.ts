@@ -17,6 +17,7 @@ import {
   occupiesNode,
   type StoreView,
   type TaskRecord,
+  updatePlanOf,
 } from "../store/mod.ts";
 
 /** A task whose health check has not passed after this time counts as started. Until then it gets no connections. */
@@ -35,7 +36,7 @@ export class Progress {
   readonly tasks: TaskRecord[];
   /** The number of slots; of a job: completions. */
   readonly wanted: number;
-  /** Tasks of an earlier spec that are still to run, except those of a global service that paused nodes keep. */
+  /** Tasks of an earlier spec that are still to run, except those that the plan or a paused node keeps. */
   readonly outdated: TaskRecord[];
   /** Tasks that have been told to stop, on nodes that will report it. */
   readonly stopping: TaskRecord[];
@@ -51,7 +52,9 @@ export class Progress {
     this.#now = now;
     this.tasks = (only ?? currentTasks(view, service)).toSorted(byAge);
     this.wanted = only ? this.#count(() => true) : wantedCount(view, service);
-    const isKept = ({ nodeId }: TaskRecord) => isPerNode(service) && isPaused(view.node(nodeId));
+    const { keptTask } = updatePlanOf(view, service);
+    const isKept = ({ id, nodeId }: TaskRecord) =>
+      id === keptTask || (isPerNode(service) && isPaused(view.node(nodeId)));
     this.outdated = isJob(service)
       ? []
       : all.filter((task) => isLive(task) && task.specVersion !== service.specVersion && !isKept(task));

@@ -8,16 +8,16 @@ import { unfitOf } from "../scheduler/mod.ts";
 import {
   failedTaskIdOf,
   hasFailed,
+  hasUntriedVersion,
   isJob,
   isLive,
   isReplicated,
   isUpdating,
   type StoreView,
-  type TaskRecord,
 } from "../store/mod.ts";
 import { endCause, endCode, type VerdictCause } from "./cause.ts";
 import { lastProgress, progressTimeoutOf } from "./deadline.ts";
-import { endText, failureText, taskName } from "./format.ts";
+import { endText, taskName } from "./format.ts";
 import { lacksAddress } from "./members.ts";
 import { Progress } from "./progress.ts";
 import { type Replicas, replicasOf } from "./replicas.ts";
@@ -38,22 +38,13 @@ export interface Expectation {
   since: Millis;
   /** How long it may be without progress: 0 for the default, less for no limit. */
   timeoutMs: number;
-  /** How long its tasks have to be ready, if not for a second. */
-  steadyMs?: number;
-  /** How long the service itself has to be unchanged. */
-  unchangedMs?: number;
-  /** The change concerns only these tasks, whatever their spec, and has to get each of their slots ready. */
-  only?: TaskRecord[];
-  /** So many failed tasks end the change, also if they had run for a while. */
-  maxFailures?: number;
-  /** Its tasks have to end well, as those of a job. */
-  completes?: boolean;
+  /**
+   * When it is done. `ready`: as soon as all tasks are. `steady`, the default: a second later. `settled`: the spec is a second old too,
+   * and tasks may restart meanwhile as often as their policy says. `completed`: its tasks have exited with 0, like those of a job.
+   */
+  goal?: "ready" | "steady" | "settled" | "completed";
   /** When a rollback of the service counts as the failure of the change. Absent: the rollback is what was asked for. */
   failsWithRollback?: "begun" | "completed" | undefined;
-  /** Tasks may end, and be started again, as often as the restart policy says. */
-  mayRepeat?: boolean;
-  /** A port that it awaits may still be released, as its holder has not had its turn. */
-  mayGetPorts?: boolean;
 }
 
 /** How a service stands with its spec, and why. */
@@ -76,7 +67,7 @@ export interface Verdict {
  * expectation it judges the present alone: nothing times out, and a rollback is an update like any other.
  */
 export function verdictOf(view: StoreView, service: Service, now: Millis, expected?: Expectation): Verdict {
-  const progress = new Progress(view, service, now, expected?.only);
+  const progress = new Progress(view, service, now);
   const { tasks, unheard } = progress;
   const unheardSince = (unheard && view.node(unheard.nodeId)?.status?.since) ?? 0;
   const progressedAt = Math.max(
@@ -84,9 +75,8 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
     unheardSince,
   );
   const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
-  // a sleeping service has no outdated task, and its new version is yet to be tried
-  const isUntried = (view.of(SLEEPS).get(service.id) ?? service).specVersion !== service.specVersion;
-  const isReplaced = progress.outdated.length === 0 && !isUpdating(service) && !isUntried;
+  const isReplaced =
+    progress.outdated.length === 0 && !isUpdating(service) && !hasUntriedVersion(view, service);
   let replicas: Replicas | undefined;
   const slots = () => {
     replicas ??= replicasOf(view, service, now);
@@ -105,18 +95,15 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
       return shortfallOf(slots(), now);
     },
   });
-  if (expected && !expected.only && (hasSchedule(service.spec) || isResting(service)))
-    return verdict("converged");
+  if (expected && (hasSchedule(service.spec) || isResting(service))) return verdict("converged");
 
-  const update = expected?.only ? undefined : failedUpdateState(service, expected);
+  const update = failedUpdateState(service, expected);
   if (update) return verdict(update, updateCause(view, service));
 
-  const unfit = progress.wanted === 0 && !expected?.only ? unfitOf(view, service) : undefined;
+  const unfit = progress.wanted === 0 ? unfitOf(view, service) : undefined;
   if (unfit?.isFault) return verdict("stuck", { code: "no-place", text: unfit.text });
 
-  const isDone =
-    hasConverged(service, progress, isReplaced, now, expected) &&
-    (expected?.only !== undefined || !lacksAddress(view, service));
+  const isDone = hasConverged(service, progress, isReplaced, now, expected) && !lacksAddress(view, service);
   if (expected && isDone) return verdict("converged");
   const stuck =
     wakeCause(view, service, expected?.since ?? 0) ??
@@ -148,15 +135,15 @@ function hasConverged(
   expected?: Expectation,
 ): boolean {
   const { tasks, wanted, stopping } = progress;
-  const { steadyMs = STEADY_MS, unchangedMs, completes, only } = expected ?? {};
+  const goal = expected?.goal;
   if (progress.unheard) return false;
-  if (only) return progress.readyFor(steadyMs) >= wanted;
-  if (isJob(service) || completes) return progress.completed >= wanted;
-  if (unchangedMs && now - (service.meta?.updatedAt ?? 0) < unchangedMs) return false;
+  if (isJob(service) || goal === "completed") return progress.completed >= wanted;
+  // a change that replaces no task, such as a new port, has to reach the nodes
+  if (goal === "settled" && now - (service.meta?.updatedAt ?? 0) < STEADY_MS) return false;
   const hasSurplus =
     isReplicated(service) && new Set(tasks.filter(isLive).map(({ slot }) => slot)).size > wanted;
   const isSettled = isReplaced && !hasSurplus && stopping.length === 0 && !awaitsPort(service);
-  return isSettled && progress.readyFor(steadyMs) >= wanted;
+  return isSettled && progress.readyFor(goal === "ready" ? 0 : STEADY_MS) >= wanted;
 }
 
 /** Why a change cannot get through; undefined while it may. */
@@ -165,18 +152,12 @@ function changeStuck(
   service: Service,
   progress: Progress,
   now: Millis,
-  { since, only, maxFailures, mayRepeat, mayGetPorts }: Expectation,
+  { since, goal }: Expectation,
 ): VerdictCause | undefined {
-  const failed = progress.tasks.filter((task) => hasFailed(task) && task.updatedAt >= since);
-  const [first] = failed;
-  if (first && failed.length >= (maxFailures ?? Number.POSITIVE_INFINITY))
-    return { code: endCode(first), text: failureText(first.err), task: first };
-  const repeated = mayRepeat ? undefined : repeatedEnd(view, service, progress, since, now);
+  const repeated = goal === "settled" ? undefined : repeatedEnd(view, service, progress, since, now);
   // Earlier failures are no reason to give up tasks that are ready: their database may have come at last.
-  const mayGetThrough = awaitsPort(service) ? mayGetPorts : progress.readyFor(0) >= progress.wanted;
-  return (
-    repeated ?? (mayGetThrough ? undefined : stuckCause(view, service, now, only && { tasks: only, since }))
-  );
+  const mayGetThrough = !awaitsPort(service) && progress.readyFor(0) >= progress.wanted;
+  return repeated ?? (mayGetThrough ? undefined : stuckCause(view, service, now));
 }
 
 function failedUpdateState({ updateStatus }: Service, expected?: Expectation): VerdictState | undefined {

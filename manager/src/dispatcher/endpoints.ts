@@ -7,7 +7,6 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
 import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
-import { PROBATIONS } from "@creel/shared/kinds/probation";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandName, taskName } from "@creel/shared/task-template";
@@ -15,10 +14,10 @@ import {
   acceptsTraffic,
   addressedTasks,
   type ChangeSet,
-  changesOf,
   hasMemberCheck,
   hasMembers,
   isDown,
+  replannedServices,
   type StoreView,
   stackOf,
   type TaskRecord,
@@ -129,7 +128,7 @@ export class Endpoints {
 
   #update(changes: ChangeSet, view: StoreView): void {
     const services = new Set(changes.services.keys());
-    for (const { before, after } of changesOf(PROBATIONS, changes)) services.add((after ?? before)?.id ?? "");
+    for (const id of replannedServices(changes)) services.add(id);
     for (const [id, { after }] of changes.networks) {
       if (!after) this.#tables.delete(id);
       else if (!this.#tables.has(id)) this.#add(id);

@@ -1,10 +1,9 @@
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import {
   type Change,
   type ChangeSet,
-  changesOf,
   isFinished,
+  replannedServices,
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
@@ -26,7 +25,7 @@ function serviceIds(
 ): Set<string> {
   if (changed.full) return new Set(view.services().map((s) => s.id));
   const ids = new Set(changed.services.keys());
-  for (const { before, after } of changesOf(SLEEPS, changed)) ids.add((after ?? before).id);
+  for (const id of replannedServices(changed)) ids.add(id);
   for (const change of changed.tasks.values()) {
     if (matters(change)) ids.add((change.after ?? change.before).serviceId);
   }

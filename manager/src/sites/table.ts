@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
+import { nodesWithout, STANDBY } from "@creel/shared/features";
 import { Availability, type Node, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { PROBATIONS } from "@creel/shared/kinds/probation";
+import type { ProxyBackend, ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import {
   ACME_CERTIFICATES,
   CLUSTER_CERTIFICATES,
@@ -15,13 +15,15 @@ import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
 import {
+  acceptsTraffic,
   addressedTasks,
   type ChangeSet,
-  changesOf,
+  hasMembers,
   isWanted,
-  probationOf,
+  replannedServices,
   type StoreView,
   type TaskRecord,
+  updatePlanOf,
 } from "../store/mod.ts";
 import { certificateOf } from "./certificates.ts";
 import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged, routesOfService } from "./claims.ts";
@@ -55,8 +57,7 @@ export class RoutingTable {
     if (this.entries.size === 0) return this.version !== before;
     const services = new Set<string>();
     for (const { before, after } of changes.tasks.values()) services.add((after ?? before).serviceId);
-    for (const { before, after } of changesOf(PROBATIONS, changes)) services.add((after ?? before)?.id ?? "");
-    for (const { before, after } of changesOf(SLEEPS, changes)) services.add((after ?? before).id);
+    for (const id of replannedServices(changes)) services.add(id);
     for (const id of services) {
       const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
       if (service) this.#set(`backends/${id}`, { $case: "backends", value: backendsOf(service, view) });
@@ -131,23 +132,33 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
   const sleep = view.of(SLEEPS).get(service.id);
   const serving = sleep && sleep.phase !== "starting" ? [] : addressedTasks(view, service);
-  const probation = probationOf(view, service);
-  const watched = probation?.passed ? undefined : probation;
+  const { counting, keptTask, abort } = updatePlanOf(view, service);
+  const active = new Set(serving);
+  // of members, those without traffic must not get any
+  const listed =
+    serving.length === 0 || abort || hasMembers(service) ? serving : records.filter(acceptsTraffic);
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
-  const ports = serving.every(isNew) ? {} : earlierPorts(service);
-  const tasks = serving.map((task) => ({
-    id: task.id,
-    nodeId: task.nodeId,
-    onProbation: watched !== undefined && isNew(task),
-    ports: isNew(task) ? {} : ports,
-  }));
+  const ports = listed.every(isNew) ? {} : earlierPorts(service);
+  const mayStandBy = listed.length > serving.length && nodesWithout(STANDBY, view.nodes()).length === 0;
+  const tasks = listed
+    // An older proxy would send visitors to any task that is listed. That is harmless for the old version.
+    .filter((task) => active.has(task) || !isNew(task) || mayStandBy)
+    .map(
+      (task): ProxyBackend => ({
+        id: task.id,
+        nodeId: task.nodeId,
+        onProbation: counting !== 0 && isNew(task),
+        ports: isNew(task) ? {} : ports,
+        version: task.specVersion,
+        ...(!active.has(task) && { standby: true, assetsOnly: task.id === keptTask }),
+      }),
+    );
   const mode = service.spec?.mode;
   const awaited = mode?.$case !== "replicated" || mode.value.replicas > 0 || records.some(isWanted);
   return {
     serviceId: service.id,
     tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),
-    // the versions are compared from the moment at which both serve
-    probation: watched ? (watched.meta?.createdAt ?? 0) + Number(serving.some(isNew)) : 0,
+    probation: counting,
     holdSeconds: awaited ? holdSeconds(service) : 0,
     ...(sleep && {
       sleep: sleep.number,

@@ -11,7 +11,8 @@ import { findPaths } from "./find-paths.ts";
 import { keptImages } from "./kept-images.ts";
 import { recordManualChange } from "./manual-changes.ts";
 import { compareVolumes } from "./node-resources.ts";
-import { probations } from "./probation/controller.ts";
+import { probes } from "./probes/controller.ts";
+import { NodeConnections } from "./probes/nodes.ts";
 import { stackRecords, withRecord } from "./records.ts";
 import { deploy, forgetStack, storeStackValue } from "./requests.ts";
 import { deploymentFindings } from "./status.ts";
@@ -37,7 +38,10 @@ export const stacks = {
     ...(options.planning ? [] : [{ name: "deployment history", run: cleanup() }]),
   ],
   loops: () => [{ name: "stack records", run: stackRecords }],
-  controllers: ({ peers }) => ({ "kept images": keptImages(peers), probations: probations(peers) }),
+  controllers: ({ peers }) => ({
+    "kept images": keptImages(peers),
+    probations: probes(({ logger }) => new NodeConnections(peers, logger)),
+  }),
   serviceCauses: deploymentCauses,
   firstFindings: deploymentFindings,
   serve: ({ replica, peers }) => ({

@@ -15,10 +15,10 @@ import {
   hasFailed,
   isUpdating,
   lacksImage,
-  probationOf,
   type StoreView,
   stackOf,
   type TaskRecord,
+  updatePlanOf,
 } from "../store/mod.ts";
 import { whyService } from "../why/service.ts";
 import { nodeDownId } from "./nodes.ts";
@@ -170,7 +170,9 @@ function updateFinding(
   const isFailed = isPaused || Boolean(status.failure);
   // a deployment makes room for tasks on probation, or fails by itself
   const isStuck =
-    state === "stuck" && (own?.Severity ?? "pending") === "pending" && !probationOf(facts.view, service);
+    state === "stuck" &&
+    (own?.Severity ?? "pending") === "pending" &&
+    !updatePlanOf(facts.view, service).isSupervised;
   const what = status.state.startsWith("rollback") && (isPaused || !isFailed) ? "rollback" : "update";
   const failure = isPaused ? "has failed and is paused" : "has failed and was rolled back";
   const progress = isStuck ? "is stuck" : "is in progress";

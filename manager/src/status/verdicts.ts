@@ -10,8 +10,6 @@ import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../store
 const GATHER_MS = 50;
 /** Verdicts also change by the passing of time. */
 const TICK_MS = 200;
-/** The time for a change that replaces no task, such as a new port, to reach the nodes. */
-const UNCHANGED_MS = 1_000;
 
 /** Which services are judged, and for which change. With neither ids nor a stack: all. */
 export interface VerdictRequest {
@@ -59,8 +57,7 @@ export function serviceVerdicts(view: StoreView, request: VerdictRequest, now: M
     since: change.since,
     timeoutMs: change.timeoutMs || -1,
     failsWithRollback: change.isRollback ? undefined : "completed",
-    mayRepeat: true,
-    unchangedMs: UNCHANGED_MS,
+    goal: "settled",
   };
   return services
     .filter((service) => stack === "" || stackOf(service) === stack)

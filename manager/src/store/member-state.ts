@@ -1,7 +1,7 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { servingTasks } from "./probation-state.ts";
 import type { TaskRecord } from "./task-row.ts";
 import { acceptsTraffic } from "./task-state.ts";
+import { servingTasks } from "./update-plan.ts";
 import type { StoreView } from "./view.ts";
 
 /** Whether the service's replicas are the members of a cluster of their own. */

@@ -15,6 +15,7 @@ export { changesOf } from "./kinds.ts";
 export { addressedTasks, hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
 export {
   acceptsTasks,
+  canAskTasks,
   hasLeft,
   isAwaited,
   isDown,
@@ -24,15 +25,6 @@ export {
   isUnavailable,
   LEFT,
 } from "./node-state.ts";
-export {
-  baselineTasks,
-  canAskTasks,
-  keepsOld,
-  probationOf,
-  servingTasks,
-  startsBeside,
-  wasUnproven,
-} from "./probation-state.ts";
 export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./published-ports.ts";
 export {
   isGlobal,
@@ -57,4 +49,13 @@ export {
   isWanted,
   occupiesNode,
 } from "./task-state.ts";
+export {
+  hasUntriedVersion,
+  type ReadyTasks,
+  readyTasks,
+  replannedServices,
+  rolloutOf,
+  servingTasks,
+  updatePlanOf,
+} from "./update-plan.ts";
 export type { StoreView } from "./view.ts";

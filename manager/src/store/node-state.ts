@@ -1,3 +1,4 @@
+import { levelOf, PROBATION } from "@creel/shared/features";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 /** Whether the node's tasks have to run elsewhere: it is removed, down or drained. */
@@ -40,4 +41,9 @@ export const LEFT = "node left the cluster";
 /** Whether the node has left the cluster: it does not come back under its id. */
 export function hasLeft(node: Node): boolean {
   return isDown(node) && node.status?.message === LEFT;
+}
+
+/** Whether the node can send Creel's own requests to its tasks. */
+export function canAskTasks(node: Node | undefined): boolean {
+  return node !== undefined && Boolean(node.description?.proxyKey) && levelOf(node) >= PROBATION.level;
 }

@@ -7,6 +7,7 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
+import { verdictOfTasks } from "../../src/causes/task-verdict.ts";
 import { type Expectation, verdictOf } from "../../src/causes/verdict.ts";
 import { serviceVerdicts } from "../../src/status/verdicts.ts";
 import { errorCodeOf, isLive, type TaskRecord } from "../../src/store/mod.ts";
@@ -35,6 +36,15 @@ class Web extends Cluster {
     const expected = { since: this.since, timeoutMs: 0, ...more };
     const { state, cause } = verdictOf(this.view, this.view.service("web")!, this.now, expected);
     return `${state} ${cause?.code ?? ""}`.trim();
+  }
+
+  judgedTasks(tasks = this.view.recordsOfService("web")) {
+    return verdictOfTasks(this.view, this.view.service("web")!, this.now, {
+      tasks,
+      since: this.since,
+      steadyMs: 1_000,
+      maxFailures: 3,
+    });
   }
 
   /** What a client that waits gets. */
@@ -166,7 +176,7 @@ describe("the verdict on a service", () => {
     broken.run(30_000);
     assert.match(broken.judged(), /^converging/);
     assert.match(broken.judged({ timeoutMs: 25_000 }), /^timed-out/);
-    assert.equal(broken.judged({ maxFailures: 3 }), "stuck exited");
+    assert.equal(broken.judgedTasks().stuck?.code, "exited");
     broken.run(90_000);
     assert.equal(broken.judged(), "stuck exited");
   });
@@ -197,6 +207,6 @@ describe("the verdict on a service", () => {
     web.fail(second.id);
     web.settle();
     assert.equal(web.judged(), "converging preparing");
-    assert.equal(web.judged({ only: [first] }), "converged");
+    assert.equal(web.judgedTasks([first]).isReady, true);
   });
 });

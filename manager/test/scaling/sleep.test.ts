@@ -445,7 +445,7 @@ describe("a change of a sleeping service", () => {
       seen.add(`${tasks.map(({ spec }) => spec.container?.image).sort()}`);
     };
     assert.equal(await deploy(sim, ...stack("web:2")), "completed");
-    assert.deepEqual([...seen], ["", "web:1", "web:1,web:2", "web:2"]);
+    assert.deepEqual([...seen], ["", "web:1", "web:2"]);
     const { startedAt = 0, endedAt = 0 } = sim.history.at(-1) ?? {};
     assert.ok(endedAt - startedAt >= 20_000);
     assert.ok(!sim.log.includes("other starts"));

@@ -10,7 +10,7 @@ import type {
   DemandRequest,
 } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
-import { PROBATIONS } from "@creel/shared/kinds/probation";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { NodeConnector } from "@creel/shared/tls";
 import { FEATURES } from "../../src/all-features.ts";
@@ -126,10 +126,10 @@ export class SleepingCluster extends Cluster {
 
   /** Does the part of the probations' controller: finds nothing wrong with the tasks that run. */
   admitAll(): void {
-    for (const probation of this.view.of(PROBATIONS).list()) {
+    for (const probation of this.view.of(ROLLOUTS).list()) {
       const admitted = this.live(probation.id).map(({ id }) => id);
       const baseline = Baseline.fromPartial({});
-      this.apply(write([PROBATIONS.put({ ...probation, admitted, baseline, lookedAt: this.now })]));
+      this.apply(write([ROLLOUTS.put({ ...probation, admitted, baseline, lookedAt: this.now })]));
     }
   }
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { type Answer, Check, Outcome, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { type Ask, compare, SERIES, type Trial } from "../../src/stacks/probation/comparison.ts";
-import { NO_VISITS, sum, VisitCounts } from "../../src/stacks/probation/judgement.ts";
+import { type Ask, compare, SERIES, type Trial } from "../../src/stacks/probes/comparison.ts";
+import { compareVisits } from "../../src/stacks/probes/visits.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
 const status = (code: number): Answer => ({ outcome: Outcome.OUTCOME_ANSWERED, status: code });
@@ -87,37 +87,49 @@ describe("the comparison of a new task with an old one", () => {
   }
 });
 
-describe("the visits of both versions", () => {
-  /** Whether any of a probation's looks blames the new task. `visitsAt` gives what each task gets between two looks. */
-  function isBlamed(visitsAt: (look: number) => [mine: Visits, old: Visits]): boolean {
-    const counts = new VisitCounts();
-    let [mine, old] = [NO_VISITS, NO_VISITS];
-    for (let look = 0; look < 80; look++) {
-      const added = visitsAt(look);
-      [mine, old] = [sum(mine, added[0]), sum(old, added[1])];
-      counts.add(new Map(Object.entries({ mine, old })), (id) => id === "mine");
-      if (counts.isWorseThanOld(look === 79 ? "last" : "early")) return true;
-    }
-    return false;
-  }
+describe("the visits of a new version, with the old one on standby,", () => {
+  const visits = (requests: number, errors: number, more: Partial<Visits> = {}): Visits => ({
+    requests,
+    errors,
+    ...more,
+  });
+  const before = visits(1000, 0, { writes: 100 });
+  const rows: [string, mine: Visits, old: Visits, isCertain: boolean | undefined][] = [
+    ["blame it for a page that only it fails", visits(100, 6), visits(6, 0, { before }), true],
+    ["only suspect it if the old one has had no visitors", visits(100, 6), visits(6, 0), false],
+    ["do not blame it for an outage of both", visits(500, 300), visits(280, 270, { before }), undefined],
+    ["do not blame it before the old one was tried", visits(10, 10), visits(0, 0, { before }), undefined],
+    [
+      "blame it for rare writes that all fail",
+      visits(9000, 5, { writes: 5, writeErrors: 5 }),
+      visits(6, 0, { writes: 6, before }),
+      true,
+    ],
+  ];
+  for (const [title, mine, old, isCertain] of rows)
+    it(title, () => assert.equal(compareVisits([mine], [old], "early")?.isCertain, isCertain));
 
-  it(`hardly ever blame a version for errors that both have, and always one that fails a third (seed ${SEED})`, () => {
+  it(`hardly ever blame it for errors that both have, and always if it fails a third (seed ${SEED})`, () => {
     const random = seededRandom(SEED);
-    const visits = (requests: number, share: number): Visits => ({
-      requests,
-      errors: Array.from({ length: requests }).filter(() => random.next() < share).length,
-    });
+    const fails = (counts: Visits, share: number): boolean => {
+      const isError = random.next() < share;
+      counts.requests++;
+      counts.errors += Number(isError);
+      return isError;
+    };
+    const isBlamed = (myShare: number, oldShare: number): boolean => {
+      const [mine, old, before] = [visits(0, 0), visits(0, 0), visits(0, 0)];
+      for (let i = 0; i < 200; i++) fails(before, oldShare);
+      for (let look = 0; look < 80; look++) {
+        for (let i = 0; i < 10; i++) if (fails(mine, myShare)) fails(old, oldShare);
+        if (compareVisits([mine], [{ ...old, before }], look === 79 ? "last" : "early")?.isCertain)
+          return true;
+      }
+      return false;
+    };
     const blamed = (mine: number, old: number) =>
-      Array.from({ length: 200 }).filter(() => isBlamed(() => [visits(5, mine), visits(5, old)])).length;
+      Array.from({ length: 200 }).filter(() => isBlamed(mine, old)).length;
     for (const share of [0.01, 0.05, 0.3]) assert.ok(blamed(share, share) <= 12, `${share}`);
     assert.equal(blamed(1 / 3, 0.02), 200);
-  });
-
-  it("do not blame a task that has rested since an outage of both", () => {
-    const [failed, served] = [
-      { requests: 6, errors: 6 },
-      { requests: 50, errors: 0 },
-    ];
-    assert.ok(!isBlamed((look) => (look === 0 ? [failed, failed] : [NO_VISITS, served])));
   });
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Availability, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import { PROBATIONS } from "@creel/shared/kinds/probation";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { DryRun } from "../../src/plan/dry-run.ts";
 import { servingTasks } from "../../src/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
@@ -37,7 +37,7 @@ class Site extends Cluster {
   finish(): void {
     this.runUntil(() => hasEnded(this.last));
     this.run(20_000);
-    assert.equal(this.view.of(PROBATIONS).size, 0);
+    assert.equal(this.view.of(ROLLOUTS).size, 0);
   }
   /** Lets the next task of the site stay at its start, with this error. */
   stallNext(errCode: TaskError): void {
@@ -138,7 +138,7 @@ describe("a probation", () => {
     assert.equal(sim.last.state, "failed");
   });
 
-  it("lasts 20 s once for a whole deployment, beside the old tasks, and dependents do not wait for it", () => {
+  it("lasts 20 s once for a whole deployment, with the old tasks on standby, and dependents do not wait for it", () => {
     const sim = new Site();
     const stack = (version: number) => [
       web(version),
@@ -149,9 +149,9 @@ describe("a probation", () => {
     sim.run(19_000);
     assert.deepEqual(
       [sim.serving(), sim.serving("worker"), sim.last.state],
-      ["web:1 web:1 web:2 web:2", "worker:2", "running"],
+      ["web:2 web:2", "worker:2", "running"],
     );
-    assert.match(sim.last.steps[0]!.note, /serves beside the old one, on probation for 20 s/);
+    assert.match(sim.last.steps[0]!.note, /serves with the old one on standby, on probation for 20 s/);
     sim.finish();
     assert.deepEqual([sim.serving(), sim.last.state], ["web:2 web:2", "completed"]);
     assert.ok(sim.last.endedAt - sim.last.startedAt < 35_000);
@@ -339,7 +339,7 @@ describe("a probation", () => {
     assert.ok(sim.last.endedAt - sim.now < 20_000);
   });
 
-  it("does not keep the version that a rollback replaces", () => {
+  it("sends no traffic to the version that a rollback replaces", () => {
     const sim = new Site();
     sim.up([web(1)]);
     sim.up([web(2)]);

@@ -1,4 +1,5 @@
 import { seededRandom } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { type Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   type Availability,
@@ -116,7 +117,7 @@ export class Sim {
   /** Lets the leader ask every node about its tasks. */
   giveProxies(): void {
     for (const { id, status, description } of this.view.nodes())
-      this.setNode(id, status, { ...description!, featureLevel: 3, port: 2377, proxyKey: id });
+      this.setNode(id, status, { ...description!, featureLevel: FEATURE_LEVEL, port: 2377, proxyKey: id });
   }
 
   kill(id: string): void {

@@ -1,5 +1,6 @@
 //! Chooses the task for a request, and holds the request while there is none.
 
+use crate::fallback::Missing;
 use crate::lock;
 use crate::proxy::Proxy;
 use crate::sleep::Unwoken;
@@ -41,25 +42,28 @@ impl Balancer {
 }
 
 /// What a request asks of the choice.
-pub struct Wish {
+pub struct PickOptions {
     /// The task of a sticky session, or the one that the previous proxy has chosen.
     pub task: Option<HeaderValue>,
     /// A task that has not answered it, and is asked again only if there is no other.
     pub failed: Option<HeaderValue>,
     /// A task on probation has failed at it.
     pub needs_proven_task: bool,
+    /// It is for another version, and does not wait for one.
+    pub missing: Option<Missing>,
     /// The number of proxies that the request has passed.
     pub hops: u32,
     /// Or when the service has woken for it.
     pub arrived: Instant,
 }
 
-impl Wish {
+impl PickOptions {
     pub fn new(task: Option<HeaderValue>, hops: u32, arrived: Instant) -> Self {
         Self {
             task,
             failed: None,
             needs_proven_task: false,
+            missing: None,
             hops,
             arrived,
         }
@@ -70,6 +74,8 @@ pub struct Choice {
     pub task: HeaderValue,
     pub lease: Lease,
     pub on_probation: bool,
+    pub version: u64,
+    pub standby: bool,
 }
 
 /// Why a request gets no task.
@@ -79,9 +85,12 @@ pub enum Shortage {
     Asleep(Unwoken),
 }
 
-pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &mut Wish) -> Result<Choice, Shortage> {
+pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &mut PickOptions) -> Result<Choice, Shortage> {
     if let Some(choice) = pick(route, wish, wish.hops == 0) {
         return Ok(choice);
+    }
+    if wish.missing.is_some() {
+        return Err(Shortage::NoTask);
     }
     let pass_on_at = wish.arrived + PAUSE_OF_HOP * wish.hops.pow(2);
     loop {
@@ -145,7 +154,7 @@ async fn await_wake(proxy: &Proxy, route: Arc<Route>, end: Instant) -> Result<()
 }
 
 /// The wished task, or else the next in turn. For another proxy's request, this node's tasks come first.
-fn pick(route: &Route, wish: &Wish, may_leave_node: bool) -> Option<Choice> {
+fn pick(route: &Route, wish: &PickOptions, may_leave_node: bool) -> Option<Choice> {
     let take = |target: &Target| {
         let lease = target.upstream.lease()?;
         let task = target.task.clone();
@@ -153,21 +162,25 @@ fn pick(route: &Route, wish: &Wish, may_leave_node: bool) -> Option<Choice> {
             task,
             lease,
             on_probation: target.on_probation,
+            version: target.version,
+            standby: target.standby,
         })
     };
-    let may_spare = route.is_watched && route.has_proven_task();
-    let is_spared = |target: &Target| {
-        let upstream = &target.upstream;
-        // A request that is passed on may have been turned away by a resting task already.
-        may_spare
-            && target.on_probation
-            && (wish.needs_proven_task
-                || (wish.hops > 0 && !upstream.is_local())
-                || upstream.tally.rests(upstream.open_requests() > 0, Instant::now()))
+    let needs_proven = wish.needs_proven_task && route.has_proven_task();
+    let is_active = |target: &Target| !target.standby && target.upstream.is_usable();
+    let has_active = route.targets.iter().any(is_active);
+    let is_allowed = |target: &Target| match wish.missing {
+        Some(Missing { version, is_asset }) => target.version != version && (is_asset || !target.assets_only),
+        None if needs_proven => !target.on_probation,
+        None if !target.standby => true,
+        // Another proxy may choose a task on standby, but a sticky session may not.
+        None => {
+            (wish.hops > 0 && wish.task.as_ref() == Some(&target.task)) || !(has_active || target.assets_only)
+        }
     };
     let among = |local_only: bool| {
         let fits = |target: &&Target| {
-            target.upstream.is_usable() && (!local_only || target.upstream.is_local()) && !is_spared(target)
+            target.upstream.is_usable() && (!local_only || target.upstream.is_local()) && is_allowed(target)
         };
         let candidates = || route.targets.iter().filter(fits);
         let wished = wish

@@ -2,7 +2,7 @@
 //! route that no host has. So they reach tasks of the service that the managers have named, and nothing else.
 
 use crate::answers::{self, Answer, Cause};
-use crate::balancer::Wish;
+use crate::balancer::PickOptions;
 use crate::body::{Download, Upload};
 use crate::config;
 use crate::forward::{Forwarding, forward};
@@ -85,7 +85,7 @@ impl Call {
         fields.insert(HOST, self.host.0.clone());
         let mut request = Request::get(path).body(Upload::default()).ok()?;
         *request.headers_mut() = fields;
-        let wish = Wish::new(None, 0, Instant::now());
+        let wish = PickOptions::new(None, 0, Instant::now());
         let forwarding = Forwarding {
             request,
             wish,

@@ -119,6 +119,12 @@ pub struct Backend {
     #[serde(default)]
     pub on_probation: bool,
     #[serde(default)]
+    pub version: u64,
+    #[serde(default)]
+    pub standby: bool,
+    #[serde(default)]
+    pub assets_only: bool,
+    #[serde(default)]
     pub ports: HashMap<String, u16>,
 }
 

@@ -2,9 +2,10 @@
 
 use crate::activity::OpenRequest;
 use crate::answers::{self, Answer, Cause};
-use crate::balancer::{self, Choice, Shortage, Wish};
+use crate::balancer::{self, Choice, PickOptions, Shortage};
 use crate::body::{Download, Progress, Upload};
 use crate::connections::Connection;
+use crate::fallback::{self, ServedBy};
 use crate::headers;
 use crate::hints::Hints;
 use crate::proxy::Proxy;
@@ -30,7 +31,7 @@ const MAX_ATTEMPTS: u32 = 100;
 /// A request that has passed the route's checks. Its URI is a path and a query, and its header is complete.
 pub struct Forwarding {
     pub request: Request<Upload>,
-    pub wish: Wish,
+    pub wish: PickOptions,
     pub http2: bool,
     /// If the client asks for another protocol.
     pub upgrade: Option<(OnUpgrade, Arc<Connection>)>,
@@ -68,6 +69,9 @@ pub async fn forward(
         .then(|| headers::Session::of(route, request.headers()));
     wish.task = wish.task.or_else(|| session.as_ref()?.task.clone());
     let open = route.service.activity.begin(wish.hops > 0);
+    let is_fallback =
+        wish.missing.is_some() || (wish.hops > 0 && request.headers().contains_key(headers::FALLBACK));
+    let missing_uri = is_fallback.then(|| Box::new(request.uri().clone()));
     let mut sends = 0;
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
@@ -77,12 +81,25 @@ pub async fn forward(
             task,
             lease,
             on_probation,
+            version,
+            standby,
         } = match balancer::choose(proxy, route, &mut wish).await {
             Ok(choice) => choice,
             Err(Shortage::NoTask) => break,
             Err(Shortage::Asleep(why)) => return why.answer(),
         };
         let upstream = &lease.0;
+        if on_probation
+            && !is_repeatable
+            && upstream.is_local()
+            && route.has_proven_task()
+            && upstream
+                .tally
+                .diverts_write(upstream.open_requests() == 1, Instant::now())
+        {
+            (wish.task, wish.needs_proven_task) = (None, true);
+            continue;
+        }
         // After a failure, the other unused connections may be as dead.
         let reused = (sends == 0)
             .then(|| upstream.reuse(http2, is_repeatable))
@@ -99,20 +116,22 @@ pub async fn forward(
         } else if attempt > 0 {
             headers::take_peer_fields(request.headers_mut());
         }
+        if is_fallback {
+            match upstream.is_local() {
+                true => request.headers_mut().remove(headers::FALLBACK),
+                false => request
+                    .headers_mut()
+                    .insert(headers::FALLBACK, HeaderValue::from_static("true")),
+            };
+        }
         // Only the first proxy repeats it, so that attempts do not multiply.
         let spare = (is_repeatable && wish.hops == 0 && sends + 1 < MAX_SENDS).then(|| copy(&request));
         if let Some(hints) = hints.filter(|_| !http2) {
             hints.collect(&mut request);
         }
-        let is_counted = route.is_watched && upstream.is_local();
-        if is_counted {
-            upstream
-                .tally
-                .note_request(upstream.open_requests() == 1, Instant::now());
-        }
         // What a task on probation fails at, the old version answers.
-        let has_fallback = on_probation && spare.is_some();
-        let is_given_up = || has_fallback && is_withdrawn(proxy, route, &task);
+        let may_retry_old = on_probation && !is_fallback && spare.is_some();
+        let is_given_up = || may_retry_old && is_withdrawn(proxy, route, &task);
         let sent = tokio::select! {
             biased;
             sent = send(&mut sender, request) => sent,
@@ -126,26 +145,34 @@ pub async fn forward(
                 .as_ref()
                 .is_some_and(|upload| upload.failure.get().is_some())
         };
-        if is_counted && !matches!(sent, Err(Failure::Unsent(_))) && !is_clients_fault() {
-            upstream.tally.note_answer(is_error, Instant::now());
+        match (&missing_uri, &sent) {
+            _ if !upstream.is_local() || is_clients_fault() => {}
+            (Some(uri), Ok(response)) if fallback::is_page(uri.path(), response) => {
+                upstream.tally.note_removed_page(uri.path())
+            }
+            (Some(_), _) | (None, Err(Failure::Unsent(_))) => {}
+            (None, _) => upstream.tally.note_answer(!is_repeatable, is_error),
         }
         let sent = sent.and_then(|response| match upstream.is_local() {
             true => Ok(response),
             false => from_peer(response, upstream),
         });
         request = match (sent, spare) {
-            (_, Some(spare)) if is_error && has_fallback && route.has_proven_task() => {
+            (_, Some(spare)) if is_error && may_retry_old && route.has_proven_task() => {
                 sends += 1;
                 (wish.task, wish.needs_proven_task) = (None, true);
                 spare
             }
             (Ok(response), _) => {
                 let cookie = session
-                    .filter(|_| upstream.is_local())
+                    .filter(|_| upstream.is_local() && !standby && !is_fallback)
                     .and_then(|it| it.cookie_for(&task));
                 let mut answer = pass_on(response, progress.is_some(), &task, lease, open, sender, upgrade);
                 if let Some(cookie) = cookie {
                     answer.headers_mut().append(SET_COOKIE, cookie);
+                }
+                if route.has_two_versions {
+                    answer.extensions_mut().insert(ServedBy(version));
                 }
                 return answer;
             }
@@ -228,7 +255,7 @@ fn set_protocol(request: &mut Request<Upload>, http2: bool, tls: bool, has_body:
 }
 
 /// A copy of a request without a body.
-fn copy(request: &Request<Upload>) -> Request<Upload> {
+pub fn copy(request: &Request<Upload>) -> Request<Upload> {
     let mut copy = Request::new(Upload::default());
     *copy.method_mut() = request.method().clone();
     *copy.uri_mut() = request.uri().clone();

@@ -24,6 +24,8 @@ const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 const ROUTE: HeaderName = HeaderName::from_static("creel-route");
 const TASK: HeaderName = HeaderName::from_static("creel-task");
 const HOPS: HeaderName = HeaderName::from_static("creel-hops");
+/// In a request to another proxy: the other version has not found this.
+pub const FALLBACK: HeaderName = HeaderName::from_static("creel-fallback");
 /// In an answer to a proxy: the connection is to get no more requests.
 pub const RETIRED: HeaderName = HeaderName::from_static("creel-retired");
 /// Likewise: the task has got the request and not answered it.

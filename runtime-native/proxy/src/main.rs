@@ -14,6 +14,7 @@ mod config;
 mod connections;
 mod control;
 mod early;
+mod fallback;
 mod forward;
 mod framing;
 mod headers;

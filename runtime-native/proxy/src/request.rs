@@ -3,10 +3,11 @@
 use crate::access_log::Line;
 use crate::answers::{self, Answer, Cause};
 use crate::auth::Verdict;
-use crate::balancer::Wish;
+use crate::balancer::PickOptions;
 use crate::body::{RequestBody, Upload};
 use crate::config::Https;
 use crate::connections::Exchange;
+use crate::fallback;
 use crate::forward::{Forwarding, forward};
 use crate::headers::{self, Origin};
 use crate::hints::Hints;
@@ -94,7 +95,13 @@ async fn from_peer(
     };
     // The first proxy leaves it only in its own requests to the authentication.
     let credentials = head.headers.remove(PROXY_AUTHORIZATION);
-    let mut forwarding = prepare(&route, exchange, head, body, Wish::new(Some(task), hops, arrived));
+    let mut forwarding = prepare(
+        &route,
+        exchange,
+        head,
+        body,
+        PickOptions::new(Some(task), hops, arrived),
+    );
     let fields = forwarding.request.headers_mut();
     fields.insert(HOST, authority);
     fields.extend(credentials.map(|it| (PROXY_AUTHORIZATION, it)));
@@ -147,7 +154,8 @@ async fn from_client(
                 {
                     break 'answer refusal;
                 }
-                let mut forwarding = prepare(&route, exchange, head, body, Wish::new(None, 0, arrived));
+                let mut forwarding =
+                    prepare(&route, exchange, head, body, PickOptions::new(None, 0, arrived));
                 origin.write(forwarding.request.headers_mut(), &exchange.connection, authority);
                 strip_path(&route, &mut forwarding.request);
                 if let Some((rules, visit)) = &mut ruled
@@ -158,6 +166,9 @@ async fn from_client(
                 }
                 if let Some(answer) = redirect(&route, &uri) {
                     break 'answer answer;
+                }
+                if fallback::applies(&route, &forwarding) {
+                    break 'answer Box::pin(fallback::forward(proxy, &route, forwarding, hints)).await;
                 }
                 forward(proxy, &route, forwarding, hints).await
             };
@@ -353,7 +364,13 @@ fn strip_path(route: &Route, request: &mut Request<Upload>) {
     }
 }
 
-fn prepare(route: &Route, exchange: &Exchange, mut head: Parts, body: RequestBody, wish: Wish) -> Forwarding {
+fn prepare(
+    route: &Route,
+    exchange: &Exchange,
+    mut head: Parts,
+    body: RequestBody,
+    wish: PickOptions,
+) -> Forwarding {
     let is_grpc = headers::is_grpc(&head);
     let upgrade = head.extensions.remove::<OnUpgrade>();
     let asks_upgrade = headers::prepare_request(&mut head.headers, head.version == Version::HTTP_11);

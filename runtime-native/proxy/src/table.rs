@@ -44,8 +44,7 @@ pub struct Route {
     pub targets: Vec<Target>,
     /// How long requests wait while there is no task; zero if the service is to have none.
     pub hold: Duration,
-    /// Whether its service is on probation, so that the answers of tasks are counted.
-    pub is_watched: bool,
+    pub has_two_versions: bool,
     pub service: Service,
     pub state: Arc<RouteState>,
 }
@@ -69,11 +68,14 @@ pub struct RouteState {
     pub requests: AtomicUsize,
 }
 
-/// A task, and the way to it.
+/// A task, and the way to it. See `ProxyBackend` in routes.proto.
 pub struct Target {
     pub task: HeaderValue,
     pub upstream: Arc<Upstream>,
     pub on_probation: bool,
+    pub version: u64,
+    pub standby: bool,
+    pub assets_only: bool,
 }
 
 /// The entries that routes refer to, by their ids.
@@ -167,6 +169,9 @@ impl Table {
                 task,
                 upstream,
                 on_probation: backend.on_probation,
+                version: backend.version,
+                standby: backend.standby,
+                assets_only: backend.assets_only,
             });
         }
         let old = before.routes.get(&name);
@@ -190,9 +195,9 @@ impl Table {
         let route = Arc::new(Route {
             id,
             config: config.clone(),
+            has_two_versions: targets.iter().any(|each| each.version != targets[0].version),
             targets,
             hold: Duration::from_secs(backends.map_or(0, |backends| backends.hold_seconds.into())),
-            is_watched: probation != 0,
             service,
             state,
         });

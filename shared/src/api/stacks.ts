@@ -180,6 +180,8 @@ export interface Deployment {
   EndedAt?: string;
   /** When the probation ends; absent until all services are ready, and after the deployment. */
   ProbationUntil?: string;
+  /** After a rollback: whether the stack's sites respond as they did before the deployment. Absent if they were not watched. */
+  SitesAfterRollback?: "checking" | "restored" | "failing";
   Changes: StackChange[];
   Steps: DeploymentStep[];
   /** Why it has failed, with file and line. */

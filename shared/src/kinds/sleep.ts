@@ -1,7 +1,7 @@
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
 import { Sleep } from "../gen/creel/cluster/v1/sleep.ts";
 import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
-import { PROBATIONS } from "./probation.ts";
+import { isRollingOut } from "./rollout.ts";
 
 /** The services that are not awake, by their ids. */
 export const SLEEPS: Kind<Sleep> = defineKind("sleep", Sleep);
@@ -13,7 +13,7 @@ export function sleepsSoundly(
 ): boolean {
   const sleep = view.of(SLEEPS).get(service.id);
   if (sleep?.phase !== "asleep" || sleep.failure) return false;
-  return !hasChangedIn(sleep, service) && !view.of(PROBATIONS).get(service.id);
+  return !hasChangedIn(sleep, service) && !isRollingOut(view, service.id);
 }
 
 /** Whether the service has changed during this phase of its sleep. Any change wakes it: Docker's client waits for its tasks after each. */

@@ -31,18 +31,20 @@ export class Visitors {
     const { proxy } = world.pick(world.machines);
     const backends = proxy?.backendsOf(this.#serviceId);
     if (!backends) return false;
+    let needsProven = false;
     const first = world.randomInt(0, backends.tasks.length - 1);
     for (const { id, nodeId, onProbation } of [
       ...backends.tasks.slice(first),
       ...backends.tasks.slice(0, first),
-    ]) {
+    ].sort((a, b) => Number(a.standby ?? false) - Number(b.standby ?? false))) {
       const machine = world.machines.find((each) => each.id === nodeId);
-      if (!machine || machine.proxy?.isDraining(id)) continue;
+      if (!machine || machine.proxy?.isDraining(id) || (needsProven && onProbation)) continue;
       const answer = answerOf(machine.engine, id, world.random);
       const isAnswered = answer?.outcome === Outcome.OUTCOME_ANSWERED;
       const isGood = isAnswered && answer.status < 500;
       machine.proxy?.count(this.#serviceId, id, !isGood);
       if (isGood || (isAnswered && !onProbation)) return isGood;
+      needsProven ||= isAnswered;
     }
     return false;
   }

@@ -1,3 +1,4 @@
+import { sleep } from "@creel/shared";
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Context } from "../../context.ts";
@@ -9,6 +10,8 @@ import { lastLogLines } from "../../rest/task-logs.ts";
 import { convergedText, progressRow } from "../service/progress.ts";
 import { type WaitOptions, waitFor } from "../service/wait.ts";
 import { stackFilter } from "./objects.ts";
+
+const SITE_CHECK = { pauseMs: 200, timeoutMs: 60_000 };
 
 const hasEnded = ({ State }: Deployment) => State === "completed" || State === "failed";
 
@@ -35,7 +38,7 @@ export async function followDeployment(context: Context, first: Deployment, o: W
   }
   // who does not wait is told only if nothing could be done
   if (isDetached && deployment.Steps.some((step) => step.Error)) return;
-  for (const line of await failureLines(context, deployment)) context.warn(line);
+  for (const line of await failureLines(context, deployment, "Rolling back")) context.warn(line);
   if (!isDetached) await waitForUndone(context, deployment, o);
   throw new Exit(1);
 }
@@ -81,7 +84,11 @@ const notesOf = ({ Steps }: Deployment) =>
   Steps.flatMap(({ Service, Note }) => (Note ? `service ${Service}: ${Note}` : []));
 
 /** Why a deployment has failed, the last lines of the tasks that have, and what became of the other services. */
-export async function failureLines(context: Context, deployment: Deployment): Promise<string[]> {
+export async function failureLines(
+  context: Context,
+  deployment: Deployment,
+  undoneText = "Reverted to the previous spec",
+): Promise<string[]> {
   const { Stack, Number: number, Steps } = deployment;
   const logs = await Promise.all(
     Steps.map(({ TaskID, Service }) => (TaskID ? lastLogLines(context, TaskID, Service) : [])),
@@ -97,7 +104,7 @@ export async function failureLines(context: Context, deployment: Deployment): Pr
     deployment.Error ?? "",
     ...logs.flat(),
     ...list("Left as they were", "skipped"),
-    ...list("Rolled back", "undone"),
+    ...list(undoneText, "undone"),
     ...notesOf(deployment),
     ...(deployment.RollbackTo && (await hasFailedJob(context, deployment))
       ? ["To go back without running jobs, add --skip-jobs"]
@@ -110,12 +117,35 @@ async function hasFailedJob({ client }: Context, { Stack, Steps }: Deployment): 
   return Steps.some(({ State, Service }) => State === "failed" && jobs.some(({ Name }) => Name === Service));
 }
 
-async function waitForUndone(context: Context, { Stack, Steps }: Deployment, o: WaitOptions): Promise<void> {
+/** Says "Rolled back" only once the old version serves. */
+async function waitForUndone(context: Context, deployment: Deployment, o: WaitOptions): Promise<void> {
+  const { Stack, Steps } = deployment;
   const names = Steps.filter(({ State }) => State === "undone").map(({ Service }) => Service);
-  if (names.length === 0) return;
+  if (names.length === 0 || (o.detach && !o.wait)) return;
   const services = await context.client.call("GET /services", { query: stackFilter(Stack) });
   const ids = services.filter(({ Spec }) => names.includes(Spec.Name)).map(({ ID }) => ID);
   await waitFor(context, ids, { ...o, rollback: true, isUndo: true });
+  const sites = await sitesAfterRollback(context, deployment);
+  if (sites === undefined || sites === "restored") return context.warn(`Rolled back: ${names.join(", ")}`);
+  const outcome = sites === "failing" ? "still fails" : "could not be checked";
+  context.warn(
+    `The old version of ${names.join(", ")} runs again, but the site ${outcome}. A rollback does not undo migrations or other changes to data. See creel logs.`,
+  );
+  throw new Exit(1);
+}
+
+async function sitesAfterRollback(
+  { client }: Context,
+  deployment: Deployment,
+): Promise<Deployment["SitesAfterRollback"]> {
+  const params = { name: deployment.Stack, number: String(deployment.Number) };
+  const end = client.clock.now() + SITE_CHECK.timeoutMs;
+  let state = deployment.SitesAfterRollback;
+  while (state === "checking" && client.clock.now() < end) {
+    await sleep(client.clock, SITE_CHECK.pauseMs);
+    state = (await client.call("GET /creel/stacks/:name/deployments/:number", { params })).SitesAfterRollback;
+  }
+  return state;
 }
 
 /** A line for each service that has been deployed, and below them a live line for each of the others. */

@@ -12,9 +12,9 @@ import {
   isPerNode,
   isUnavailable,
   isWanted,
-  probationOf,
   type StoreView,
   type TaskRecord,
+  updatePlanOf,
 } from "../../store/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import type { Loop, LoopContext } from "../loop.ts";
@@ -113,7 +113,7 @@ function waitingTasks(view: StoreView, finder: SlotFinder, now: Millis) {
  */
 function overtakenBy(view: StoreView, finder: SlotFinder, task: TaskRecord): string[] {
   const service = view.service(task.serviceId)!;
-  if (isFinished(task) || updateSettings(service, probationOf(view, service)).startFirst) return [];
+  if (isFinished(task) || updateSettings(service, updatePlanOf(view, service)).startFirst) return [];
   return aheadOf(finder, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
 }
 
@@ -145,7 +145,7 @@ export function startTimeOf(view: StoreView, finder: SlotFinder, task: TaskRecor
   if (!service) return Number.POSITIVE_INFINITY;
   let at = task.createdAt + restartDelay(service, task);
   if (isFinished(task)) return at;
-  const { startFirst } = updateSettings(service, probationOf(view, service));
+  const { startFirst } = updateSettings(service, updatePlanOf(view, service));
   for (const other of aheadOf(finder, service, task)) {
     if (isLive(other) && [task.specVersion, service.specVersion].includes(other.specVersion))
       return Number.POSITIVE_INFINITY;

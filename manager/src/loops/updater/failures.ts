@@ -2,30 +2,26 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { validRoutesOf } from "@creel/shared/route-labels";
-import { restartConditionOf } from "@creel/shared/stack";
 import {
   errorCodeOf,
-  hasFailed,
   hasMembers,
   isLive,
   isMisdirected,
+  readyTasks,
   type StoreView,
-  servingTasks,
   type TaskRecord,
 } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
-import { endedByItself, isRecycled } from "../restart-policy.ts";
+import { updateSettings } from "./settings.ts";
 
 /** How long a task may be out of the proxy's reach: if it listens on something else, and if it may only be slow. */
 const UNREACHABLE_MS = { elsewhere: 45_000, slow: 5 * 60_000 };
 
 /** The task for which an update fails. */
 export interface Failure {
-  task: TaskRecord;
+  task: Pick<TaskRecord, "id" | "err">;
   /** What is wrong, to follow the task's name; absent if it has ended. */
-  text?: string;
+  text?: string | undefined;
 }
 
 /** When an update gives up on a new task that the proxy cannot reach; infinite for any other. */
@@ -36,36 +32,19 @@ export function unreachableAt({ spec }: Service, task: TaskRecord | undefined, m
   return task.updatedAt + Math.max(limit + startPeriod, monitor);
 }
 
-/** Whether the end of a task speaks against its version, however long it has run: it has failed, or was meant to go on. */
-export function isBadEnd(service: Service, task: TaskRecord, { earlier, hasChecks }: Probation): boolean {
-  const { spec } = service;
-  if (isRecycled(service, task)) return false;
-  if (hasFailed(task) || !endedByItself(task)) return hasFailed(task);
-  const replacesServer = earlier.length > 0 && (hasChecks || spec?.mayEnd === true);
-  return (
-    restartConditionOf(spec) === "any" ||
-    replacesServer ||
-    validRoutesOf(spec).some(({ redirect }) => !redirect)
-  );
+/** Whether new tasks have failed in more slots than the service's settings allow. */
+export function exceedsFailureRatio(service: Service, failedSlots: number, slots: number): boolean {
+  return failedSlots / slots > updateSettings(service).maxFailureRatio;
 }
 
-/** What the comparison with the earlier version has found. */
-export function faultOf(view: StoreView, probation: Probation | undefined): Required<Failure> | undefined {
-  const task = probation?.fault && view.record(probation.fault.taskId);
-  return task && { task, text: probation.fault?.text ?? "" };
-}
-
-/** Stops new tasks, provided that old ones serve: all, or only those that have not passed the comparison. */
+/** Stops new tasks, provided that old ones are ready: all, or only those that are not cleared. */
 export function withdraw(view: StoreView, service: Service, which: "all" | "withheld"): Action[] {
   // they would be missing together; the rollback takes them in turns
   if (hasMembers(service)) return [];
-  const serving = new Set(servingTasks(view, service));
-  const isNew = (task: TaskRecord) => task.specVersion === service.specVersion;
-  if ([...serving].every(isNew)) return [];
-  const tasks = view
-    .recordsOfService(service.id)
-    .filter((task) => isNew(task) && isLive(task))
-    .filter((task) => which === "all" || (task.state === TaskState.TASK_STATE_RUNNING && !serving.has(task)));
+  const { old, withheld } = readyTasks(view, service);
+  if (old.length === 0) return [];
+  const isNew = (task: TaskRecord): boolean => task.specVersion === service.specVersion && isLive(task);
+  const tasks = which === "all" ? view.recordsOfService(service.id).filter(isNew) : withheld;
   return setDesiredState(
     tasks.map(({ id }) => id),
     TaskState.TASK_STATE_SHUTDOWN,

@@ -1,6 +1,6 @@
 import type { Service, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { hasMembers, keepsOld, startsBeside } from "../../store/mod.ts";
+import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { hasMembers } from "../../store/mod.ts";
 
 /** Update settings with defaults applied. */
 export interface UpdateSettings {
@@ -25,7 +25,7 @@ const DEFAULTS: UpdateConfig = {
 };
 
 /** The service's settings for updates, or for rollbacks while one is in progress. */
-export function updateSettings(service: Service, probation?: Probation): UpdateSettings {
+export function updateSettings(service: Service, plan?: UpdatePlan): UpdateSettings {
   const config = (isRollback(service) ? service.spec?.rollback : service.spec?.update) ?? DEFAULTS;
   const action = config.failureAction;
   return {
@@ -37,10 +37,8 @@ export function updateSettings(service: Service, probation?: Probation): UpdateS
     failureAction:
       action === "continue" || (action === "rollback" && !isRollback(service)) ? action : "pause",
     maxFailureRatio: config.maxFailureRatio,
-    startFirst:
-      (config.order === "start-first" && !hasMembers(service)) ||
-      (probation !== undefined && startsBeside(probation)),
-    keepsOld: keepsOld(probation),
+    startFirst: (config.order === "start-first" && !hasMembers(service)) || plan?.startFirst === true,
+    keepsOld: plan?.keepsOld === true,
   };
 }
 

@@ -30,7 +30,7 @@ export interface SlotState {
   ended: TaskRecord | undefined;
   /** Until when the update waits for a new task that no node can run; infinite unless that is the case. */
   unplacedUntil: Millis;
-  /** The same for one that the proxy cannot reach. On probation, the deployment has the timeout. */
+  /** The same for one that the proxy cannot reach. A supervisor has its own timeout. */
   unreachableUntil: Millis;
 }
 
@@ -39,14 +39,14 @@ export interface Update {
   service: Service;
   since: Millis;
   settings: UpdateSettings;
-  /** On probation: the tasks that get traffic. */
-  serving: ReadonlySet<TaskRecord> | undefined;
+  /** In a supervised update: the new tasks that are ready and cleared. */
+  cleared: ReadonlySet<TaskRecord> | undefined;
 }
 
 /** Evaluates a slot's tasks (oldest first); undefined if none is wanted. */
 export function readSlot(
   view: StoreView,
-  { service, since, settings, serving }: Update,
+  { service, since, settings, cleared }: Update,
   key: SlotKey,
   tasks: TaskRecord[],
 ): SlotState | undefined {
@@ -58,10 +58,10 @@ export function readSlot(
     key,
     old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
     replacement,
-    isReplaced: replacement?.state === TaskState.TASK_STATE_RUNNING && (serving?.has(replacement) ?? true),
+    isReplaced: replacement?.state === TaskState.TASK_STATE_RUNNING && (cleared?.has(replacement) ?? true),
     ended: ends.find((t) => !isRecycled(service, t)) ?? ends[0],
     unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
-    unreachableUntil: unreachableAt(service, serving ? undefined : replacement, settings.monitor),
+    unreachableUntil: unreachableAt(service, cleared ? undefined : replacement, settings.monitor),
   };
 }
 

@@ -7,30 +7,25 @@ import {
   TaskState,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import {
   acceptsTraffic,
-  baselineTasks,
   hasMembers,
+  hasUntriedVersion,
   isGlobal,
   isPaused,
   isReplicated,
   isUpdating,
-  isWanted,
-  probationOf,
+  readyTasks,
   type StoreView,
-  servingTasks,
-  startsBeside,
   type TaskRecord,
+  updatePlanOf,
 } from "../../store/mod.ts";
 import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { memberWait, rosterOf } from "../member-turns.ts";
-import { endedByItself } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
-import { type Failure, faultOf, isBadEnd, withdraw } from "./failures.ts";
+import { exceedsFailureRatio, type Failure, withdraw } from "./failures.ts";
 import { failureOfTrial, trialUntil, withoutOpenPorts } from "./port-trial.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "./settings.ts";
 import {
@@ -70,72 +65,66 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const unaffected = findUnaffectedTasks(view, service);
   if (unaffected.length > 0) return { actions: adoptTasks(service.id, unaffected) };
   const updating = isUpdating(service);
-  // The first tasks of a sleeping service's new version replace none, and are watched all the same.
-  const sleep = view.of(SLEEPS).get(service.id);
-  if (sleep && !updating && sleep.specVersion !== service.specVersion)
-    return { actions: [start(service, context.now)] };
-  if (sleep && updating && view.recordsOfService(service.id).every(isPutAway)) return { actions: [] };
+  if (!updating && hasUntriedVersion(view, service)) return { actions: [start(service, context.now)] };
   const since = updating ? status!.startedAt : context.now;
-  const probation = probationOf(view, service);
-  const settings = updateSettings(service, probation);
-  const serving = probation && new Set(servingTasks(view, service));
+  const plan = updatePlanOf(view, service);
+  const settings = updateSettings(service, plan);
+  const cleared = plan.isSupervised ? new Set(readyTasks(view, service, plan).fresh) : undefined;
+  const update = { service, since, settings, cleared };
   // A paused node keeps its task of a global service: it would get no other.
   const mustWait = (slot: SlotState) =>
     typeof slot.key === "string" && isPaused(view.node(slot.key)) && needsUpdate(slot);
   const slots = [...slotsOf(view, service)]
-    .flatMap(([key, tasks]) => readSlot(view, { service, since, settings, serving }, key, tasks) ?? [])
+    .flatMap(
+      ([key, tasks]) =>
+        readSlot(
+          view,
+          update,
+          key,
+          tasks.filter(({ id }) => id !== plan.keptTask),
+        ) ?? [],
+    )
     .filter((slot) => !mustWait(slot));
   if (!updating) {
     // The status is set first: tasks created later are recognized as part of the update by their time.
     return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start(service, context.now)] };
   }
-  // also with `continue`: no further task could do better
-  const unreachable = failureOfTrial(view, service);
-  if (unreachable) return { actions: pauseOrRollBack(view, service, settings, unreachable) };
+  if (plan.abort) {
+    const { taskId: id, text } = plan.abort;
+    const failure = { task: view.record(id) ?? { id, err: "" }, text: text || undefined };
+    return {
+      actions: [...withdraw(view, service, "all"), ...pauseOrRollBack(view, service, settings, failure)],
+    };
+  }
+  if (plan.isHeld) return { actions: [] };
+  const isMonitored = settings.failureAction !== "continue" && !plan.isSupervised;
+  // a port trial fails also with `continue`: no further task could do better
   const failure =
-    faultOf(view, probation) ?? failureOfSlots(service, settings, slots, probation, context.now);
-  if (failure && settings.failureAction !== "continue") {
-    const withdrawal = probation ? withdraw(view, service, "all") : [];
-    return { actions: [...withdrawal, ...pauseOrRollBack(view, service, settings, failure)] };
-  }
-  const outdated = slots.filter(needsUpdate);
-  if (outdated.length === 0 && slots.every((s) => s.old.length === 0)) {
-    if (probation && !probation.passed) return { actions: [] };
-    const isWatched = settings.failureAction !== "continue" && !probation;
-    return finish(view, service, isWatched ? settings.monitor : 0, slots, context.now);
-  }
-  // the earlier tasks are asked how they answer before any of them is stopped
-  if (
-    probation &&
-    !probation.passed &&
-    !startsBeside(probation) &&
-    baselineTasks(view, service, probation).length > 0
-  )
-    return { actions: [] };
-  return updateSlots(view, service, settings, slots, outdated, context);
+    failureOfTrial(view, service) ??
+    (isMonitored ? failureOfSlots(service, settings, slots, context.now) : undefined);
+  if (failure) return { actions: pauseOrRollBack(view, service, settings, failure) };
+  if (slots.some(({ old }) => old.length > 0))
+    return updateSlots(view, service, settings, slots, slots.filter(needsUpdate), context);
+  return plan.staysOpen
+    ? { actions: [] }
+    : finish(view, service, isMonitored ? settings.monitor : 0, slots, context.now);
 }
-
-/** Whether the task was stopped for a sleep, or before it. */
-const isPutAway = (task: TaskRecord): boolean =>
-  task.desiredState === TaskState.TASK_STATE_REMOVE || (!isWanted(task) && !endedByItself(task));
 
 /** The first failure of a new task, if more slots have one than the settings allow. */
 function failureOfSlots(
   service: Service,
-  { monitor, maxFailureRatio }: UpdateSettings,
+  { monitor }: UpdateSettings,
   slots: SlotState[],
-  probation: Probation | undefined,
   now: Millis,
 ): Failure | undefined {
   const failures = slots.flatMap((slot): Failure[] => {
     const { ended, replacement } = slot;
-    if (ended && (probation ? isBadEnd(service, ended, probation) : hasFailedUpdate(slot, monitor)))
-      return [{ task: ended }];
+    if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
     return replacement && now >= slot.unreachableUntil
       ? [{ task: replacement, text: `cannot be reached: ${replacement.err}` }]
       : [];
   });
-  return failures.length / slots.length > maxFailureRatio ? failures[0] : undefined;
+  return exceedsFailureRatio(service, failures.length, slots.length) ? failures[0] : undefined;
 }
 
 function start(service: Service, now: Millis): Action {

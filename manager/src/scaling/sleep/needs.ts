@@ -4,7 +4,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
-import { PROBATIONS } from "@creel/shared/kinds/probation";
+import { isRollingOut } from "@creel/shared/kinds/rollout";
 import { hasChangedIn, SLEEPS } from "@creel/shared/kinds/sleep";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { Progress } from "../../causes/progress.ts";
@@ -66,7 +66,7 @@ export class Needs {
   byChange({ service }: Sleeper): string | undefined {
     const sleep = this.#view.of(SLEEPS).get(service.id);
     if (sleep && hasChangedIn(sleep, service)) return "it was updated";
-    if (this.#view.of(PROBATIONS).get(service.id)) return "it is on probation";
+    if (isRollingOut(this.#view, service.id)) return "it is on probation";
     return this.#deployed.get(service.id) ?? (isUpdating(service) ? "it is being updated" : undefined);
   }
 

@@ -11,8 +11,8 @@ import { contentOf } from "@creel/shared/kinds/deployment";
 import { dataMounts } from "@creel/shared/volume-mounts";
 import { currentTasks } from "../../causes/progress.ts";
 import { isTemplate } from "../../locations/mod.ts";
-import { couldNotStart, isLive, type StoreView, servingTasks, type TaskRecord } from "../../store/mod.ts";
-import { checksOfService } from "../probation/judgement.ts";
+import { acceptsTraffic, couldNotStart, isLive, type StoreView, type TaskRecord } from "../../store/mod.ts";
+import { checksOfService } from "../probes/judgement.ts";
 
 /** By its digest, as each service has its own tag for an image that several build. */
 const imageOf = ({ container }: TaskSpec): string => digestOf(container.image) ?? container.image;
@@ -33,7 +33,7 @@ export function convertedData(
   const readers = deployment.steps
     .flatMap((step) => view.serviceByName(step.service) ?? [])
     .filter((each) => each.id === service.id || checksOfService(each.spec).length > 0)
-    .flatMap((each) => servingTasks(view, each))
+    .flatMap((each) => view.recordsOfService(each.id).filter(acceptsTraffic))
     .filter(({ spec }) => imageOf(spec) === imageOf(before.task));
   const isRead = (source: string, { nodeId }: TaskRecord): boolean =>
     !isTemplate(source) &&

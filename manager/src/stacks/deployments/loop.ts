@@ -6,11 +6,12 @@ import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment
 import type { LoopOptions } from "../../feature.ts";
 import type { Loop } from "../../loops/mod.ts";
 import { forgetManualChanges } from "../manual-changes.ts";
+import { removeEndedRollouts } from "../rollout/end.ts";
+import { removeEndedWatches } from "../rollout/sites.ts";
+import { type Round, requestContext } from "../round.ts";
 import { advance, noteWait } from "./phases.ts";
-import { removeEndedProbations, skipProbations } from "./probation.ts";
 import { removeKilledJobs } from "./queue.ts";
 import { restoreDisplaced } from "./removals.ts";
-import { type Round, requestContext } from "./round.ts";
 
 const MAX_WARNINGS = 100;
 
@@ -19,21 +20,21 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
   return (view, _changed, context) => {
     leadsSince ??= context.now;
-    const skipped = planning ? skipProbations(view) : [];
-    if (skipped.length > 0) return { actions: skipped };
     const open = view
       .of(DEPLOYMENTS)
       .list()
       .filter((each) => !hasEnded(each))
       .sort((a, b) => a.number - b.number);
     const requests = requestContext(view, context, checks);
+    const ended = removeEndedRollouts(view, context.now);
     const actions: Action[] = [
-      ...removeEndedProbations(view),
+      ...ended.actions,
+      ...removeEndedWatches(view),
       ...restoreDisplaced(requests),
       ...removeKilledJobs(view),
       ...forgetManualChanges(view),
     ];
-    let wakeAt = Number.POSITIVE_INFINITY;
+    let wakeAt = planning ? Number.POSITIVE_INFINITY : ended.wakeAt;
     const queues = Map.groupBy(open, ({ stack }) => stack);
     for (const stored of open) {
       const [first, ...later] = queues.get(stored.stack) ?? [];

@@ -1,7 +1,7 @@
 // Dependencies with `required: false`.
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { abortProbation } from "./probation.ts";
-import { type Round, serviceIn } from "./round.ts";
+import { abortRollout } from "../rollout/end.ts";
+import { type Round, serviceIn } from "../round.ts";
 import { undoStep } from "./undo.ts";
 
 /** Whether services of the deployment depend on this one, and all of them can do without it. */
@@ -14,7 +14,7 @@ export function isOptional(round: Round, { service }: DeploymentStep): boolean {
 
 /** Lets the deployment go on without an optional service that has failed. That alone goes back to its earlier spec. */
 export function goOnWithout(round: Round, step: DeploymentStep): void {
-  abortProbation(round, step);
+  abortRollout(round, step);
   const outcome = undoStep(round, step) ? ", and is rolled back" : "";
   round.warnings.push(
     `WARNING: optional service ${step.service} has failed${outcome}; those that depend on it go on, as they have required: false. It ${step.error}`,

@@ -8,21 +8,23 @@ import { planOf, type Step } from "@creel/shared/long-work";
 import { PROGRESS_TIMEOUT_MS } from "../../causes/deadline.ts";
 import { awaitsCopy } from "../../previews/copy.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
+import { ongoingCrash } from "../excuses.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { abortRollouts } from "../rollout/end.ts";
+import { watchSites } from "../rollout/sites.ts";
+import { type Round, serviceIn } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
 import { isOptional } from "./optional.ts";
 import { prepare, readValue, spreadValues } from "./prepare.ts";
-import { abortProbations } from "./probation.ts";
 import { goesFirst, waitOf } from "./queue.ts";
 import { keptWarnings, removeObsolete } from "./removals.ts";
-import { type Round, serviceIn } from "./round.ts";
 import { interrupt, mustStop, rollOut } from "./steps.ts";
 import { undo } from "./undo.ts";
 import { awaitWakes } from "./wakes.ts";
 
 /** Each runs in every round of the loop in which those before it are over, and returns whether it is. */
 const STEPS: Step<Comparison, [Round], boolean, StackChange>[] = [
-  { describe: objectChanges, run: (round) => prepare(round) && awaitWakes(round) },
+  { describe: objectChanges, run: (round) => prepare(round) && awaitWakes(round) && watchSites(round) },
   { describe: serviceChanges, run: rollOut },
   {
     describe: removals,
@@ -59,7 +61,7 @@ export function advance(round: Round): void {
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
     round.deployment.refused = true;
-    abortProbations(round);
+    abortRollouts(round);
     if (!immediate) undo(round);
     end(round, [messageOf(error)]);
     return;
@@ -124,6 +126,7 @@ function begin(round: Round): boolean {
     limitWait(round, deployment.wait.text);
     return false;
   }
+  for (const step of steps) step.earlierCrash = ongoingCrash(view, view.serviceByName(step.service), now);
   const updated = changes.filter(({ kind, action }) => kind === "service" && action === "update");
   const services = updated.map(({ name }) =>
     StackService.fromPartial({ spec: view.serviceByName(name)!.spec }),

@@ -12,8 +12,8 @@ import {
 } from "../../secrets-and-configs.ts";
 import { filesOf, NEW_VALUE } from "../changes.ts";
 import { updatedNetwork } from "../networks.ts";
+import { type Round, request } from "../round.ts";
 import { dataOf, outdatedValues } from "../target.ts";
-import { type Round, request } from "./round.ts";
 
 /** The content of one of the stack's files. */
 export function readValue({ view }: Round, id: string): Buffer {

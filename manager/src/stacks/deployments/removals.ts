@@ -14,9 +14,9 @@ import { createService } from "../../control/services.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
 import { isDown, isJob, occupiesNode, stackOf, withRequestedPorts } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
+import { type Round, request, serviceIn } from "../round.ts";
 import { targetOf } from "../target.ts";
 import { convertedData } from "./converted-data.ts";
-import { type Round, request, serviceIn } from "./round.ts";
 
 /** How long a removed service's task may take to end, beyond its grace period. */
 const STOPPING_MS = 30_000;

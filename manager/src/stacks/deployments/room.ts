@@ -1,4 +1,5 @@
 // Both versions need room. Where there is none, old tasks give way to new ones, but the last of a service only if it must.
+
 import { append } from "@creel/shared";
 import { ANY_GPU } from "@creel/shared/devices";
 import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -10,26 +11,17 @@ import {
   isDown,
   isLive,
   isWanted,
-  keepsOld,
   occupiesNode,
-  probationOf,
   type StoreView,
-  startsBeside,
   type TaskRecord,
+  updatePlanOf,
 } from "../../store/mod.ts";
+import type { Room } from "../rollout/subject.ts";
+import type { Round } from "../round.ts";
 import { isStillStopping, obsolete, removeFirst } from "./removals.ts";
-import type { Round } from "./round.ts";
 
 /** For the scheduler to use the room that a task has left. */
 const PLACING_MS = 2_000;
-
-/** What the lack of room means for the deployment's services. */
-export interface Room {
-  /** A task without a node may get one soon. */
-  isComing: boolean;
-  /** New tasks that get their node when the probation is over. */
-  deferred: TaskRecord[];
-}
 
 /** Makes room for new tasks that have no node: by old tasks, or else by the services that are to be removed anyway. */
 export function makeRoom(round: Round): Room {
@@ -101,10 +93,7 @@ function stopOldTask(round: Round): Room {
     state === "running" ? (view.serviceByName(service) ?? []) : [],
   );
   const tasksOf = (service: Service) => view.recordsOfService(service.id);
-  const doubled = services.filter((service) => {
-    const probation = probationOf(view, service);
-    return probation && startsBeside(probation);
-  });
+  const doubled = services.filter((service) => updatePlanOf(view, service).startFirst);
   if (doubled.length === 0) return { isComing: false, deferred: [] };
   const isLeaving = (task: TaskRecord) =>
     !isWanted(task) &&
@@ -115,7 +104,7 @@ function stopOldTask(round: Round): Room {
     tasksOf(service).filter((task) => isLive(task) && task.specVersion !== service.specVersion);
   const old = doubled.flatMap(oldOf);
   const last = doubled
-    .filter((service) => keepsOld(probationOf(view, service)))
+    .filter((service) => updatePlanOf(view, service).keepsOld)
     .map(oldOf)
     .flatMap((tasks) => (tasks.length === 1 ? tasks : []));
 

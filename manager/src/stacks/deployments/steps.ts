@@ -9,20 +9,15 @@ import { withAwaitedPorts } from "../../control/awaited-ports.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { advanceRollouts, advanceStep, meets, type Observed } from "../rollout/advance.ts";
+import { beginAfterFailure, beginForNew, beginForUpdate, rolloutIn } from "../rollout/begin.ts";
+import { abortRollouts } from "../rollout/end.ts";
+import type { Room } from "../rollout/subject.ts";
+import { type Round, request, serviceIn } from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
 import { goOnWithout, isOptional } from "./optional.ts";
-import {
-  abortProbations,
-  beginAfterFailure,
-  beginForNew,
-  beginForUpdate,
-  passProbations,
-  probationIn,
-} from "./probation.ts";
-import { type Progress, progressOf } from "./progress.ts";
 import { displace } from "./removals.ts";
-import { makeRoom, type Room } from "./room.ts";
-import { type Round, request, serviceIn } from "./round.ts";
+import { makeRoom } from "./room.ts";
 
 /** A spec is not stored if somebody else changes the service at that moment. */
 const MAX_ATTEMPTS = 5;
@@ -31,13 +26,13 @@ const MAX_ATTEMPTS = 5;
 export function rollOut(round: Round): boolean {
   round.deployment.state = "running";
   const { steps } = round.deployment;
-  const progress = new Map<string, Progress>();
+  const observed = new Map<string, Observed>();
   const byService = new Map(steps.map((step) => [step.service, step]));
   const room = makeRoom(round);
   for (const step of steps) {
-    if (step.state === "waiting") awaitDependencies(round, step, byService, progress);
+    if (step.state === "waiting") awaitDependencies(round, step, byService, observed);
     else if (step.state === "applied") confirm(round, step);
-    if (step.state === "running") watch(round, step, progress, room);
+    if (step.state === "running") watch(round, step, observed, room);
   }
   // one at a time, so that each is checked against those before it
   const next = steps.some(({ state }) => state === "applied")
@@ -46,14 +41,14 @@ export function rollOut(round: Round): boolean {
   if (next && isChangedManually(round.view, round.deployment, next.service))
     Object.assign(next, { state: "failed", error: CHANGED_MANUALLY });
   else if (next && !mustStop(round) && displace(round, next)) apply(round, next);
-  if (mustStop(round)) abortProbations(round);
-  else passProbations(round);
+  if (mustStop(round)) abortRollouts(round);
+  else advanceRollouts(round, [...observed.values()]);
   return mustStop(round) || steps.every(({ state }) => ["done", "failed", "skipped"].includes(state));
 }
 
 /** Stops the steps of a cancelled deployment. A job that no node has got yet is removed, or it would start afterwards. */
 export function interrupt(round: Round): void {
-  abortProbations(round);
+  abortRollouts(round);
   for (const step of round.deployment.steps) {
     const service = round.view.serviceByName(step.service);
     if (!service) continue;
@@ -73,7 +68,7 @@ export const mustStop = (round: Round): boolean =>
 
 function stopsAll(round: Round, step: DeploymentStep): boolean {
   if (step.state === "skipped") return step.changes;
-  if (step.state !== "failed" || !step.changes || isOptional(round, step)) return false;
+  if (step.state !== "failed" || !step.changes || step.failsAsBefore || isOptional(round, step)) return false;
   const { spec } = serviceIn(round, step.service);
   const isUpdate = round.deployment.changes.some(
     ({ kind, name, action }) => kind === "service" && name === step.service && action === "update",
@@ -85,17 +80,18 @@ function awaitDependencies(
   round: Round,
   step: DeploymentStep,
   steps: Map<string, DeploymentStep>,
-  progress: Map<string, Progress>,
+  observed: Map<string, Observed>,
 ): void {
   let isDue = true;
   for (const { service, condition, optional } of serviceIn(round, step.service).dependsOn) {
     const other = steps.get(service);
     if (other?.state === "failed" || other?.state === "skipped") {
-      if (optional) continue;
+      if (optional || other.failsAsBefore) continue;
       step.state = "skipped";
       return;
     }
-    isDue &&= !other || other.state === "done" || progress.get(service)?.[condition as "started"] === true;
+    const subject = observed.get(service);
+    isDue &&= !other || other.state === "done" || (subject !== undefined && meets(subject, condition));
   }
   if (!isDue) return;
   if (round.deployment.immediate && !step.changes) {
@@ -127,7 +123,7 @@ function apply(round: Round, step: DeploymentStep): void {
     } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
       request(round, { $case: "removeService", value: current.id });
     // An earlier leader has got so far. A second update would make the new spec the one that a rollback restores.
-    else if (probationIn(round, current) && differences.length === 0) step.wasOnProbation = true;
+    else if (rolloutIn(round, current) && differences.length === 0) step.wasOnProbation = true;
     else {
       // first, so that no new task is ever without it
       beginForUpdate(round, current, spec);
@@ -157,22 +153,15 @@ function confirm(round: Round, step: DeploymentStep): void {
       : "due";
 }
 
-function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>, room: Room): void {
+function watch(round: Round, step: DeploymentStep, observed: Map<string, Observed>, room: Room): void {
   const service = round.view.serviceByName(step.service);
-  const progress = service && progressOf(round, step, service, room);
-  if (!service || !progress || progress.failure) {
-    const failure = progress?.failure ?? { text: "was removed during the deployment", task: undefined };
-    Object.assign(step, { state: "failed", error: failure.text, note: "", taskId: failure.task?.id ?? "" });
-    if (isOptional(round, step)) goOnWithout(round, step);
-  } else if (progress.done)
-    Object.assign(step, {
-      state: "done",
-      note: [progress.note, addressNote(round, service)].filter(Boolean).join("; "),
-    });
-  else {
-    step.note = progress.note ?? "";
-    all.set(step.service, progress);
-  }
+  if (!service)
+    Object.assign(step, { state: "failed", error: "was removed during the deployment", note: "" });
+  else if (hasSchedule(service.spec)) step.state = "done";
+  else observed.set(step.service, advanceStep(round, step, service, room));
+  if (step.state === "failed" && isOptional(round, step)) goOnWithout(round, step);
+  if (service && step.state === "done")
+    step.note = [step.note, addressNote(round, service)].filter(Boolean).join("; ");
 }
 
 /** Which of the addresses that it asks for a service does not have. */

@@ -1,13 +1,14 @@
-import { CreelError, messageOf } from "@creel/shared";
+import { append, CreelError, messageOf } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { updateService } from "../../control/services.ts";
-import { isJob } from "../../store/mod.ts";
+import { withdraw } from "../../loops/updater/failures.ts";
+import { isJob, updatePlanOf } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
+import type { Round } from "../round.ts";
 import { convertedData } from "./converted-data.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
-import type { Round } from "./round.ts";
 
 /** Gives the services that a failed deployment has updated their earlier specs back, with the values of that time. */
 export function undo(round: Round): void {
@@ -26,6 +27,10 @@ export function undoStep(round: Round, step: DeploymentStep): boolean {
   const reason = isGoingBack
     ? undefined
     : (reasonToStay(round, step, service, before.spec) ?? goBack(round, service, before.spec));
+  const { keepsOld, traffic } = updatePlanOf(view, service);
+  // The old tasks can carry the load, so they get all of it at once.
+  if (reason === undefined && keepsOld && traffic !== "both")
+    append(round.actions, withdraw(view, service, "all"));
   step.note = reason ?? "";
   return reason === undefined;
 }
@@ -39,6 +44,8 @@ function reasonToStay(
   if (round.deployment.immediate) return "it keeps the new spec, as it was deployed with --now";
   if (isChangedManually(round.view, round.deployment, step.service))
     return "it keeps the spec that it was given by hand";
+  if (round.deployment.fixesSite && !round.deployment.cancellation && step.state !== "failed")
+    return "it keeps the new spec, as the site failed before this deployment and works now";
   const { update } = service.spec;
   const action = update?.failureAction ?? "";
   if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))

@@ -1,6 +1,6 @@
 import { endedByItself } from "../../loops/restart-policy.ts";
 import { sleepsEndedBy } from "../../store/mod.ts";
-import type { Round } from "./round.ts";
+import type { Round } from "../round.ts";
 
 /** The deployment may be the remedy for a service that does not wake. */
 const MAX_WAIT_MS = 30_000;

@@ -20,6 +20,7 @@ export interface Nodes {
   ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
   whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
+  close(): void;
 }
 
 /** Keeps a connection to each node that it has asked, until it is closed. */

@@ -1,19 +1,9 @@
 import assert from "node:assert/strict";
-import { setImmediate as turn } from "node:timers/promises";
-import { Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { hasEnded } from "@creel/shared/kinds/deployment";
-import { PROBATIONS } from "@creel/shared/kinds/probation";
-import type { Nodes } from "../../src/stacks/probation/nodes.ts";
-import { Watch } from "../../src/stacks/probation/watch.ts";
-import { HandClock } from "../support/hand-clock.ts";
-import { Cluster, service } from "./cluster.ts";
+import { service } from "./cluster.ts";
+import { ProbedCluster, site } from "./probed-cluster.ts";
 
-const STEP_MS = 250;
 const web = (version: number) =>
-  service("web", `web:${version}`, {
-    labels: { "com.docker.stack.namespace": "s", "creel.http.hosts": "shop.internal" },
-    update: { parallelism: 1, order: "stop-first" },
-  });
+  site("web", `web:${version}`, { update: { parallelism: 1, order: "stop-first" } });
 
 /** Deploys a second version that answers by the time since its start. Resolves with the outcome, and for how long it had run by then. */
 async function release(
@@ -21,43 +11,20 @@ async function release(
   withDatabase = false,
   runAt = (ids: string[], _ms: number): string[] | undefined => ids,
 ): Promise<[string, number]> {
-  const sim = new Cluster();
   const stack = (version: number) => [
     web(version),
     ...(withDatabase ? [service("db", `db:${version}`)] : []),
   ];
-  sim.up(stack(1));
-  sim.giveProxies();
-  sim.start(stack(2));
-  const clock = new HandClock();
-  clock.jump(sim.now);
+  const sim = new ProbedCluster(stack(1));
   let since = Number.POSITIVE_INFINITY;
-  const nodes: Nodes = {
-    async ask(_node, taskId, _check, count) {
-      const { spec, runningSince } = sim.view.record(taskId)!;
-      const isNew = spec.container!.image === "web:2";
-      if (isNew) since = runningSince;
-      const status = isNew ? statusAt(sim.now - since) : 200;
-      return Array.from({ length: count }, () => ({ outcome: Outcome.OUTCOME_ANSWERED, status }));
-    },
-    whichRun: async (_node, ids) => runAt(ids, sim.now - since),
-    countVisits: async () => undefined,
+  sim.respond = (image, _check, task) => {
+    if (image !== "web:2") return 200;
+    since = task.runningSince;
+    return statusAt(sim.now - since);
   };
-  sim.settle();
-  const { signal } = new AbortController();
-  for (const probation of sim.view.of(PROBATIONS).list())
-    void new Watch(
-      probation,
-      { view: () => sim.view, propose: async (actions) => void sim.apply(...actions), clock, signal },
-      nodes,
-    ).run();
-  for (let steps = 0; !sim.history.every(hasEnded); steps++) {
-    assert.ok(steps < 400, "the deployment ends");
-    sim.run(STEP_MS);
-    clock.advance(STEP_MS);
-    await turn();
-  }
-  return [sim.history.at(-1)!.state, sim.now - since];
+  sim.whichRun = (ids) => runAt(ids, sim.now - since);
+  const { state, endedAt } = await sim.deploy(stack(2));
+  return [state, endedAt - since];
 }
 
 describe("the errors of a version that cannot run beside the old one", () => {

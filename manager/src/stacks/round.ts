@@ -2,11 +2,11 @@ import type { Clock, Millis, Random } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Deployment, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { coreProposalFor } from "../../control/core-requests.ts";
-import { checkFeatures } from "../../control/features.ts";
-import type { RequestContext } from "../../control/proposal.ts";
-import type { LoopContext } from "../../loops/mod.ts";
-import type { StoreView } from "../../store/mod.ts";
+import { coreProposalFor } from "../control/core-requests.ts";
+import { checkFeatures } from "../control/features.ts";
+import type { RequestContext } from "../control/proposal.ts";
+import type { LoopContext } from "../loops/mod.ts";
+import type { StoreView } from "../store/mod.ts";
 
 /** One round of the loop for one deployment. */
 export interface Round {

@@ -1,0 +1,75 @@
+// Loads a page as a browser would: follows redirects within the site, and fetches the page's own scripts and styles.
+import { Semaphore } from "@creel/shared";
+import { type Answer, Page } from "@creel/shared/gen/cluster/v1/probation.ts";
+
+/** As in browsers. */
+const MAX_REDIRECTS = 20;
+const MAX_ASSETS = 20;
+const MAX_COOKIES = 20;
+const MAX_PATH = 200;
+const AT_ONCE = 4;
+const REDIRECTS = [301, 302, 303, 307, 308];
+
+/** Resolves with undefined if the task cannot be probed. */
+export type Send = (request: { loads: "page" | "asset"; cookie: string }) => Promise<Answer | undefined>;
+
+/** Where a page is, and how its requests reach tasks. */
+export interface Site {
+  url: URL;
+  send: Send;
+  /** Undefined for a URL outside the site, which is never requested. */
+  senderFor(url: URL): Send | undefined;
+}
+
+/** Undefined if a task could not be probed. */
+export async function loadPage(site: Site, withAssets = true): Promise<Page | undefined> {
+  const cookies = new Map<string, string>();
+  const cookie = (): string => [...cookies.values()].slice(-MAX_COOKIES).join("; ");
+  const shown = ({ host, origin, pathname }: URL): string =>
+    `${host === site.url.host ? "" : origin}${pathname}`.slice(0, MAX_PATH);
+  let { url, send } = site;
+  let ms = 0;
+  for (let redirects = 0; ; redirects++) {
+    const answer = await send({ loads: "page", cookie: cookie() });
+    if (!answer) return undefined;
+    const { status, content } = answer;
+    ms += content?.ms ?? 0;
+    for (const each of content?.cookies ?? []) cookies.set(each.slice(0, each.indexOf("=")), each);
+    const next =
+      REDIRECTS.includes(status) && content?.location ? URL.parse(content.location, url.href) : null;
+    const sendNext = next && site.senderFor(next);
+    if (next && sendNext && redirects < MAX_REDIRECTS) {
+      [url, send] = [next, sendNext];
+      continue;
+    }
+    const base = URL.parse(content?.base ?? "", url.href) ?? url;
+    const assets = withAssets && status === 200 ? (content?.assets ?? []) : [];
+    const missing = await missingOf(
+      site,
+      assets.flatMap((asset) => URL.parse(asset, base.href) ?? []),
+      cookie(),
+    );
+    const location = redirects === 0 && !next ? "" : shown(next ?? url);
+    return Page.fromPartial({ location, status, loops: Boolean(sendNext), missing: missing.map(shown), ms });
+  }
+}
+
+async function missingOf(site: Site, assets: URL[], cookie: string): Promise<URL[]> {
+  // Cloudflare serves this folder itself
+  const own = assets
+    .filter((url) => site.senderFor(url) && !url.pathname.startsWith("/cdn-cgi/"))
+    .slice(0, MAX_ASSETS);
+  const turns = new Semaphore(AT_ONCE);
+  const answers = await Promise.all(
+    own.map((url) => turns.run(async () => site.senderFor(url)?.({ loads: "asset", cookie }))),
+  );
+  return own.filter((_, i) => isMissing(answers[i]));
+}
+
+/** The server of a single-page application responds to any unknown path with its index.html. */
+function isMissing(answer: Answer | undefined): boolean {
+  const { status = 0, content } = answer ?? {};
+  return (
+    [403, 404, 410].includes(status) || status >= 500 || (status === 200 && content?.isDocument === true)
+  );
+}

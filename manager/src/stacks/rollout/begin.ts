@@ -1,0 +1,118 @@
+// Decides which services get a rollout, and stores its first state.
+import { isDeepStrictEqual } from "node:util";
+import { append, type Millis } from "@creel/shared";
+import { CHECK_LABEL, hasWrongCheckLabel } from "@creel/shared/checks";
+import { nodesWithout, PROBATION } from "@creel/shared/features";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { write } from "@creel/shared/kind";
+import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
+import { hostnameOf } from "@creel/shared/node-name";
+import { restartConditionOf } from "@creel/shared/stack";
+import { isJob, isLive, taskPorts, updatePlanOf } from "../../store/mod.ts";
+import { wasUnproven } from "../excuses.ts";
+import { baselineTasks } from "../probes/baseline.ts";
+import { checksOfService } from "../probes/judgement.ts";
+import type { Round } from "../round.ts";
+import { stopKeptTask } from "./keep-old.ts";
+import { ordersFor } from "./machine.ts";
+import { isInternalServer, overlapOf } from "./overlap.ts";
+
+const DEFAULT_MS = 20_000;
+/** A task that is restarted only after such a pause is meant to end. */
+const PERIODIC_MS = 30_000;
+
+/** How long a service's new tasks have to prove themselves. */
+export function durationOf({ deployment }: Round, { spec }: Service): Millis {
+  return spec?.update?.monitor || (deployment.probation ?? DEFAULT_MS);
+}
+
+/** The service's rollout in this deployment. */
+export function rolloutIn({ view, deployment }: Round, { id }: Service): Rollout | undefined {
+  const rollout = view.of(ROLLOUTS).get(id);
+  return rollout?.deployment === deployment.id ? rollout : undefined;
+}
+
+/** Whether the requests that try a service differ between two of its specs in more than their hosts. */
+export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpec | undefined): boolean {
+  const ways = (spec: ServiceSpec | undefined) =>
+    checksOfService(spec).map(({ port, path, h2c }) => `${port} ${path} ${h2c}`);
+  return ways(after).some((way) => !ways(before).includes(way));
+}
+
+/** Puts a service on probation that is about to get this spec, if that replaces its tasks or changes the way to them. */
+export function beginForUpdate(round: Round, service: Service, next: ServiceSpec): void {
+  const current = service.spec;
+  const whatRuns = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
+  if (!current) return;
+  if (isDeepStrictEqual(whatRuns(current), whatRuns(next)) && !changesChecks(current, next)) {
+    if (hasNoReplicas(current) && !hasNoReplicas(next)) beginForNew(round, service.id, next);
+    else beginAfterFailure(round, service, next);
+    return;
+  }
+  const { keptTask } = updatePlanOf(round.view, service);
+  const earlier = round.view
+    .recordsOfService(service.id)
+    .filter((task) => isLive(task) && task.id !== keptTask);
+  const isInternal = isInternalServer(next, round.content);
+  begin(round, service.id, next, {
+    earlier: earlier.map(({ id }) => id),
+    overlap: overlapOf(round.view, current, next, isInternal),
+    isInternal,
+  });
+}
+
+/** Whether the service is scaled to nothing. */
+export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
+  mode?.$case === "replicated" && mode.value.replicas === 0;
+
+/** Puts a service on probation that gets its first tasks. */
+export function beginForNew(round: Round, serviceId: string, spec: ServiceSpec): void {
+  begin(round, serviceId, spec, {});
+}
+
+/** A service that has kept the version with which it has failed has to prove itself again, though it does not change. */
+export function beginAfterFailure(round: Round, { id }: Service, spec: ServiceSpec): void {
+  if (wasUnproven(round.view, round.deployment, spec.name)) begin(round, id, spec, {});
+}
+
+function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollout>): void {
+  const { view, deployment } = round;
+  const hasChecks = checksOfService(spec).length > 0;
+  const isPeriodic =
+    !hasChecks && restartConditionOf(spec) === "any" && (spec.task?.restart?.delay ?? 0) >= PERIODIC_MS;
+  if (isJob({ spec }) || isPeriodic) return;
+  const outdated = nodesWithout(PROBATION, view.nodes()).map(hostnameOf);
+  if (outdated.length > 0) {
+    round.warnings.push(
+      `new versions get no probation until these managers are upgraded: ${outdated.sort().join(", ")}`,
+    );
+    return;
+  }
+  if (hasWrongCheckLabel(spec))
+    round.warnings.push(
+      `service ${spec.name}: the label ${CHECK_LABEL} is ignored: give it a path such as /shop, or none`,
+    );
+  const step = deployment.steps.find(({ service }) => service === spec.name);
+  if (step) step.wasOnProbation = true;
+  const stored = view.of(ROLLOUTS).get(id);
+  if (stored?.deployment === deployment.id) return;
+  const passed = round.planning || deployment.immediate === true;
+  const plan = { isSupervised: true, needsClearance: hasChecks && !passed, cleared: more.earlier ?? [] };
+  const rollout = Probation.fromPartial({ id, deployment: deployment.id, hasChecks, passed, plan, ...more });
+  const canOverlap = startsBeside(rollout);
+  const needsBaseline = !canOverlap && baselineTasks(view, { id }, rollout).length > 0;
+  const phase = passed ? "finishing" : needsBaseline ? "baseline" : "starting";
+  const orders = ordersFor(phase, {
+    traffic: "both",
+    canOverlap,
+    isOldComplete: true,
+    isNewComplete: false,
+    isOldBroken: false,
+    mustDropOld: false,
+  });
+  append(round.actions, stopKeptTask(view, stored));
+  round.actions.push(
+    write([ROLLOUTS.put({ ...rollout, phase, phaseSince: round.now, plan: { ...rollout.plan, ...orders } })]),
+  );
+}

@@ -1,0 +1,189 @@
+// What is wrong with a service that is being deployed. The state machine decides which of it counts.
+import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { Rollout } from "@creel/shared/kinds/rollout";
+import { validRoutesOf } from "@creel/shared/route-labels";
+import { restartConditionOf } from "@creel/shared/stack";
+import { endCause, type VerdictCause } from "../../causes/cause.ts";
+import { progressTimeoutOf } from "../../causes/deadline.ts";
+import { nodeName, taskName } from "../../causes/format.ts";
+import { STARTED_MS } from "../../causes/progress.ts";
+import { endedByItself, endedWithin, isRecycled } from "../../loops/restart-policy.ts";
+import { exceedsFailureRatio, unreachableAt } from "../../loops/updater/failures.ts";
+import {
+  couldNotStart,
+  errorCodeOf,
+  hasFailed,
+  isDown,
+  isJob,
+  isLive,
+  isMisdirected,
+  isPerNode,
+  isUpdating,
+  type StoreView,
+  type TaskRecord,
+} from "../../store/mod.ts";
+import { isRecovering, lastNodeOutage } from "../excuses.ts";
+import type { Faults } from "./machine.ts";
+import { brokenSiteOf } from "./sites.ts";
+import { dependentsOf, type Subject } from "./subject.ts";
+
+/** After this long out of reach, a service is superseded by the next deployment. */
+const IN_TROUBLE_MS = 60_000;
+const SUPERSEDED = "gives way to the next deployment";
+
+type Fault = VerdictCause | undefined;
+
+const headed = (heading: string, cause: Fault): Fault =>
+  cause && { ...cause, text: `${heading}: ${cause.text}` };
+
+export function faultsOf(subject: Subject): Faults {
+  const { round, rollout, phase } = subject;
+  const regression = regressionOf(subject);
+  const unready =
+    rollout && phase !== "finishing"
+      ? (unreachable(subject, rollout) ?? superseded(subject, rollout))
+      : undefined;
+  return {
+    updateFailed: updateFailure(subject),
+    regression: headed("has failed its probation", regression && objectionCause(round.view, regression)),
+    urgent: unready ?? awaitedCrash(subject),
+    stuck: stuck(subject),
+    timedOut: timeout(subject),
+  };
+}
+
+/** The new task that shows that the release is bad, and how. */
+export function regressionOf(subject: Subject): Objection | undefined {
+  const { round, rollout, ready, step, phase } = subject;
+  if (!rollout) return undefined;
+  if (rollout.fault) return rollout.fault;
+  const crashed = crashedTask(subject, rollout);
+  if (crashed) return { taskId: crashed.id, text: "" };
+  const site = phase === "finishing" ? undefined : brokenSiteOf(round, step);
+  return site && { taskId: ready.fresh[0]?.id ?? "", text: `breaks the site: ${site.text}` };
+}
+
+/** An objection without a text is the task's exit. */
+export function objectionCause(view: StoreView, { taskId, text }: Objection): VerdictCause {
+  const task = view.record(taskId);
+  if (task && text === "") return endCause(view, task);
+  return { code: "bad-answers", text: `${task ? taskName(view, task) : "a new task"} ${text}`, task };
+}
+
+/** A global service wants no task once its nodes are down. That does not prove the tasks that were lost with them. */
+export function lostNodesCause({ round: { view }, service, phase, verdict: { progress } }: Subject): Fault {
+  if (phase === "finishing" || !isPerNode(service)) return undefined;
+  if (progress.wanted > 0 || progress.completed > 0 || progress.unheard) return undefined;
+  const task = progress.tasks.findLast(({ nodeId }) => isDown(view.node(nodeId)));
+  return (
+    task && { code: "node-down", text: `no task is known to run: ${nodeName(view, task.nodeId)} is down` }
+  );
+}
+
+function crashedTask(
+  { round, step, service, verdict: { progress } }: Subject,
+  rollout: Rollout,
+): TaskRecord | undefined {
+  // The first tasks of a service may exit because others are not there yet, or not start on one node. They are restarted as usual.
+  const hasCompany = round.deployment.steps.some((other) => other !== step && other.changes);
+  const isFirstStart = (task: TaskRecord): boolean =>
+    rollout.earlier.length === 0 &&
+    !isUpdating(service) &&
+    (hasFailed(task) || restartConditionOf(service.spec) === "any") &&
+    endedWithin(task, STARTED_MS) &&
+    (hasCompany || couldNotStart(task) || task.state === TaskState.TASK_STATE_COMPLETE);
+  const crashed = progress.tasks
+    .filter(
+      (task) => task.updatedAt >= step.appliedAt && isBadExit(service, task, rollout) && !isFirstStart(task),
+    )
+    .filter((task) => !(hasFailed(task) && isRecovering(round.view, round.deployment, task.updatedAt)));
+  const slots = new Set(crashed.map((task) => progress.slotOf(task)));
+  return exceedsFailureRatio(service, slots.size, progress.wanted) ? crashed[0] : undefined;
+}
+
+/** Whether an exit speaks against the version, however long the task ran: it has failed, or was meant to keep running. */
+function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: Rollout): boolean {
+  const { spec } = service;
+  if (isRecycled(service, task) || !endedByItself(task)) return false;
+  const replacesServer = earlier.length > 0 && (hasChecks || spec.mayEnd === true);
+  return (
+    hasFailed(task) ||
+    restartConditionOf(spec) === "any" ||
+    replacesServer ||
+    validRoutesOf(spec).some(({ redirect }) => !redirect)
+  );
+}
+
+function updateFailure({ round: { view }, step, service, verdict: { state, cause } }: Subject): Fault {
+  if (!cause || (state !== "paused" && state !== "rolled-back")) return undefined;
+  if (service.updateStatus?.state === "paused") return headed("could not be updated", cause);
+  // a leader may be lost after it has begun the rollback, and before it has stored why
+  const task = cause.task
+    ? undefined
+    : view.recordsOfService(service.id).find((each) => hasFailed(each) && each.updatedAt >= step.appliedAt);
+  return headed(
+    "was rolled back",
+    task ? { ...cause, task, text: `${cause.text}; ${endCause(view, task).text}` } : cause,
+  );
+}
+
+/**
+ * A new task that its route cannot reach, or that listens elsewhere while no old task is left to serve. It has as long as in a
+ * `service update`, unless the deployment has its own timeout.
+ */
+function unreachable({ round, service, ready, verdict }: Subject, { earlier }: Rollout): Fault {
+  if (round.deployment.timeout !== 0) return undefined;
+  const isSiteDown = earlier.length > 0 && ready.old.length + ready.fresh.length === 0;
+  const task = verdict.progress.tasks.find(
+    (each) =>
+      (each.errCode === TaskError.TASK_ERROR_UNROUTABLE || (isMisdirected(each) && isSiteDown)) &&
+      round.now >= unreachableAt(service, each, service.spec.update?.monitor ?? 0),
+  );
+  return headed(
+    earlier.length > 0 ? "could not be updated" : "cannot converge",
+    task && {
+      code: "unreachable",
+      text: `${taskName(round.view, task)} cannot be reached: ${task.err}`,
+      task,
+    },
+  );
+}
+
+/** Waiting is probably of no use, and the next deployment may be the fix. */
+function superseded({ round, step, verdict }: Subject, { waiting }: Rollout): Fault {
+  const tasks = verdict.progress.tasks.filter((task) => isLive(task) && errorCodeOf(task) === "unreachable");
+  const isLate = (tasks.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
+  if (!round.isAwaited || !(isLate || tasks.some(isMisdirected))) return undefined;
+  return headed(SUPERSEDED, waiting ? objectionCause(round.view, waiting) : verdict.cause);
+}
+
+/** One failed task is enough if others wait: dependents for its health, or the next deployment. */
+function awaitedCrash({ round, step, service, verdict }: Subject): Fault {
+  const task = verdict.progress.tasks.findLast(hasFailed);
+  if (isJob(service) || isUpdating(service) || !task || task.updatedAt < step.appliedAt) return undefined;
+  const wasNeverHealthy = errorCodeOf(task) === "unhealthy" && task.runningSince === 0;
+  if (wasNeverHealthy && dependentsOf(round, step.service).includes("healthy"))
+    return headed("did not become healthy", endCause(round.view, task));
+  return round.isAwaited ? headed(SUPERSEDED, endCause(round.view, task)) : undefined;
+}
+
+function stuck(subject: Subject): Fault {
+  const { state, cause } = subject.verdict;
+  if (state !== "stuck" || !cause) return headed("has failed its probation", lostNodesCause(subject));
+  const isEndOfJob = isJob(subject.service) && cause.task !== undefined && hasFailed(cause.task);
+  return isEndOfJob || cause.code === "keeps-ending" ? cause : headed("cannot converge", cause);
+}
+
+/** A node's outage restarts the timeout. Otherwise, a service that waits for capacity or a port depends on the timeouts of others. */
+function timeout(subject: Subject): Fault {
+  const { round, service, rollout, verdict } = subject;
+  if (round.now < verdict.deadline) return undefined;
+  const outage = lastNodeOutage(round.view, round.deployment);
+  const limit = progressTimeoutOf(service, verdict.progress.tasks, round.deployment.timeout);
+  if (outage !== undefined && round.now < outage + limit) return undefined;
+  if (rollout?.waiting)
+    return headed("did not become ready in time", objectionCause(round.view, rollout.waiting));
+  if (verdict.state === "timed-out") return headed("did not converge", verdict.cause);
+  return outage === undefined ? undefined : stuck(subject);
+}

@@ -1,0 +1,88 @@
+// What the user is told about a service during and after its rollout.
+import { plural } from "@creel/shared/amounts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Rollout } from "@creel/shared/kinds/rollout";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { Progress } from "../../causes/progress.ts";
+import { isRecycled } from "../../loops/restart-policy.ts";
+import { fitsSpec } from "../../scheduler/mod.ts";
+import { hasLeft, isDown, isDrained, isPaused, isPerNode, type StoreView } from "../../store/mod.ts";
+import { checksOfService } from "../probes/judgement.ts";
+import { durationOf, hasNoReplicas } from "./begin.ts";
+import { keepsRunning } from "./conditions.ts";
+import { objectionCause } from "./faults.ts";
+import type { Transition } from "./machine.ts";
+import { siteWatchOf } from "./sites.ts";
+import type { Subject } from "./subject.ts";
+
+/** Empty if the service's verdict says enough. */
+export function noteOf(subject: Subject, next: Transition): string {
+  const { round, service, rollout, verdict, phase } = subject;
+  if (next.phase === "done" && keepsRunning(subject))
+    return "it still runs, and is not restarted when it ends: give a server another restart policy";
+  if (!rollout || next.phase === "failed") return "";
+  if (next.phase === "done") return unprovenNote(round.view, service, rollout, verdict.progress);
+  if (next.reason === "WaitingForNode") return "waiting for its node to come back";
+  if (next.phase === "probation" && phase === "probation") return probationNote(subject, rollout);
+  return rollout.waiting ? objectionCause(round.view, rollout.waiting).text : "";
+}
+
+function probationNote({ round, service, verdict, ready, deferred }: Subject, rollout: Rollout): string {
+  if (verdict.progress.wanted === 0) return "";
+  const { steps, probationUntil } = round.deployment;
+  const old = rollout.plan.traffic === "new" ? " with the old one on standby" : " beside the old one";
+  const awaited = steps.find(
+    ({ changes, state, servingSince }) => changes && state !== "done" && servingSince === 0,
+  );
+  return [
+    `the new version ${rollout.hasChecks ? "serves" : "runs"}${ready.old.length > 0 ? old : ""}, on probation for ${durationOf(round, service) / 1000} s`,
+    deferred.length > 0 && `no room for ${plural(deferred.length, "task")} until then`,
+    probationUntil === 0 && awaited && `waits for ${awaited.service}`,
+    siteWatchOf(round)?.error?.text,
+  ]
+    .filter(Boolean)
+    .join("; ");
+}
+
+/** Names the nodes on which a global service gets its new version only later. */
+function untriedNote(view: StoreView, service: Service): string | undefined {
+  const task = service.spec?.task;
+  if (!task || !isPerNode(service)) return undefined;
+  const names = view
+    .nodes()
+    .filter(
+      (node) =>
+        (isDown(node) || isPaused(node)) && !hasLeft(node) && !isDrained(node) && fitsSpec(task, node),
+    )
+    .map((node) => `${hostnameOf(node)} (${isDown(node) ? "down" : "paused"})`);
+  return names.length > 0 ? `the new version is untried on ${names.sort().join(", ")}` : undefined;
+}
+
+/** What a probation that has ended well could not show; empty if nothing. */
+function unprovenNote(
+  view: StoreView,
+  service: Service,
+  { passed, visits, wasAsked, silentNodes, shared }: Rollout,
+  slots: Progress,
+): string {
+  const untried = untriedNote(view, service);
+  if (slots.wanted === 0 && (!passed || hasNoReplicas(service.spec)))
+    return untried ?? "the new version is untried, as no task is to run";
+  const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
+  const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
+  return [
+    ...(untried ? [untried] : []),
+    ...(slots.tasks.some((task) => isRecycled(service, task))
+      ? ["a new task has exited and was restarted, which is normal only for a queue worker"]
+      : []),
+    ...(wasAsked && visits === 0
+      ? [
+          `only Creel's own request has tried the new version, as ${hasRoute ? "no visitor has come" : "Creel does not see what goes through a published port"}`,
+        ]
+      : []),
+    ...(shared ? [`${objectionCause(view, shared).text}, like the version before`] : []),
+    ...(names.length > 0
+      ? [`its tasks on ${names.join(", ")} could not be asked, so their answers were not compared`]
+      : []),
+  ].join("; ");
+}

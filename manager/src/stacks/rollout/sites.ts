@@ -1,0 +1,93 @@
+// A release can break a site whose own service does not change, as php-fpm does behind nginx. So a deployment watches all sites of its
+// stack. probes/site-probe.ts sends the requests.
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { canAskTasks, isJob, type StoreView, servingTasks, stackOf } from "../../store/mod.ts";
+import { checksOfService } from "../probes/judgement.ts";
+import { isExposed, pageKey } from "../probes/site-probe.ts";
+import type { Round } from "../round.ts";
+
+const MAX_PAGES = 32;
+/** A site that hangs must not delay its fix for long. */
+const BASELINE_TIMEOUT_MS = 8_000;
+const HTTP_PORT = 80;
+
+export function siteWatchOf({ view, deployment }: Round): SiteWatch | undefined {
+  const watch = view.of(SITE_WATCHES).get(deployment.stack);
+  return watch?.deployment === deployment.id ? watch : undefined;
+}
+
+/** Starts the watch before any service changes. Returns false while the deployment waits for the sites' baseline. */
+export function watchSites(round: Round): boolean {
+  const { deployment, now } = round;
+  if (deployment.state !== "preparing" || deployment.immediate || round.planning) return true;
+  const stored = siteWatchOf(round);
+  const watch = stored ?? newWatch(round);
+  if (!stored && watch.pages.length > 0) round.actions.push(write([SITE_WATCHES.put(watch)]));
+  const until = (watch.meta?.createdAt ?? now) + BASELINE_TIMEOUT_MS;
+  if (watch.hasBaseline || now >= until || !watch.pages.some((page) => isExposed(deployment, page)))
+    return true;
+  round.wakeAt = Math.min(round.wakeAt, until);
+  return false;
+}
+
+function newWatch(round: Round): SiteWatch {
+  const { view, deployment } = round;
+  const hasUpdates = deployment.changes.some(({ kind, action }) => kind === "service" && action === "update");
+  const pages = (hasUpdates ? view.services() : [])
+    .filter(
+      (service) =>
+        stackOf(service) === deployment.stack &&
+        !isJob(service) &&
+        !deployment.remove.includes(service.spec.name),
+    )
+    .filter((service) => servingTasks(view, service).some(({ nodeId }) => canAskTasks(view.node(nodeId))))
+    .flatMap(({ spec }) =>
+      checksOfService(spec)
+        // a database on a published port would log each request as an attack
+        .filter(
+          ({ isRoute, port }) => isRoute || port === HTTP_PORT || dependenciesOf(round, spec.name).size > 1,
+        )
+        .filter(({ path }) => path !== "")
+        .map((check) => ({ service: spec.name, check: pageKey(check) })),
+    );
+  return SiteWatch.fromPartial({
+    id: deployment.stack,
+    deployment: deployment.id,
+    pages: pages.slice(0, MAX_PAGES),
+  });
+}
+
+/** A broken site counts against the new versions that it depends on, or against all if it names none. */
+export function brokenSiteOf(round: Round, step: DeploymentStep): SiteError | undefined {
+  const error = siteWatchOf(round)?.error;
+  if (!error?.isFinal) return undefined;
+  const needed = dependenciesOf(round, error.service);
+  const open = round.deployment.steps.filter(
+    ({ state, wasOnProbation }) => state === "running" && wasOnProbation,
+  );
+  const suspects = open.filter(({ service }) => needed.has(service));
+  return suspects.length === 0 || suspects.includes(step) ? error : undefined;
+}
+
+/** The service, and all that it needs directly or through others. */
+function dependenciesOf({ content }: Round, name: string): Set<string> {
+  const names = new Set([name]);
+  for (const each of names)
+    for (const { service } of content.services.find(({ spec }) => spec.name === each)?.dependsOn ?? [])
+      names.add(service);
+  return names;
+}
+
+/** The watch of a failed deployment stays: it tells whether the rollback has brought the sites back. */
+export function removeEndedWatches(view: StoreView): Action[] {
+  return view
+    .of(SITE_WATCHES)
+    .list()
+    .filter(({ deployment }) => (view.of(DEPLOYMENTS).get(deployment)?.state ?? "completed") === "completed")
+    .map(({ id, meta }) => write([SITE_WATCHES.remove(id, meta.version)]));
+}

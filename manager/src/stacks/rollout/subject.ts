@@ -1,0 +1,71 @@
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { Rollout } from "@creel/shared/kinds/rollout";
+import { type Verdict, verdictOf } from "../../causes/verdict.ts";
+import {
+  acceptsTraffic,
+  canAskTasks,
+  type ReadyTasks,
+  readyTasks,
+  type TaskRecord,
+} from "../../store/mod.ts";
+import { type Round, serviceIn } from "../round.ts";
+import { rolloutIn } from "./begin.ts";
+import type { Phase } from "./machine.ts";
+
+/** What the lack of room means for the deployment's services. */
+export interface Room {
+  /** A task without a node may get one soon. */
+  isComing: boolean;
+  /** New tasks that get their node when the probation is over. */
+  deferred: TaskRecord[];
+}
+
+/** A service that has got its new spec, as one round of the deployment finds it. */
+export interface Subject {
+  round: Round;
+  step: DeploymentStep;
+  service: Service;
+  rollout: Rollout | undefined;
+  phase: Phase;
+  verdict: Verdict;
+  /** The ids of the new tasks that have passed their checks or need none, while that matters. */
+  cleared: string[];
+  ready: ReadyTasks;
+  room: Room;
+  /** New tasks that get a node only after the probation. */
+  deferred: TaskRecord[];
+}
+
+export function subjectOf(round: Round, step: DeploymentStep, service: Service, room: Room): Subject {
+  const { view, now, planning, deployment } = round;
+  const rollout = rolloutIn(round, service);
+  // In a plan, nothing can prove itself.
+  const phase = !rollout?.phase || rollout.phase === "keeping" || planning ? "finishing" : rollout.phase;
+  const verdict = verdictOf(view, service, now, {
+    since: Math.max(step.appliedAt, rollout?.passed ? deployment.probationUntil : 0),
+    timeoutMs: deployment.timeout,
+    goal: dependentsOf(round, step.service).includes("completed")
+      ? "completed"
+      : planning || rollout?.passed
+        ? "ready"
+        : "steady",
+    failsWithRollback: step.changes ? "begun" : undefined,
+  });
+  const { tasks, outdated } = verdict.progress;
+  const passed = new Set([...(rollout?.earlier ?? []), ...(rollout?.admitted ?? [])]);
+  const cleared = (rollout?.plan.needsClearance && outdated.length > 0 ? tasks : [])
+    .filter((task) => acceptsTraffic(task) && (passed.has(task.id) || !canAskTasks(view.node(task.nodeId))))
+    .map(({ id }) => id);
+  const ready = readyTasks(view, service, rollout && { ...rollout.plan, cleared });
+  const deferred = room.deferred.filter(({ serviceId }) => serviceId === service.id);
+  return { round, step, service, rollout, phase, verdict, cleared, ready, room, deferred };
+}
+
+/** The conditions with which other services of the deployment depend on this one. */
+export function dependentsOf(round: Round, name: string): string[] {
+  return round.deployment.steps
+    .flatMap((other) => serviceIn(round, other.service).dependsOn)
+    .filter(({ service }) => service === name)
+    .map(({ condition }) => condition);
+}

@@ -1,0 +1,84 @@
+// The only place where the core learns what features want of a service's update: which tasks run, and which get traffic.
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import type { ChangeSet } from "./changes.ts";
+import { changesOf } from "./kinds.ts";
+import type { TaskRecord } from "./task-row.ts";
+import { acceptsTraffic, hasFailed, isWanted } from "./task-state.ts";
+import type { StoreView } from "./view.ts";
+
+/** The update follows the service's own settings, and every ready task gets traffic. */
+const NO_PLAN = UpdatePlan.fromPartial({ traffic: "both" });
+
+/** The rollout of the service's current version. A rollback ends it. */
+export function rolloutOf(view: StoreView, { id, spec, updateStatus }: Service): Rollout | undefined {
+  const rollout = view.of(ROLLOUTS).get(id);
+  if (!rollout || !updateStatus?.state.startsWith("rollback") || rollout.phase === "keeping") return rollout;
+  // a deployment that changes nothing tries the version to which the service was rolled back
+  const steps = view.of(DEPLOYMENTS).get(rollout.deployment)?.steps ?? [];
+  const isUnchanged = steps.some(({ service, changes }) => service === spec?.name && !changes);
+  return isUnchanged && updateStatus.state === "rollback_completed" ? rollout : undefined;
+}
+
+/** How the service's tasks are replaced, and which get traffic. */
+export function updatePlanOf(view: StoreView, service: Service): UpdatePlan {
+  const plan = rolloutOf(view, service)?.plan ?? NO_PLAN;
+  const awaitsWake = view.of(SLEEPS).get(service.id) && view.recordsOfService(service.id).every(isPutAway);
+  return awaitsWake ? { ...plan, isHeld: true } : plan;
+}
+
+/** Whether the service has a new version but no task to replace, as it sleeps. Its first tasks count as an update. */
+export function hasUntriedVersion(view: StoreView, service: Service): boolean {
+  return (view.of(SLEEPS).get(service.id) ?? service).specVersion !== service.specVersion;
+}
+
+/** The ids of the services whose plans may have changed. */
+export function replannedServices(changes: ChangeSet): string[] {
+  return [...changesOf(ROLLOUTS, changes), ...changesOf(SLEEPS, changes)].map(
+    ({ before, after }) => (after ?? before).id,
+  );
+}
+
+/** Whether the task was stopped for a sleep, or before it. */
+const isPutAway = (task: TaskRecord): boolean =>
+  task.desiredState === TaskState.TASK_STATE_REMOVE ||
+  !(isWanted(task) || hasFailed(task) || task.state === TaskState.TASK_STATE_COMPLETE);
+
+/** The tasks of a service that could take traffic. */
+export interface ReadyTasks {
+  old: TaskRecord[];
+  fresh: TaskRecord[];
+  /** New ones that the plan has not cleared. */
+  withheld: TaskRecord[];
+}
+
+/** Sorts the ready tasks by their version. */
+export function readyTasks(
+  view: StoreView,
+  service: Service,
+  plan = updatePlanOf(view, service),
+): ReadyTasks {
+  const ready = view
+    .recordsOfService(service.id)
+    .filter((task) => acceptsTraffic(task) && task.id !== plan.keptTask);
+  const old = ready.filter(({ specVersion }) => specVersion !== service.specVersion);
+  const current = ready.filter(({ specVersion }) => specVersion === service.specVersion);
+  if (!plan.needsClearance || old.length === 0) return { old, fresh: current, withheld: [] };
+  const cleared = new Set(plan.cleared);
+  return {
+    old,
+    fresh: current.filter(({ id }) => cleared.has(id)),
+    withheld: current.filter(({ id }) => !cleared.has(id)),
+  };
+}
+
+/** The tasks that get new requests and connections. If the planned version has no ready task, the other one serves. */
+export function servingTasks(view: StoreView, service: Service): TaskRecord[] {
+  const plan = updatePlanOf(view, service);
+  const { old, fresh } = readyTasks(view, service, plan);
+  if (plan.traffic === "both" || old.length === 0 || fresh.length === 0) return [...old, ...fresh];
+  return plan.traffic === "old" ? old : fresh;
+}

@@ -1,0 +1,96 @@
+import assert from "node:assert/strict";
+import { setImmediate as turn } from "node:timers/promises";
+import { Answer, type Check, type Content } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { hasEnded } from "@creel/shared/kinds/deployment";
+import type { ControllerContext } from "../../src/controllers/controller.ts";
+import { probes } from "../../src/stacks/probes/controller.ts";
+import type { Nodes } from "../../src/stacks/probes/nodes.ts";
+import { servingTasks, type TaskRecord } from "../../src/store/mod.ts";
+import { HandClock } from "../support/hand-clock.ts";
+import { Cluster, service } from "./cluster.ts";
+
+const STEP_MS = 250;
+
+export type Response = number | ({ status: number } & Partial<Content>);
+
+/** A service with a route. */
+export function site(key: string, image: string, { labels, ...more }: Parameters<typeof service>[2] = {}) {
+  return service(key, image, {
+    labels: { "com.docker.stack.namespace": "s", "creel.http.hosts": "shop.internal", ...labels },
+    ...more,
+  });
+}
+
+/** A cluster whose leader probes its tasks. They respond as the test says. */
+export class ProbedCluster extends Cluster {
+  respond: (image: string, check: Check, task: TaskRecord) => Response = () => 200;
+  whichRun: (ids: string[]) => string[] | undefined = (ids) => ids;
+  readonly #clock = new HandClock();
+  readonly #nodes: Nodes = {
+    ask: async (node, taskId, check, count) => {
+      const task = this.view.record(taskId);
+      if (!task || this.dead.has(node?.id ?? "")) return [];
+      const response = this.respond(task.spec.container.image, check, task);
+      const { status, ...content } = typeof response === "number" ? { status: response } : response;
+      return Array(count).fill(
+        Answer.fromPartial({ status, content: check.loads && { ms: 10, ...content } }),
+      );
+    },
+    whichRun: async (_node, ids) => this.whichRun(ids),
+    countVisits: async () => undefined,
+    close() {},
+  };
+  readonly #probes = probes(() => this.#nodes);
+
+  /** Begins with these services. */
+  constructor(services: Parameters<Cluster["up"]>[0]) {
+    super();
+    if (services) this.up(services);
+    this.giveProxies();
+  }
+
+  /** The distinct images of the tasks that get traffic. */
+  serving(key = "web"): string {
+    const tasks = servingTasks(this.view, this.view.serviceByName(`s_${key}`)!);
+    return [...new Set(tasks.map(({ spec }) => spec.container.image))].sort().join(" ");
+  }
+
+  async probeUntil(isOver: () => unknown): Promise<void> {
+    const context = {
+      view: () => this.view,
+      propose: async (actions: Parameters<Cluster["apply"]>) => void this.apply(...actions),
+      wake() {},
+      clock: this.#clock,
+      signal: new AbortController().signal,
+      logger: { warn: ({ error }: { error: string }) => assert.fail(error) },
+    } as unknown as ControllerContext;
+    for (const end = this.now + 600_000; !isOver(); await turn()) {
+      assert.ok(this.now < end, "it is over in time");
+      this.run(STEP_MS);
+      this.#clock.advance(this.now - this.#clock.now());
+      await this.#probes.run(context);
+    }
+  }
+
+  probeFor(ms: number): Promise<void> {
+    const end = this.now + ms;
+    return this.probeUntil(() => this.now >= end);
+  }
+
+  async beginProbation(...request: Parameters<Cluster["start"]>): Promise<void> {
+    this.start(...request);
+    await this.probeUntil(() => this.last.probationUntil > 0);
+  }
+
+  /** Waits for the end of the deployment, and of its rollback. */
+  async finish() {
+    await this.probeUntil(() => hasEnded(this.last));
+    await this.probeFor(10_000);
+    return this.last;
+  }
+
+  deploy(...request: Parameters<Cluster["start"]>) {
+    this.start(...request);
+    return this.finish();
+  }
+}
