@@ -23,34 +23,10 @@ export interface KnownFailure {
 
 export const KNOWN_FAILURES: KnownFailure[] = [
   {
-    subject: "requests alternate between two versions, so pages lack their assets",
-    apps: ["board"],
-    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|:(missing-assets|redirect-loop)$/,
-    symptom: ["visitors", /GET \/assets\/\S+: status 404|^socket\.io got 400/],
-    consequences: [
-      ["visitors", /^Chromium: (Failed to fetch dynamically imported|locator\.waitFor: Timeout)/],
-    ],
-    replay: { events: "release" },
-  },
-  {
     subject: "nginx returns 502 while the php-fpm behind it is replaced",
     apps: ["wordpress"],
     event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|^secret$/,
     symptom: ["visitors", /: status 502/],
-  },
-  {
-    subject: "a release of a service without a route is not judged by the stack's site",
-    apps: ["wordpress"],
-    event: /bad-release:(wrong-password|redirect-loop|broken-login|wrong-table-prefix)$/,
-    symptom: ["exit codes", /^the bad release exited with 0/],
-    replay: { events: "bad-release:wrong-password" },
-  },
-  {
-    subject: "up does not warn of a check that gets 404, or of a much slower page",
-    apps: ["board"],
-    event: /bad-release:(mistyped-check|slow-page)$/,
-    symptom: ["exit codes", /^the bad release exited with 0 and no warning/],
-    replay: { events: "bad-release:mistyped-check" },
   },
   {
     subject: "status calls a site down while the proxy holds its requests for a stop-first update",
@@ -65,13 +41,6 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     symptom: ["visitors", /^Command failed: git push/],
   },
   {
-    subject: "the probation does not fetch a page's assets",
-    apps: ["board"],
-    event: /bad-release:missing-assets$/,
-    symptom: ["exit codes", /^the bad release exited with 0/],
-    replay: { events: "bad-release:missing-assets" },
-  },
-  {
     subject: "a service with restart: on-failure stays stopped after an orderly reboot",
     apps: ["wordpress"],
     event: /^reboot$/,
@@ -84,14 +53,6 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     event: /^lose-(node|cluster)$/,
     symptom: ["data", /^notes_pgdata lacks/],
     replay: { events: "lose-cluster" },
-  },
-  {
-    subject: "the probation does not follow redirects",
-    apps: ["notes", "board"],
-    event: /bad-release:(redirect-loop|broken-login)$/,
-    symptom: ["exit codes", /^the bad release exited with 0/],
-    consequences: [["visitors", /redirect loop|^GET \/login: status 500/]],
-    replay: { events: "bad-release:redirect-loop" },
   },
   {
     subject: "a deployer cannot make a preview of a database with a continuous backup",
