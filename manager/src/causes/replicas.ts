@@ -65,7 +65,7 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
     if (failure) replicas.failures.push(failure);
     if (slot.some((each) => runs(view, each))) replicas.running++;
     else if (hasCompleted(service, task)) replicas.completed++;
-    else replicas.missing.push(missingReplica(view, task));
+    else replicas.missing.push(missingReplica(view, slot, task));
   }
   const mode = service.spec?.mode;
   if (mode?.$case === "replicatedJob") replicas.desired = mode.value.totalCompletions;
@@ -127,15 +127,18 @@ function failureOf(
   return crashes.length >= CRASHES || task.madeBy.backoff > CRASHES ? (crashes[0] ?? task) : undefined;
 }
 
-function missingReplica(view: StoreView, task: TaskRecord): MissingReplica {
+function missingReplica(view: StoreView, slot: TaskRecord[], task: TaskRecord): MissingReplica {
   const { madeBy, nodeId } = task;
   const movedFrom = madeBy?.kind === CauseKind.CAUSE_NODE_DOWN ? madeBy.subject : "";
   const lostNodeId = [nodeId, movedFrom].find((id) => view.node(id) && !isReady(view.node(id))) ?? "";
   const hasRun = task.state >= TaskState.TASK_STATE_RUNNING;
   const code = errorCodeOf(task);
   const isReplacement = madeBy?.kind === CauseKind.CAUSE_RESTART || movedFrom !== "";
+  // An update creates the task at once, but its predecessor may run on for its whole grace period.
+  const stopped = isReplacement ? [] : slot.filter((each) => isFinished(each) && each.runningSince > 0);
+  const dueAt = stopped.reduce((latest, { updatedAt }) => Math.max(latest, updatedAt), task.createdAt);
   return {
-    since: hasRun ? Math.max(task.updatedAt, view.node(nodeId)?.status?.since ?? 0) : task.createdAt,
+    since: hasRun ? Math.max(task.updatedAt, view.node(nodeId)?.status?.since ?? 0) : dueAt,
     isStarting: !hasRun && !isReplacement && (code === undefined || STARTUP_WAITS.includes(code)),
     lostNodeId,
   };

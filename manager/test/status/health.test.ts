@@ -57,6 +57,21 @@ describe("the cluster's health", () => {
     assert.match(cluster.status().Problems[0]!.Causes.join(), /volume media, which worker\.1 uses/);
   });
 
+  it("counts a new task's time to start from the exit of its slow predecessor", () => {
+    const spec = (image: string) =>
+      aServiceSpec("worker", 1, { task: aTaskSpec({ container: { image, stopGracePeriod: 900_000 } }) });
+    cluster.service("worker", spec("worker:1"));
+    cluster.run(10_000);
+    cluster.lingering.add(cluster.live("worker")[0]!.id);
+    cluster.service("worker", spec("worker:2"));
+    staysHealthy(200);
+    cluster.stalled.add(cluster.view.recordsOfService("worker").at(-1)!.id);
+    cluster.lingering.clear();
+    staysHealthy(100);
+    cluster.run(30_000);
+    assert.ok(cluster.problems().includes("critical replicas-missing: worker: 0 of 1 task runs"));
+  });
+
   it("says why a task has no node", () => {
     cluster.service(
       "big",
