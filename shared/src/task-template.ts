@@ -4,6 +4,8 @@ import { TemplateError, type TemplateOptions, template } from "./template/mod.ts
 
 /** The label of a task's container that holds the task's id. */
 export const TASK_LABEL = "com.docker.swarm.task.id";
+/** The label with the id of a container's service. */
+export const SERVICE_LABEL = "com.docker.swarm.service.id";
 
 const MAX_STEPS = 100_000;
 /** The managers expand names for each task, so these may take no more than a fraction of a millisecond. */

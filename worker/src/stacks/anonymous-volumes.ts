@@ -5,10 +5,9 @@ import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { removeTree } from "@creel/shared/remove-tree";
-import { TASK_LABEL } from "@creel/shared/task-template";
+import { SERVICE_LABEL, TASK_LABEL } from "@creel/shared/task-template";
 import type { EngineClient } from "../engine/client.ts";
 
-const SERVICE_LABEL = "com.docker.swarm.service.id";
 /** The file beside a volume's content which says that it is complete. */
 const TAKEN_OVER = "taken-over";
 const LINK_TIMEOUT_MS = 30 * 60_000;

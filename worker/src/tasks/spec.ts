@@ -9,6 +9,7 @@ import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import {
   expandName,
   expandTemplate,
+  SERVICE_LABEL,
   TASK_LABEL,
   type TemplateContext,
   taskName,
@@ -86,7 +87,7 @@ export function containerSpec(
     labels: {
       ...container.labels,
       "com.docker.swarm.node.id": context.nodeId,
-      "com.docker.swarm.service.id": task.serviceId,
+      [SERVICE_LABEL]: task.serviceId,
       "com.docker.swarm.service.name": task.serviceName,
       "com.docker.swarm.task": "",
       [TASK_LABEL]: task.id,

@@ -2,7 +2,8 @@ import { CreelError } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { isUsersLabel, sharedVolume } from "@creel/shared/volume-mounts";
+import { SERVICE_LABEL } from "@creel/shared/task-template";
+import { isUsersLabel, writtenVolumes } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 
 /** What a task's container is to do: run, end, or stay as it is because it has ended. */
@@ -41,16 +42,37 @@ export function previousUserText(
   containers: Container[],
   intentOf: (container: Container) => Intent,
 ): string {
-  const mounts = containers.find((container) => container.id === id)?.spec?.mounts;
+  const own = containers.find((container) => container.id === id);
+  const volumes = writtenVolumes(own?.spec?.mounts);
+  const siblings = containers.filter(
+    ({ spec }) => spec?.labels[SERVICE_LABEL] === own?.spec?.labels[SERVICE_LABEL],
+  );
   for (const other of containers) {
-    const volume = other.id === id ? undefined : sharedVolume(mounts, other.spec?.mounts);
-    if (volume === undefined || hasEnded(other)) continue;
+    if (other === own || hasEnded(other)) continue;
+    const volume = writtenVolumes(other.spec?.mounts).find(
+      (name) => volumes.includes(name) && !hasShared(siblings, other, name),
+    );
+    if (volume === undefined) continue;
     const intent = intentOf(other);
     // the start of a container may be under way until its task has ended
     if (intent === "stopping" || (intent === "ended" && other.state?.status !== "created"))
       return `waiting for volume ${volume}, which ${other.name} uses until it has stopped`;
   }
   return "";
+}
+
+/**
+ * Whether one of a service's containers has used the volume beside this running one of another service, as a web server does with its
+ * queue worker. Then the volume is not being handed over.
+ */
+function hasShared(service: Container[], other: Container, volume: string): boolean {
+  if (other.state?.status !== "running" || service.includes(other)) return false;
+  const since = BigInt(other.state.startedNanos);
+  return service.some(
+    ({ spec, state }) =>
+      writtenVolumes(spec?.mounts).includes(volume) &&
+      (state?.status === "running" || BigInt(state?.finishedNanos ?? 0) > since),
+  );
 }
 
 /** Whether the container has run, and does not run any more. */

@@ -1,6 +1,7 @@
 import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { SERVICE_LABEL } from "@creel/shared/task-template";
 import type { StepContext } from "./environment.ts";
-import { hasContent, isActive, SERVICE_LABEL } from "./volume.ts";
+import { hasContent, isActive } from "./volume.ts";
 
 /** The volumes without a name that this node's running tasks can write to. Their specs do not show those of their images. */
 export async function listAnonymous({ engine }: StepContext): Promise<AnonymousVolume[]> {

@@ -10,6 +10,7 @@ import type {
   StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
+import { SERVICE_LABEL } from "@creel/shared/task-template";
 import { planSnapshots, removeSnapshots, takeSnapshots } from "./btrfs.ts";
 import { copyBase } from "./continuous/base.ts";
 import { DUMP_FILE, RECIPE_FILE, recipeOf, writeDump } from "./dump.ts";
@@ -22,7 +23,7 @@ import { isMountPoint } from "./mount-points.ts";
 import { whilePaused } from "./pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, outputOf } from "./programs.ts";
 import { DISK_FILLS, whileSpare, withinRoom } from "./room.ts";
-import { type Place, SERVICE_LABEL, usersOf } from "./volume.ts";
+import { type Place, usersOf } from "./volume.ts";
 
 /** A volume or folder to back up. */
 interface Source extends Place {

@@ -12,9 +12,6 @@ import { failure, type VolumeEnvironment } from "./environment.ts";
 /** The removal of many files takes long. */
 const REMOVE_TIMEOUT_MS = 3_600_000;
 
-/** The label of a task's container with its service's id. */
-export const SERVICE_LABEL = "com.docker.swarm.service.id";
-
 /** A volume, or a folder of the node, whose name is its path. */
 export type Place = Pick<Volume, "name" | "mountpoint">;
 

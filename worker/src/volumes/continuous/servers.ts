@@ -2,9 +2,10 @@
 import { posix } from "node:path";
 import { CreelError } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
+import { SERVICE_LABEL } from "@creel/shared/task-template";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 import { failure, type StepContext } from "../environment.ts";
-import { type Place, SERVICE_LABEL, usersOf } from "../volume.ts";
+import { type Place, usersOf } from "../volume.ts";
 import type { Database, Server } from "./database.ts";
 import { postgres } from "./postgres.ts";
 
