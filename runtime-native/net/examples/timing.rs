@@ -34,6 +34,7 @@ fn balancer(backends: u8) -> Update {
         names: vec![],
     };
     let balancer = Balancer {
+        hold: false,
         id: "web".into(),
         vip: Some(Ipv4Addr::new(10, 20, 0, 200)),
         names: vec!["web".into()],

@@ -45,6 +45,7 @@ enum Command {
     Flush(Vec<Netns>, Vec<IpAddr>),
     FlushUnanswered(Vec<Netns>, Vec<u16>, Vec<IpAddr>),
     FlushUnreplied(Vec<Netns>, Vec<IpAddr>),
+    FlushUdp(Vec<Netns>, Vec<IpAddr>),
     Keep(Vec<IpAddr>),
 }
 
@@ -95,6 +96,13 @@ impl ConntrackFlusher {
         }
     }
 
+    /// Flushes UDP flows that are translated to these addresses, after a short delay.
+    pub(crate) fn flush_udp(&self, namespaces: Vec<Netns>, addresses: Vec<IpAddr>) {
+        if !addresses.is_empty() {
+            self.send(Command::FlushUdp(namespaces, addresses));
+        }
+    }
+
     /// Cancels pending flushes of these addresses, because they are in use again.
     pub(crate) fn keep(&self, addresses: Vec<IpAddr>) {
         if !addresses.is_empty() {
@@ -132,6 +140,8 @@ struct Obsolete {
     removed: HashSet<IpAddr>,
     /// Translated to these addresses, and never answered.
     silent: HashSet<IpAddr>,
+    /// UDP, translated to these addresses.
+    withdrawn: HashSet<IpAddr>,
     /// UDP, not translated, to these ports or addresses.
     ports: HashSet<u16>,
     addresses: HashSet<IpAddr>,
@@ -154,6 +164,10 @@ fn run(commands: &Receiver<Command>) {
             Command::FlushUnreplied(netns, silent) => {
                 namespaces.extend(netns);
                 obsolete.silent.extend(silent);
+            }
+            Command::FlushUdp(netns, withdrawn) => {
+                namespaces.extend(netns);
+                obsolete.withdrawn.extend(withdrawn);
             }
             Command::Keep(used) => obsolete.removed.retain(|a| !used.contains(a)),
         };
@@ -269,6 +283,7 @@ impl Obsolete {
     fn is_empty(&self) -> bool {
         self.removed.is_empty()
             && self.silent.is_empty()
+            && self.withdrawn.is_empty()
             && self.ports.is_empty()
             && self.addresses.is_empty()
     }
@@ -280,7 +295,8 @@ impl Obsolete {
         let reply = entry.get(TUPLE_REPLY)?;
         let target = address(reply, IP_SOURCE)?;
         let sent_to = address(original, IP_DESTINATION)?;
-        let is_removed = sent_to != target && self.removed.contains(&target);
+        let is_withdrawn = self.withdrawn.contains(&target) && udp_port(original).is_some();
+        let is_removed = sent_to != target && (is_withdrawn || self.removed.contains(&target));
         let is_obsolete = if sent_to == target {
             let port = udp_port(original);
             port.is_some_and(|port| self.ports.contains(&port) || self.addresses.contains(&sent_to))

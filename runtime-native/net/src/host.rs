@@ -199,7 +199,7 @@ impl Host {
         self.controller().set_endpoint_names(sandbox, network, names)
     }
 
-    /// Updates a network's peers and load balancers. Removed backends get no new connections, but keep existing ones.
+    /// Updates a network's peers and load balancers. Removed backends get no new connections, but keep their TCP connections.
     pub fn apply(&self, network: &str, update: Update) -> Result<()> {
         self.controller().apply(network, update)
     }

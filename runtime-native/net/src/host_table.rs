@@ -8,7 +8,7 @@ use crate::ingress_routes::HostIngress;
 use crate::ingress_rules;
 use crate::model::{Endpoint, IngressPort, PublishedPort};
 use crate::nft::{Batch, Data, Element, Expr, Nft, TABLE, rules};
-use crate::nft_balancer::{BalancerSets, NftBalancer};
+use crate::nft_balancer::{BalancerSets, NftBalancer, Targets};
 use crate::vxlan_filter::VxlanFilter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -44,8 +44,8 @@ pub(crate) struct FamilyRules {
     pub(crate) blocked: Vec<IpAddr>,
 }
 
-/// A published port of the cluster and one of its backends.
-pub(crate) type IngressBackend = (IngressPort, IpAddr);
+/// A published port of the cluster and its backends.
+pub(crate) type IngressTargets = (IngressPort, Targets<IpAddr>);
 
 /// The node's tables and their content.
 pub(crate) struct HostTable {
@@ -73,7 +73,7 @@ impl HostTable {
         &mut self,
         families: &[FamilyRules],
         endpoints: impl Iterator<Item = &'a Endpoint>,
-        backends: &[IngressBackend],
+        backends: &[IngressTargets],
         filter: IngressFilter,
         vxlan: VxlanFilter,
     ) -> Result<()> {
@@ -130,7 +130,7 @@ impl HostTable {
     }
 
     /// Updates the ingress maps, changing only what differs.
-    pub(crate) fn balance(&mut self, backends: &[IngressBackend]) -> Result<()> {
+    pub(crate) fn balance(&mut self, backends: &[IngressTargets]) -> Result<()> {
         let mut batch = Batch::new(TABLE);
         for (family, balancer) in &mut self.ingress {
             write_ingress(batch.select(*family), balancer, backends, &self.filter);
@@ -231,15 +231,20 @@ fn write_ports(batch: &mut Batch, endpoint: &Endpoint, open: bool) {
 fn write_ingress(
     batch: &mut Batch,
     balancer: &mut NftBalancer,
-    backends: &[IngressBackend],
+    backends: &[IngressTargets],
     filter: &IngressFilter,
 ) {
-    let mut wanted: BTreeMap<Vec<u8>, Vec<Vec<u8>>> = BTreeMap::new();
-    for (port, address) in backends {
-        if Family::of(*address) == batch.ip_family() && !filter.is_taken(port) {
-            let targets = wanted.entry(port_key(port.protocol, port.published)).or_default();
-            targets.push(address_and_port(*address, port.target));
-        }
+    let mut wanted: BTreeMap<Vec<u8>, Targets<Vec<u8>>> = BTreeMap::new();
+    for (port, given) in backends.iter().filter(|(port, _)| !filter.is_taken(port)) {
+        let targets = wanted.entry(port_key(port.protocol, port.published)).or_default();
+        let of_family = given
+            .backends
+            .iter()
+            .filter(|a| Family::of(**a) == batch.ip_family());
+        targets
+            .backends
+            .extend(of_family.map(|a| address_and_port(*a, port.target)));
+        targets.hold |= given.hold;
     }
     for key in balancer.keys().iter().filter(|key| !wanted.contains_key(*key)) {
         balancer.change(batch, &INGRESS, key, None);

@@ -3,6 +3,7 @@
 
 mod address;
 mod background;
+mod client_activity;
 mod conntrack;
 mod conntrack_limit;
 mod conntrack_upgrade;
@@ -59,6 +60,7 @@ mod vip_rules;
 mod vxlan_filter;
 
 pub use address::{Mac, Subnet};
+pub use client_activity::{ClientActivity, client_activity};
 pub use error::{Error, Kind, Result};
 pub use external::{ExternalLink, ExternalSpec};
 pub use gateway::gateway_order;

@@ -18,7 +18,8 @@ use tokio::time::{sleep, timeout};
 
 /// Of one port; more connections wait, and datagrams of more clients are dropped.
 const MAX_CLIENTS: usize = 1024;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A load balancer may hold the connection until it has a backend.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 /// A UDP client is forgotten after so long without an answer.
 const UDP_IDLE: Duration = Duration::from_secs(90);
 /// After an error such as too many open files.

@@ -344,6 +344,9 @@ pub struct Balancer {
     pub backends: Vec<Backend>,
     /// The ports that are published on every node.
     pub ports: Vec<IngressPort>,
+    /// Without backends, new TCP connections wait instead of being refused.
+    #[serde(default)]
+    pub hold: bool,
 }
 
 /// An update of a network's peers and balancers: `full` replaces all of them.

@@ -4,13 +4,14 @@ use crate::address::{Family, Prefix, Subnet};
 use crate::error::{Error, Kind, Result};
 use crate::external::ExternalSpec;
 use crate::host_rules::HostInterface;
-use crate::host_table::IngressBackend;
+use crate::host_table::IngressTargets;
 use crate::ingress_routes::HostIngress;
 use crate::link::Links;
 use crate::model::{
     Balancer, BridgeSpec, Endpoint, IngressPort, Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer,
 };
 use crate::netns::Netns;
+use crate::nft_balancer::Targets;
 use crate::overlay::{IPV6_MIN_MTU, Overlay};
 use crate::sysctl;
 use crate::vip_rules::Vip;
@@ -118,10 +119,7 @@ impl Spec {
         let of_family = |family| {
             let address = move |address: &Ipv4Addr| self.address(family, *address);
             vips.iter().filter_map(move |(vip, backends)| {
-                Some((
-                    address(vip)?,
-                    backends.as_ref().map(|b| b.iter().filter_map(address).collect()),
-                ))
+                Some((address(vip)?, backends.as_ref().map(|b| b.filter_map(address))))
             })
         };
         self.families().flat_map(of_family).collect()
@@ -312,16 +310,17 @@ impl Network {
     }
 
     /// The backends of these ports, without those on these nodes.
-    pub(crate) fn ingress_backends(&self, silent: &BTreeSet<Ipv4Addr>) -> Vec<IngressBackend> {
+    pub(crate) fn ingress_backends(&self, silent: &BTreeSet<Ipv4Addr>) -> Vec<IngressTargets> {
         let mut all = Vec::new();
         for balancer in self.balancers(silent) {
-            for address in balancer
-                .backends
-                .iter()
-                .flat_map(|b| self.record.spec.addresses(b.address))
-            {
-                all.extend(balancer.ports.iter().map(|port| (*port, address)));
-            }
+            let backends = balancer.backends.iter();
+            let targets = Targets {
+                backends: backends
+                    .flat_map(|b| self.record.spec.addresses(b.address))
+                    .collect(),
+                hold: balancer.hold,
+            };
+            all.extend(balancer.ports.iter().map(|port| (*port, targets.clone())));
         }
         all
     }
@@ -363,7 +362,9 @@ pub(crate) fn without_nodes<'a>(
 
 pub(crate) fn vip_of(balancer: &Balancer) -> Option<Vip> {
     let vip = balancer.vip?;
-    Some((vip, Some(balancer.backends.iter().map(|b| b.address).collect())))
+    let backends = balancer.backends.iter().map(|b| b.address).collect();
+    let hold = balancer.hold;
+    Some((vip, Some(Targets { backends, hold })))
 }
 
 /// Creates a bridge with its address, or takes over an existing one with this address. Returns its index.

@@ -1,7 +1,7 @@
 //! Random load balancing in nf_tables: key → chain for n targets → (slot, key) → target.
 
 use crate::address::Family;
-use crate::nft::{Batch, Data, Element, Expr, Verdict};
+use crate::nft::{Batch, Data, Element, Expr, Verdict, rules};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The sets of a balancer, and the rule that selects a target.
@@ -17,10 +17,33 @@ pub(crate) struct BalancerSets {
     pub(crate) known: Option<&'static str>,
 }
 
+/// Where new connections to one key go.
+#[derive(Clone, Default)]
+pub(crate) struct Targets<T> {
+    pub(crate) backends: Vec<T>,
+    /// Without backends, TCP connections wait.
+    pub(crate) hold: bool,
+}
+
+impl<T> Targets<T> {
+    /// Converts the backends, and leaves out those without a result.
+    pub(crate) fn filter_map<U>(&self, convert: impl FnMut(&T) -> Option<U>) -> Targets<U> {
+        Targets {
+            backends: self.backends.iter().filter_map(convert).collect(),
+            hold: self.hold,
+        }
+    }
+
+    /// The number of the chain to which the key leads.
+    fn chain(&self) -> Option<usize> {
+        (self.hold || !self.backends.is_empty()).then_some(self.backends.len())
+    }
+}
+
 /// The content of the kernel's sets, so that updates only contain the differences.
 #[derive(Default)]
 pub(crate) struct NftBalancer {
-    targets: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    targets: BTreeMap<Vec<u8>, Targets<Vec<u8>>>,
     chains: BTreeSet<usize>,
 }
 
@@ -31,7 +54,7 @@ impl NftBalancer {
         batch: &mut Batch,
         shape: &BalancerSets,
         key: &[u8],
-        targets: Option<Vec<Vec<u8>>>,
+        targets: Option<Targets<Vec<u8>>>,
     ) {
         let old = self.targets.remove(key);
         match (shape.known, &old, &targets) {
@@ -40,17 +63,23 @@ impl NftBalancer {
             _ => {}
         }
         let (old, is_kept) = (old.unwrap_or_default(), targets.is_some());
-        let new = arranged(&old, targets.unwrap_or_default());
-        if new.len() != old.len() && !old.is_empty() {
+        let mut new = targets.unwrap_or_default();
+        new.backends = arranged(&old.backends, new.backends);
+        let changes_chain = new.chain() != old.chain();
+        if changes_chain && old.chain().is_some() {
             batch.delete(shape.keys, &[element(key, Data::None)]);
         }
-        batch.delete(shape.slots, &differing_slots(key, &old, &new));
-        batch.add(shape.slots, &differing_slots(key, &new, &old));
-        if new.len() != old.len() && !new.is_empty() {
-            let chain = chain_of(new.len());
-            if self.chains.insert(new.len()) {
+        batch.delete(shape.slots, &differing_slots(key, &old.backends, &new.backends));
+        batch.add(shape.slots, &differing_slots(key, &new.backends, &old.backends));
+        if changes_chain && let Some(n) = new.chain() {
+            let chain = chain_of(n);
+            if self.chains.insert(n) {
                 batch.chain(&chain, None);
-                batch.rule(&chain, (shape.pick)(batch.ip_family(), new.len()));
+                let rule = match n {
+                    0 => hold(),
+                    _ => (shape.pick)(batch.ip_family(), n),
+                };
+                batch.rule(&chain, rule);
             }
             batch.add(shape.keys, &[element(key, Data::Verdict(Verdict::Goto(chain)))]);
         }
@@ -63,6 +92,12 @@ impl NftBalancer {
     pub(crate) fn keys(&self) -> Vec<Vec<u8>> {
         self.targets.keys().cloned().collect()
     }
+}
+
+/// A dropped SYN leaves no conntrack entry, so its retransmission is balanced like a new connection.
+fn hold() -> Vec<Expr> {
+    let tcp = rules::protocol_is(libc::IPPROTO_TCP as u8);
+    tcp.into_iter().chain([Expr::Verdict(Verdict::Drop)]).collect()
 }
 
 fn chain_of(n: usize) -> String {

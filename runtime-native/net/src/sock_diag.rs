@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::error::{Context, Result};
 use crate::model::Protocol;
-use crate::netlink::{Message, Socket};
+use crate::netlink::{Attributes, Message, Socket};
 use crate::netns::Netns;
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -18,6 +18,12 @@ pub(crate) const UNCONNECTED: u32 = 1 << 7;
 
 /// The state of TCP connections that neither side has closed.
 const ESTABLISHED: u32 = 1 << 1;
+/// Only the peer has closed its side.
+const CLOSE_WAIT: u32 = 1 << 8;
+/// The extension, and the attribute, with a socket's `tcp_info`.
+const INET_DIAG_INFO: u16 = 2;
+/// Of an inet_diag_msg, which its attributes follow.
+const MESSAGE_LENGTH: usize = 72;
 /// In an inet_diag_msg and in a request: the ports, addresses and cookie that identify a socket.
 const ID_LENGTH: usize = 48;
 
@@ -34,22 +40,60 @@ pub(crate) fn inet_sockets(
     wanted: &[(Protocol, u32)],
     mut each: impl FnMut(Protocol, InetSocket),
 ) -> Result<()> {
-    let what = || "list listening sockets".into();
+    dump(netns, wanted, |protocol, answer| {
+        if let Some(found) = parse(answer) {
+            each(protocol, found);
+        }
+    })
+}
+
+fn dump(netns: &Netns, wanted: &[(Protocol, u32)], mut each: impl FnMut(Protocol, &[u8])) -> Result<()> {
+    let what = || "list sockets".into();
     let mut socket = netns
         .run(|| Socket::open(libc::NETLINK_SOCK_DIAG))?
         .context(what)?;
     for family in [libc::AF_INET, libc::AF_INET6] {
         for &(protocol, states) in wanted {
             let message = request(SOCK_DIAG_BY_FAMILY, family, protocol, states, &[0; ID_LENGTH]);
-            let answered = |_, answer: &[u8]| {
-                if let Some(found) = parse(answer) {
-                    each(protocol, found);
-                }
-            };
+            let answered = |_, answer: &[u8]| each(protocol, answer);
             socket.query_each(message, true, answered).context(what)?;
         }
     }
     Ok(())
+}
+
+/// A part of the kernel's `tcp_info`. Before any data, the times count from the handshake.
+pub(crate) struct TcpInfo {
+    pub millis_since_sent: u32,
+    pub millis_since_received: u32,
+    pub has_sent: bool,
+    pub has_received: bool,
+}
+
+impl TcpInfo {
+    fn parse(answer: &[u8]) -> Option<Self> {
+        let info = Attributes::parse(answer.get(MESSAGE_LENGTH..)?).get(INET_DIAG_INFO)?;
+        let field = |offset: usize| Some(u32::from_ne_bytes(info.get(offset..offset + 4)?.try_into().ok()?));
+        Some(Self {
+            millis_since_sent: field(44)?,     // tcpi_last_data_sent
+            millis_since_received: field(52)?, // tcpi_last_data_recv
+            has_received: field(152)? > 0,     // tcpi_data_segs_in
+            has_sent: field(156)? > 0,         // tcpi_data_segs_out
+        })
+    }
+}
+
+/// Calls `each` for the TCP connections on which this side can still send.
+pub(crate) fn tcp_connections(netns: &Netns, mut each: impl FnMut(InetSocket, TcpInfo)) -> Result<()> {
+    dump(
+        netns,
+        &[(Protocol::Tcp, ESTABLISHED | CLOSE_WAIT)],
+        |_, answer| {
+            if let Some((socket, info)) = parse(answer).zip(TcpInfo::parse(answer)) {
+                each(socket, info);
+            }
+        },
+    )
 }
 
 /// Aborts the TCP connections for which `is_dead` returns true, given their own address and the peer's. Programs
@@ -96,9 +140,9 @@ fn end_of(family: i32, id: &[u8], address: usize, port: usize) -> SocketAddr {
     SocketAddr::new(address, u16::from_be_bytes([id[port], id[port + 1]]))
 }
 
-/// An inet_diag_req_v2: family, protocol, no extensions, states, and the identification of a socket, or zeros for any.
+/// An inet_diag_req_v2: family, protocol, extensions, states, and the identification of a socket, or zeros for any.
 fn request(kind: u16, family: i32, protocol: Protocol, states: u32, id: &[u8]) -> Message {
-    let mut fixed = vec![family as u8, protocol.number(), 0, 0];
+    let mut fixed = vec![family as u8, protocol.number(), 1 << (INET_DIAG_INFO - 1), 0];
     fixed.extend_from_slice(&states.to_ne_bytes());
     fixed.extend_from_slice(id);
     Message::new(kind, 0, &fixed)

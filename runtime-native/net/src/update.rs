@@ -3,7 +3,7 @@
 use crate::address::Mac;
 use crate::controller::Controller;
 use crate::error::{Error, Result};
-use crate::host_table::IngressBackend;
+use crate::host_table::IngressTargets;
 use crate::ingress_filter::IngressFilter;
 use crate::model::{Protocol, Update};
 use crate::network::{Devices, Network, vip_of, without_nodes};
@@ -21,6 +21,7 @@ impl Controller {
         {
             self.route_ingress();
         }
+        let withdrawn = withdrawn_backends(&self.networks[id], &update);
         let (vips, opened) = self.apply_balancers(id, update)?;
         let network = self
             .networks
@@ -34,6 +35,7 @@ impl Controller {
             self.update_ingress_sandboxes(id)?;
         }
         self.forget_unanswered(id, opened);
+        self.move_udp_flows(id, withdrawn);
         self.update_dns_names(id);
         self.save_network(id)
     }
@@ -80,7 +82,7 @@ impl Controller {
             network.shares_balancer(),
         );
         let change = |(vip, backends): &Vip| {
-            let backends = backends.as_ref().filter(|b| !shared || b.contains(&own));
+            let backends = backends.as_ref().filter(|b| !shared || b.backends.contains(&own));
             (backends.is_none() == remove).then(|| (*vip, backends.cloned()))
         };
         let changes: Vec<_> = vips.iter().filter_map(change).collect();
@@ -127,6 +129,15 @@ impl Controller {
         let namespaces = self.namespaces_on(network).split_off(1);
         self.conntrack
             .flush_unanswered(namespaces, Vec::new(), opened.vips);
+    }
+
+    /// A UDP flow has no end, so it would stay with a former backend for as long as that runs.
+    fn move_udp_flows(&self, network: &str, from: Vec<IpAddr>) {
+        let mut node = self.namespaces_on(network);
+        let inside = node.split_off(1);
+        let is_ingress = self.networks[network].record.spec.is_ingress();
+        self.conntrack
+            .flush_udp(if is_ingress { node } else { inside }, from);
     }
 
     fn apply_peers(&mut self, id: &str, update: &Update) -> Result<()> {
@@ -233,7 +244,7 @@ impl Controller {
         self.networks.values().filter(|n| n.record.spec.is_ingress())
     }
 
-    pub(crate) fn ingress_backends(&self) -> Vec<IngressBackend> {
+    pub(crate) fn ingress_backends(&self) -> Vec<IngressTargets> {
         self.ingress()
             .flat_map(|n| n.ingress_backends(&self.silent_nodes))
             .collect()
@@ -245,6 +256,23 @@ impl Controller {
         let listeners = self.ports.reserve_ingress(&self.netns, &families, &ports)?;
         Ok(IngressFilter::new(&ports, &listeners))
     }
+}
+
+/// The backends that the update takes out of balancers which can carry UDP and have other backends.
+fn withdrawn_backends(network: &Network, update: &Update) -> Vec<IpAddr> {
+    let (spec, mut withdrawn) = (&network.record.spec, Vec::new());
+    for new in update.set.iter().filter(|new| !new.backends.is_empty()) {
+        let carries_udp = match spec.is_ingress() {
+            true => new.ports.iter().any(|port| port.protocol == Protocol::Udp),
+            false => new.vip.is_some(),
+        };
+        if carries_udp && let Some(old) = network.record.balancers.get(&new.id) {
+            let kept: BTreeSet<_> = new.backends.iter().map(|b| b.address).collect();
+            let gone = old.backends.iter().filter(|b| !kept.contains(&b.address));
+            withdrawn.extend(gone.flat_map(|b| spec.addresses(b.address)));
+        }
+    }
+    withdrawn
 }
 
 /// Destinations that have had no backends until now.

@@ -2,7 +2,7 @@
 
 use crate::address::{Family, octets};
 use crate::nft::{Batch, Expr, Hook, Map, Verdict, ct, rules};
-use crate::nft_balancer::{BalancerSets, NftBalancer};
+use crate::nft_balancer::{BalancerSets, NftBalancer, Targets};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -32,13 +32,13 @@ const VIPS: BalancerSets = BalancerSets {
 };
 
 /// A virtual address and its backends; `None` removes it.
-pub(crate) type Vip<Address = Ipv4Addr> = (Address, Option<Vec<Address>>);
+pub(crate) type Vip<Address = Ipv4Addr> = (Address, Option<Targets<Address>>);
 
 /// Adds the changes of virtual addresses to a batch.
 pub(crate) fn write(batch: &mut Batch, balancers: &mut BTreeMap<Family, NftBalancer>, vips: &[Vip<IpAddr>]) {
     for (vip, backends) in vips {
         let family = Family::of(*vip);
-        let targets = backends.as_ref().map(|b| b.iter().copied().map(octets).collect());
+        let targets = backends.as_ref().map(|b| b.filter_map(|a| Some(octets(*a))));
         balancers
             .entry(family)
             .or_default()

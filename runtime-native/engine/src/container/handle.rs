@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
 use creel_failure::Backoff;
+use creel_failure::OrWarn;
 use creel_shim::client::Shim;
 use creel_shim::protocol::AttachRequest;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,7 @@ use crate::definition::WatchedState;
 use crate::error::{EngineError, Result};
 use crate::logs::forward::Forwarder;
 use crate::proto::HealthResult;
+use crate::spawn::spawn;
 
 /// The delays before the restarts by a restart policy.
 pub(crate) const RESTART_DELAYS: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(60));
@@ -179,6 +181,26 @@ impl Container {
         if let Err(error) = kept.await {
             tracing::warn!(container = self.id, %error, "the container's last change could not be synced to disk; a power cut would lose it");
         }
+    }
+
+    /// Syncs the state in the background, so that finished work does not count as interrupted after a power cut.
+    pub(crate) fn sync_completion(&self) {
+        let (dir, id) = (self.dir.clone(), self.id.clone());
+        spawn(async move {
+            if let Err(error) = blocking(move || dir.sync_state()).await {
+                tracing::debug!(container = id, %error, "the exit was not synced; the container may have been removed");
+            }
+        });
+    }
+
+    /// Records that the current run ends with the machine, whatever its exit code will be.
+    pub(crate) fn mark_interrupted(&self) {
+        self.update(|state| {
+            if state.status.has_process() {
+                state.interrupted = Some(true);
+            }
+        })
+        .or_warn("save a container's state");
     }
 
     /// Notifies waiters of an exit.

@@ -88,6 +88,7 @@ impl Containers {
                 exit_code: state.exit_code,
                 error: state.error.clone(),
                 oom_killed: state.oom_killed,
+                interrupted: state.interrupted,
                 started_nanos: state.started_nanos,
                 finished_nanos: state.finished_nanos,
                 // As in Docker, a container that is not running is not healthy.

@@ -67,6 +67,7 @@ fn balancer(given: proto::Balancer) -> Result<Balancer> {
             Some(parse_address(&given.vip)?)
         },
         names: given.names,
+        hold: given.hold.unwrap_or(false),
         backends: given.backends.into_iter().map(backend).collect::<Result<_>>()?,
         ports: given.ports.iter().map(ingress_port).collect::<Result<_>>()?,
     })

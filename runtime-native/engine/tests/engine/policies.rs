@@ -69,6 +69,8 @@ async fn restart_policies_apply_after_a_reboot() {
         .await;
         let plain = engine.inspect("plain").await.unwrap().state.unwrap();
         assert_eq!((plain.status.as_str(), plain.exit_code), ("exited", 255));
+        let done = engine.inspect("done").await.unwrap().state.unwrap();
+        assert_eq!((plain.interrupted, done.interrupted), (Some(true), Some(false)));
         for name in ["stopped-unless", "stopped-failing", "done"] {
             assert_eq!(engine.status(name).await, "exited", "{name}");
         }

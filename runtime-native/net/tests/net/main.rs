@@ -13,6 +13,7 @@ mod names;
 mod overlaps;
 mod overlay;
 mod paths;
+mod replacement;
 mod sctp;
 mod spoofing;
 mod virtual_addresses;

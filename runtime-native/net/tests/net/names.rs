@@ -198,6 +198,7 @@ fn services_have_names_for_the_whole_and_for_their_tasks() {
         names: vec![format!("web.{}", n + 1)],
     };
     let service = |id: &str, vip, n| Balancer {
+        hold: false,
         id: id.into(),
         vip,
         names: vec![id.into()],

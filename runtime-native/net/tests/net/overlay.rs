@@ -33,6 +33,7 @@ pub fn balancer(vip: Option<Ipv4Addr>, backends: &[Ipv4Addr], ports: Vec<Ingress
         names: vec!["web".into()],
         backends,
         ports,
+        hold: false,
     }
 }
 

@@ -91,6 +91,7 @@ impl Containers {
             state.pid = 0;
             state.exit_code = exit.code;
             state.oom_killed = exit.oom_killed;
+            state.interrupted.get_or_insert(false);
             state.finished_nanos = finished;
         });
         if let Err(error) = saved {
@@ -110,6 +111,9 @@ impl Containers {
             ],
         );
         container.notify_exit();
+        if exit.code == 0 && !again && !definition.spec.auto_remove && !container.state().manually_stopped {
+            container.sync_completion();
+        }
         if again {
             let delay = container.next_restart_delay(lasted);
             self.restart_after(container, delay);

@@ -343,7 +343,10 @@ impl Containers {
                 self.clean_up_after_shim(&container).await;
                 match error {
                     ShimError::Gone(Some(exit)) => exit,
-                    _ => unknown_exit(UNKNOWN_EXIT_CODE),
+                    _ => {
+                        container.mark_interrupted();
+                        unknown_exit(UNKNOWN_EXIT_CODE)
+                    }
                 }
             }
         };

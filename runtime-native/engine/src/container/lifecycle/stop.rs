@@ -70,6 +70,10 @@ impl Containers {
 
     /// The same for these containers.
     pub(crate) async fn end_all(self: &Arc<Self>, all: Vec<Arc<Container>>) {
+        // Before the first signal: a program may exit because its database has stopped.
+        for container in all.iter().filter(|c| c.status().has_process()) {
+            container.mark_interrupted();
+        }
         let mut ends = JoinSet::new();
         for container in all {
             let containers = self.clone();
@@ -78,6 +82,8 @@ impl Containers {
                 if !container.status().has_process() {
                     return;
                 }
+                // Its start may have been under way.
+                container.mark_interrupted();
                 let definition = container.definition();
                 let signal = definition.merged.stop_signal;
                 match containers.end(&container, signal, grace_period(grace_seconds(&definition))).await {

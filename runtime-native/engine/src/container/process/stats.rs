@@ -42,18 +42,24 @@ impl Containers {
 }
 
 impl Containers {
-    /// The TCP ports on which a container accepts connections from outside; none if it does not run.
+    /// The TCP ports on which a container accepts connections from outside, and their activity; none if it does not run.
     pub async fn listening(&self, reference: &str) -> Result<ListeningReply> {
         let state = self.index.find(reference)?.state();
         if !state.status.has_process() {
             return Ok(ListeningReply::default());
         }
-        let found = blocking(move || {
+        blocking(move || {
             let path = format!("/proc/{}/ns/net", state.pid);
-            creel_net::listening_ports(&Netns::open(path.as_ref()).map_err(net_error)?).map_err(net_error)
-        });
-        let ports = found.await?.into_iter().map(u32::from).collect();
-        Ok(ListeningReply { ports })
+            let netns = Netns::open(path.as_ref()).map_err(net_error)?;
+            let ports = creel_net::listening_ports(&netns).map_err(net_error)?;
+            let activity = creel_net::client_activity(&netns, &ports).map_err(net_error)?;
+            Ok(ListeningReply {
+                ports: ports.into_iter().map(u32::from).collect(),
+                quiet_millis: activity.quiet_millis,
+                unanswered_millis: activity.unanswered_millis.into_iter().collect(),
+            })
+        })
+        .await
     }
 }
 

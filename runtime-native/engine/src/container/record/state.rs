@@ -64,6 +64,8 @@ pub struct State {
     pub exit_code: i32,
     pub error: String,
     pub oom_killed: bool,
+    /// Whether the last run ended because the machine shut down or lost power; none if an older engine recorded its end.
+    pub interrupted: Option<bool>,
     pub started_nanos: i64,
     pub finished_nanos: i64,
     pub restart_count: i32,
@@ -95,6 +97,7 @@ impl State {
             status: Status::Exited,
             exit_code: UNKNOWN_EXIT_CODE,
             error,
+            interrupted: Some(true),
             started_nanos: created_nanos,
             finished_nanos: created_nanos,
             ..Self::default()
