@@ -23,31 +23,6 @@ export interface KnownFailure {
 
 export const KNOWN_FAILURES: KnownFailure[] = [
   {
-    subject: "nginx returns 502 while the php-fpm behind it is replaced",
-    apps: ["wordpress"],
-    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|^secret$/,
-    symptom: ["visitors", /: status 502/],
-  },
-  {
-    subject: "status calls a site down while the proxy holds its requests for a stop-first update",
-    apps: ["gitea"],
-    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|^secret$/,
-    symptom: ["status", /^false alarm site-failing: .* no task of gitea_gitea is ready/],
-  },
-  {
-    subject: "a published port does not hold connections during a stop-first update",
-    apps: ["gitea"],
-    event: /^(ci-|interrupted-)?release$|^many-releases$|^rollback$|^secret$/,
-    symptom: ["visitors", /^Command failed: git push/],
-  },
-  {
-    subject: "a service with restart: on-failure stays stopped after an orderly reboot",
-    apps: ["wordpress"],
-    event: /^reboot$/,
-    symptom: ["visitors", /^the site stays down: db is not running/],
-    replay: { events: "reboot" },
-  },
-  {
     subject: "a restore replays the WAL only into a database's first volume",
     apps: ["notes"],
     event: /^lose-(node|cluster)$/,

@@ -98,7 +98,8 @@ export class SimulatedEngine {
     this.#waiting.clear();
     this.#listeners.clear();
     for (const { state } of this.containers.values())
-      if (state?.status === "running") Object.assign(state, { status: "exited", exitCode: 137, pid: 0 });
+      if (state?.status === "running")
+        Object.assign(state, { status: "exited", exitCode: 255, pid: 0, interrupted: true });
   }
 
   /** The worker's client of this engine. */

@@ -2,7 +2,12 @@ import type { AgentMessage, DispatcherMessage } from "@creel/shared/gen/cluster/
 import type { NodeDescription, Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { Hook, SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
-import type { Container, ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import type {
+  Container,
+  ContainerSpec,
+  ListeningReply,
+  Mount,
+} from "@creel/shared/gen/engine/v1/container.ts";
 import type { RegistryAuth, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 
@@ -27,6 +32,8 @@ export interface Engine {
   waitContainer(id: string): Promise<{ exitCode: number; error: string }>;
   /** Whether the container listens on all of these TCP ports, or on any port if the list is empty. */
   isListening(id: string, ports: number[]): Promise<boolean>;
+  /** What happens on the connections to the ports on which the container listens. */
+  clientActivity?(id: string): Promise<ClientActivity>;
   /** Runs a command in a running container, and returns the end of its output. It goes on if `signal` aborts. */
   exec(id: string, hook: Hook, signal: AbortSignal): Promise<{ exitCode: number; output: string }>;
   /** When the volume was created, in seconds since the epoch; undefined if it does not exist. */
@@ -111,3 +118,6 @@ export interface HttpProxy {
   /** Sends the task no more requests. Resolves when those that it has have ended, or after `ms`; never rejects. */
   drain(taskId: string, ms: number): Promise<void>;
 }
+
+/** How recently a container's clients were active, and how long they have waited for answers. */
+export type ClientActivity = Pick<ListeningReply, "quietMillis" | "unansweredMillis">;

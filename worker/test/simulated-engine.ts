@@ -85,6 +85,7 @@ export class SimulatedEngine implements Engine {
   async isListening(_: string, ports: number[]) {
     return ports.length === 0 ? this.listening.size > 0 : ports.every((port) => this.listening.has(port));
   }
+  clientActivity: NonNullable<Engine["clientActivity"]> = async () => ({ unansweredMillis: [] });
   exec: Engine["exec"] = async (_, { command }) => {
     this.#call(`exec ${command.join(" ")}`);
     return { exitCode: Number(command[0] === "false"), output: "first\nlast\n" };

@@ -103,7 +103,7 @@ function hasEndedForGood(view: StoreView, service: Service, task: TaskRecord): b
 /** Also if the next task waits for its time: a service may exit with 0 to be restarted after its delay. */
 function hasCompleted(service: Service, { state, desiredState, madeBy }: TaskRecord): boolean {
   if (state === TaskState.TASK_STATE_COMPLETE) return true;
-  const rests = madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail === "";
+  const rests = madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail === "" && madeBy.backoff > 0;
   return rests && !isJob(service) && desiredState === TaskState.TASK_STATE_READY;
 }
 

@@ -77,6 +77,7 @@ export class Dispatcher implements SessionHandler {
   #needs: Needs | undefined;
   #serving = false;
   #flushTimer: Timer | undefined;
+  #holdTimer: Timer | undefined;
   #pauseUntil = 0;
   /** Since the last flush. */
   #tableChanges = 0;
@@ -121,6 +122,7 @@ export class Dispatcher implements SessionHandler {
     this.#endpoints = new Endpoints();
     this.#endpoints.apply(fullChange(view.index, view.time), view);
     this.#routing.apply(fullChange(view.index, view.time), view);
+    this.#watchHolds();
     this.#draining.resume(view, this.#endpoints);
     this.#presence.start(view, afterOutage);
   }
@@ -129,6 +131,7 @@ export class Dispatcher implements SessionHandler {
   stop(): void {
     this.#serving = false;
     this.#presence.stop();
+    this.#holdTimer?.cancel();
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
     this.#pending.clear();
@@ -142,6 +145,7 @@ export class Dispatcher implements SessionHandler {
   changed(changes: ChangeSet, view: StoreView): void {
     if (!this.#serving) return;
     const tables = this.#endpoints.apply(changes, view);
+    this.#watchHolds();
     if (tables.size > 0) this.#tableChanges++;
     if (changes.full) {
       this.#draining.clear();
@@ -170,6 +174,19 @@ export class Dispatcher implements SessionHandler {
     }
     // draining tasks may have waited for a node that is now down
     if (this.#pending.size > 0 || changes.nodes.size > 0) this.#schedule();
+  }
+
+  /** A hold of connections ends without a change of the store. */
+  #watchHolds(): void {
+    this.#holdTimer?.cancel();
+    const end = this.#endpoints.nextHoldEnd;
+    if (end === undefined) return;
+    this.#holdTimer = this.#clock.after(Math.max(0, end - this.#clock.now()), () => {
+      this.#endpoints.endHolds(this.#replica.view(), end);
+      for (const session of this.#sessions.values()) this.#pending.add(session);
+      this.#schedule();
+      this.#watchHolds();
+    });
   }
 
   #onTasksChanged(tasks: ChangeSet["tasks"], view: StoreView): void {

@@ -1,3 +1,4 @@
+import { type Millis, minOf } from "@creel/shared";
 import {
   type Network,
   type Node,
@@ -10,6 +11,7 @@ import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandName, taskName } from "@creel/shared/task-template";
+import { heldUntil } from "../loops/replacement.ts";
 import {
   acceptsTraffic,
   addressedTasks,
@@ -98,6 +100,24 @@ function holdsAddresses(task: TaskRecord): boolean {
 export class Endpoints {
   readonly #tables = new Map<string, EndpointTable>();
   #changed = new Set<string>();
+  /** Until when the connections of each service wait for its next task. */
+  readonly #holds = new Map<string, Millis>();
+
+  /** When `endHolds` has to be called next. */
+  get nextHoldEnd(): Millis | undefined {
+    return this.#holds.size > 0 ? minOf([...this.#holds.values()]) : undefined;
+  }
+
+  /** Refuses the connections that have waited long enough; returns the networks whose endpoint table changed. */
+  endHolds(view: StoreView, now: Millis): Set<string> {
+    this.#changed = new Set();
+    for (const id of [...this.#holds.keys()]) {
+      const service = view.service(id);
+      if (service) this.#setService(service, view, now);
+      else this.#holds.delete(id);
+    }
+    return this.#changed;
+  }
 
   table(networkId: string): EndpointTable | undefined {
     return this.#tables.get(networkId);
@@ -160,6 +180,7 @@ export class Endpoints {
       if (
         task &&
         (differs(acceptsTraffic) ||
+          this.#holds.has(task.serviceId) ||
           hasMembers(view.service(task.serviceId)) ||
           (differs(isStarting) && namesStartingTasks(view.service(task.serviceId))))
       ) {
@@ -241,10 +262,15 @@ export class Endpoints {
     for (const id of networks) this.#tables.get(id)?.setPeers(owner, "", []);
   }
 
-  #setService(service: Service, view: StoreView): void {
+  #setService(service: Service, view: StoreView, now = view.time): void {
+    this.#holds.delete(service.id);
     const networks = networksOf(service);
     if (networks.size === 0) return;
     const serving = addressedTasks(view, service);
+    // a starting member may ask its service's address whether there are others
+    const until = serving.length === 0 && !hasMembers(service) ? heldUntil(view, service) : undefined;
+    const hold = until !== undefined && now < until;
+    if (hold) this.#holds.set(service.id, until);
     const [withStarting, withHealthy] = [namesStartingTasks(service), hasMemberCheck(service)];
     const further =
       withStarting || withHealthy
@@ -255,7 +281,7 @@ export class Endpoints {
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);
       if (!table) continue;
-      table.setBalancer(balancerOf(service, networkId, serving, view));
+      table.setBalancer({ ...balancerOf(service, networkId, serving, view), ...(hold && { hold }) });
       if (view.network(networkId)?.spec?.ingress) continue;
       if (further) {
         const balancer = balancerOf(service, networkId, further, view);

@@ -32,7 +32,9 @@ export function runsOnce({ spec }: Service): boolean {
 export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskRecord, now: Millis): boolean {
   const policy = service.spec?.task?.restart;
   const condition = restartConditionOf(service.spec);
-  if (condition === "none" || runsOnce(service)) return false;
+  if (runsOnce(service)) return false;
+  if (wasStopped(ended)) return true;
+  if (condition === "none") return false;
   if (condition === "on-failure" && ended.state === TaskState.TASK_STATE_COMPLETE) return false;
   const max = policy?.maxAttempts ?? 0;
   if (max === 0) return true;
@@ -50,6 +52,11 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
 /** Number of consecutive restarts before this task, including tasks that are no longer in the history. */
 export function restartsBefore({ madeBy }: TaskRecord): number {
   return madeBy?.kind === CauseKind.CAUSE_RESTART ? madeBy.count : 0;
+}
+
+/** Whether Creel or a shutdown of its machine has ended the task. The restart policy is only about a program's own exits. */
+export function wasStopped(task: TaskRecord): boolean {
+  return task.state === TaskState.TASK_STATE_SHUTDOWN;
 }
 
 /** Whether the task ended without being stopped. */

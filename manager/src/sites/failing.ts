@@ -20,10 +20,12 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
     const [health, failure] = [byId.get(service.id), routeFailure(view, claim, now)];
     if (!health || !failure) return [];
     const { code, since, summary, detail } = failure;
-    const own =
+    const lacking =
       code === "no-task" ? health.findings.find(({ ID }) => ID === `service/${service.id}`) : undefined;
     // its tasks are stopped on purpose, as for a move of their volume
-    if (own?.Severity === "pending") return [];
+    const isPending = lacking?.Severity === "pending";
+    if (isPending && !failure.isOverdue) return [];
+    const own = isPending ? undefined : lacking;
     const advice = () => changeBefore(view, service, since)?.text ?? [];
     if (own && !own.CausedBy && !advised.has(own)) {
       const { causes } = own;

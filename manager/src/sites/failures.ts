@@ -4,6 +4,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { deploymentsOf, previousDeployment } from "@creel/shared/kinds/deployment";
 import { verdictOf } from "../causes/verdict.ts";
+import { heldUntil } from "../loops/replacement.ts";
 import { acceptsTraffic, type StoreView, stackOf } from "../store/mod.ts";
 import { calleeOf } from "./callees.ts";
 import { type Claim, maintenanceOf } from "./claims.ts";
@@ -17,9 +18,11 @@ export interface RouteFailure {
   summary: string;
   /** What the proxies have seen; empty if the service's causes tell it. */
   detail: string;
+  /** A planned replacement takes longer than the proxy holds requests. */
+  isOverdue?: boolean;
 }
 
-/** Undefined also for a route whose service is scaled to 0, or whose first tasks are on their way. */
+/** Undefined also for a route whose service is scaled to 0, whose first tasks are on their way, or whose requests are held. */
 export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteFailure | undefined {
   const { route, service } = claim;
   const name = service.spec?.name ?? service.id;
@@ -32,7 +35,11 @@ export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteF
   }
   if (!view.recordsOfService(service.id).some(acceptsTraffic)) {
     const { shortfall, replicas } = verdictOf(view, service, now);
-    if (replicas.desired === 0 || shortfall?.code === "starting") return undefined;
+    if (replicas.desired === 0) return undefined;
+    const failure = { code: "no-task", summary: `is down: no task of ${name} is ready`, detail: "" } as const;
+    const until = heldUntil(view, service);
+    if (until !== undefined) return now < until ? undefined : { ...failure, since: until, isOverdue: true };
+    if (shortfall?.code === "starting") return undefined;
     const since =
       shortfall?.since ??
       (maxOf(
@@ -40,7 +47,7 @@ export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteF
         0,
       ) ||
         now);
-    return { code: "no-task", since, summary: `is down: no task of ${name} is ready`, detail: "" };
+    return { ...failure, since };
   }
   const recorded = currentFailure(view, claim);
   if (!recorded) return undefined;

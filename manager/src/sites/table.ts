@@ -14,6 +14,7 @@ import {
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
+import { holdSeconds } from "../loops/replacement.ts";
 import {
   acceptsTraffic,
   addressedTasks,
@@ -32,9 +33,6 @@ import { routeOf, rulesOf } from "./proxy-route.ts";
 import { secretsOf } from "./secrets.ts";
 
 type Kind = NonNullable<RoutingEntry["kind"]>;
-const START_SECONDS = 10;
-const MIN_HOLD_SECONDS = 30;
-const MAX_HOLD_SECONDS = 300;
 const KINDS = [HTTP_SETTINGS, CLUSTER_CERTIFICATES, ACME_CERTIFICATES, MAINTENANCES, NODE_PAUSES].map(
   ({ name }) => name,
 );
@@ -175,12 +173,6 @@ function earlierPorts(service: Service): Record<string, number> {
     ({ id, port, redirect }) => !redirect && current.has(id) && current.get(id) !== port,
   );
   return Object.fromEntries(moved.map(({ id, port }) => [id, port]));
-}
-
-/** Time for a task's requests to end, for its process to exit, and for the next one to start. */
-function holdSeconds({ spec }: Service): number {
-  const grace = (spec?.task?.container?.stopGracePeriod ?? 0) / 1000;
-  return Math.min(Math.max(Math.round(2 * grace) + START_SECONDS, MIN_HOLD_SECONDS), MAX_HOLD_SECONDS);
 }
 
 function peerOf(node: Node, pausedUntil: number): Kind {

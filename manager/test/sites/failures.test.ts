@@ -13,6 +13,7 @@ import { FailureWatch } from "../../src/sites/failure-watch.ts";
 import { whyRoute } from "../../src/sites/why.ts";
 import { whyService } from "../../src/why/service.ts";
 import { Cluster } from "../status/support.ts";
+import { aTaskSpec } from "../support/specs.ts";
 
 const ROUTE = "shop.internal/";
 const WAY_BACK =
@@ -211,6 +212,24 @@ describe("a site that fails", () => {
     site.unreachable = [];
     await site.visit(10, 0, 0);
     assert.deepEqual(site.problems(), []);
+  });
+
+  it("is down in a stop-first update only once the proxy has given up holding requests", () => {
+    const site = new Site();
+    site.deploy("web:2", 1);
+    const { id, spec } = site.web;
+    const old = site.live(id)[0]!.id;
+    const isDown = () => site.problems().join().includes("shop.internal is down");
+    site.lingering.add(old);
+    site.service(id, { ...spec, update: undefined, task: aTaskSpec() });
+    site.run(10_000);
+    assert.deepEqual([site.live(id), isDown()], [[], false]);
+    site.lingering.clear();
+    for (const task of site.view.recordsOfService(id)) site.stalled.add(task.id);
+    site.run(10_000);
+    assert.ok(!isDown());
+    site.run(20_000);
+    assert.ok(isDown());
   });
 
   it("makes one alert with its service when the tasks fail, which has the way back", () => {

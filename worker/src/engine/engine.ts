@@ -131,6 +131,7 @@ export function workerEngine(
       const open = (await containers.listening({ id })).ports;
       return ports.length === 0 ? open.length > 0 : ports.every((port) => open.includes(port));
     },
+    clientActivity: (id) => containers.listening({ id }),
     exec: (id, hook, signal) => exec(client, id, hook, signal),
     volumeCreatedAt: (name) => findVolume(name).then((volume) => volume && createdAt(volume)),
     findVolume,

@@ -26,6 +26,12 @@ export interface End {
   exitCode?: number;
 }
 
+/** The end of a task whose machine has shut down or lost power. */
+export const INTERRUPTED: End = {
+  state: TaskState.TASK_STATE_SHUTDOWN,
+  message: "its node shut down or lost power",
+};
+
 /** The end of a task that is stopped before this step. */
 export const shutdownBefore = (step: string): End => ({
   state: TaskState.TASK_STATE_SHUTDOWN,

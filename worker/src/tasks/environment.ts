@@ -7,6 +7,7 @@ import type { Engine, FileWriter, HostPaths, HttpProxy } from "../dependencies.t
 import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
+import type { Servers } from "./servers.ts";
 import type { ServiceThrottle } from "./throttle.ts";
 import type { Intent } from "./volumes.ts";
 
@@ -35,6 +36,7 @@ export interface TaskEnvironment {
 /** What the runners of a node share. */
 export interface RunnerEnvironment extends TaskEnvironment {
   calls: EngineCalls;
+  servers: Servers;
   throttle: ServiceThrottle;
   intentOf(container: Container): Intent;
 }

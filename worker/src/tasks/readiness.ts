@@ -1,12 +1,15 @@
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { routeLabels } from "@creel/shared/route-labels";
 import type { Obstacle } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
-/** For a task to listen on its published ports, which it may never do. */
-const PUBLISHED_TIMEOUT_MS = 5_000;
-/** For a task without published ports, which may be a client that never listens. */
-const UNPUBLISHED_TIMEOUT_MS = 300;
+/** For a task whose service is known to listen. */
+const SERVER_TIMEOUT_MS = 30_000;
+/** For a task to listen on its published or exposed ports, which it may never do. */
+const DECLARED_TIMEOUT_MS = 5_000;
+/** For any other task, which may be a client that never listens. */
+const UNDECLARED_TIMEOUT_MS = 300;
 /** Each report counts as progress, so a task whose ports keep changing would never time out. */
 const MAX_OBSTACLES = 10;
 
@@ -26,7 +29,8 @@ export class Readiness {
   readonly #runner: Runner;
   readonly #ended = new AbortController();
   #route: "asked" | "answered" | "none" | undefined;
-  #startedAt = 0;
+  #startedAt: number | undefined;
+  #isServer: Promise<boolean | undefined> | undefined;
   readonly #obstacles: string[] = [];
 
   constructor(env: RunnerEnvironment, runner: Runner) {
@@ -34,10 +38,10 @@ export class Readiness {
     this.#runner = runner;
   }
 
-  async isReady(task: Task, containerId: string, isHealthy: boolean): Promise<boolean> {
+  async isReady(task: Task, container: Container): Promise<boolean> {
     this.#route ??= this.#askRoute(task);
     if (this.#route !== "none") return this.#route === "answered";
-    return isHealthy || (await this.#isListening(task, containerId));
+    return container.state?.health === "healthy" || (await this.#isListening(task, container));
   }
 
   /** The task is stopped, or has ended. */
@@ -65,17 +69,29 @@ export class Readiness {
     return "asked";
   }
 
-  async #isListening(task: Task, containerId: string): Promise<boolean> {
-    const { clock, engine, calls } = this.#env;
+  async #isListening(task: Task, container: Container): Promise<boolean> {
+    const { clock, engine, calls, servers } = this.#env;
     const ports = task.ports.filter(({ protocol }) => protocol === "tcp").map(({ targetPort }) => targetPort);
     const mayListen = task.ports.length === 0 && task.attachments.length > 0 && task.jobIteration === 0;
-    const timeoutMs = ports.length > 0 ? PUBLISHED_TIMEOUT_MS : mayListen ? UNPUBLISHED_TIMEOUT_MS : 0;
-    this.#startedAt ||= clock.now();
+    if (ports.length === 0 && !mayListen) return true;
+    this.#startedAt ??= clock.now();
     const waited = clock.now() - this.#startedAt;
-    if (waited >= timeoutMs) return true;
+    if (waited >= UNDECLARED_TIMEOUT_MS) this.#isServer ??= servers.isServer(task.serviceId);
+    const isServer = await this.#isServer;
+    const isDeclared = ports.length > 0 || (isServer ?? runsExposedServer(task, container));
+    const timeout = isDeclared ? DECLARED_TIMEOUT_MS : UNDECLARED_TIMEOUT_MS;
+    if (waited >= (isServer ? SERVER_TIMEOUT_MS : timeout)) return true;
+    const awaited = waited < timeout ? ports : [];
     // an error counts as not listening, so that the timeout applies
-    if (await calls.retry(() => engine.isListening(containerId, ports)).catch(() => false)) return true;
+    if (await calls.retry(() => engine.isListening(container.id, awaited)).catch(() => false)) return true;
     clock.after(Math.min(Math.max(waited / 4, 10), 200), () => this.#runner.onChange());
     return false;
   }
+}
+
+/** An image's EXPOSE describes its own command, with whatever options, and not a queue worker that shares the image. */
+function runsExposedServer({ spec }: Task, { mergedExposedPorts }: Container): boolean {
+  const { command, args } = spec.container;
+  const isOwnCommand = command.length === 0 && (args[0]?.startsWith("-") ?? true);
+  return isOwnCommand && mergedExposedPorts.some((port) => !/\/(udp|sctp)$/.test(port));
 }

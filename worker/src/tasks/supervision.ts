@@ -2,15 +2,16 @@ import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
-import { CONTAINER_GONE, type End, type Exit, failedExit, type Trouble } from "./ends.ts";
+import { CONTAINER_GONE, type End, type Exit, failedExit, INTERRUPTED, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
 import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
 import { joinedContainers } from "./neighbours.ts";
 import type { Readiness } from "./readiness.ts";
+import { awaitRequests } from "./requests-in-flight.ts";
 import { graceSeconds, isLoadBalanced } from "./spec.ts";
 
-/** Time between the removal of a task's endpoint from all load balancers and its stop signal. */
+/** The least time between the removal of a task's endpoint from all load balancers and its stop signal. */
 const DRAIN_MS = 500;
 /** How long after its hook a container may end that the hook has stopped. */
 const ENDS_WITH_HOOK_MS = 500;
@@ -18,6 +19,7 @@ const ENDS_WITH_HOOK_MS = 500;
 const HEALTH_REPORT_PAUSES_MS = [10_000, 50_000];
 /** The exit code of a process that was killed with SIGKILL. */
 const SIGKILLED = 137;
+const OUT_OF_MEMORY: Trouble = { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: "out of memory" };
 const NEIGHBOUR_ENDED: Trouble = {
   code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
   text: "the task whose namespaces it shares has ended",
@@ -83,12 +85,8 @@ export class Supervision {
     }
     this.#healthReportTimer?.cancel();
     await this.#stopping;
-    const { exitCode, trouble } = exit as Exit;
-    if (trouble.text !== "" || !(await this.#wasOutOfMemory(exitCode))) return this.#endOf(exit);
-    return this.#endOf({
-      exitCode,
-      trouble: { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: "out of memory" },
-    });
+    const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
+    return this.#endOf(exit, container?.state);
   }
 
   /** Ends the task when a container ends whose namespaces it is in. Its successor joins that one's. */
@@ -104,26 +102,19 @@ export class Supervision {
     if (!this.#runner.isEnding()) this.#stopping ??= this.#stop(NEIGHBOUR_ENDED);
   }
 
-  /** Whether the kernel is known to have killed the container for exceeding its memory limit. */
-  async #wasOutOfMemory(exitCode: number): Promise<boolean> {
-    if (exitCode !== SIGKILLED) return false;
-    // the exit is reported also without its cause
-    const container = await this.#env.engine.inspectContainer(this.#containerId).catch(() => undefined);
-    return container?.state?.oomKilled ?? false;
-  }
-
   /** Reports the task as RUNNING once its container is ready, and stops it when it becomes unhealthy. */
   async #checkContainer(): Promise<void> {
     const { engine, calls } = this.#env;
     const id = this.#containerId;
-    const state = (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state;
-    if (state?.status !== "running") return;
+    const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
+    if (container?.state?.status !== "running") return;
+    const { state } = container;
     this.#runner.onPid(state.pid);
     if (state.health === "unhealthy") {
       this.#stopping ??= this.#stopUnhealthy(state);
     } else if (this.#runner.state() < TaskState.TASK_STATE_RUNNING && this.#hooksHaveRun()) {
       if (state.health === "starting") this.#reportFailingCheck(state);
-      else if (await this.#runner.readiness.isReady(this.#runner.task(), id, state.health === "healthy"))
+      else if (await this.#runner.readiness.isReady(this.#runner.task(), container))
         this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
     }
   }
@@ -186,7 +177,11 @@ export class Supervision {
       this.#runner.state() === TaskState.TASK_STATE_RUNNING &&
       !trouble
     ) {
-      await sleep(this.#env.clock, DRAIN_MS);
+      await Promise.all([
+        sleep(this.#env.clock, DRAIN_MS),
+        this.#env.servers.remember(this.#runner.task().serviceId, this.#containerId),
+      ]);
+      await awaitRequests(this.#env, this.#containerId, grace() * 1000);
     }
     if (drained) await drained;
     const hooks = this.#runner.task().spec?.container?.runOptions?.preStop ?? [];
@@ -206,7 +201,8 @@ export class Supervision {
       this.#preStopFailure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text };
   }
 
-  #endOf({ exitCode, trouble }: Exit): End {
+  #endOf({ exitCode, trouble }: Exit, state: ContainerState | undefined): End {
+    if (state?.interrupted) return { ...INTERRUPTED, exitCode };
     if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
     // also if restored managers want it to run again
     if (this.#runner.isUnwanted() || this.#stopping)
@@ -216,12 +212,14 @@ export class Supervision {
         exitCode,
         trouble: this.#preStopFailure,
       };
+    if (exitCode === SIGKILLED && trouble.text === "" && state?.oomKilled)
+      return failedExit(exitCode, OUT_OF_MEMORY);
     if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
-    // A machine that shuts down stops creeld first, and a server then ends with 0. It has not done its work, and has to come back.
+    // Engines up to 0.4.0 did not record a shutdown, at which a server ends with 0.
     const mayBeServer =
       this.#runner.task().jobIteration === 0 &&
       (this.#runner.task().spec?.restart?.condition || "any") === "any";
-    return this.#runner.hadEnded && mayBeServer
+    return this.#runner.hadEnded && state?.interrupted === undefined && mayBeServer
       ? { state: TaskState.TASK_STATE_SHUTDOWN, message: "ended while creeld did not run", exitCode }
       : { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
   }

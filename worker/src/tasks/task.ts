@@ -3,7 +3,7 @@ import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
-import { CONTAINER_GONE, type End, failed, shutdownBefore, type Trouble } from "./ends.ts";
+import { CONTAINER_GONE, type End, failed, INTERRUPTED, shutdownBefore, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { watchMember } from "./member-check.ts";
 import { Preparation } from "./preparation.ts";
@@ -80,6 +80,15 @@ export class TaskRunner {
   get intent(): Intent {
     if (this.#ended) return "ended";
     return this.#ending || this.#isUnwanted ? "stopping" : "wanted";
+  }
+
+  /** Whether this is a task of the service that is ready and wanted. */
+  serves(serviceId: string): boolean {
+    return (
+      this.#task.serviceId === serviceId &&
+      this.#state === TaskState.TASK_STATE_RUNNING &&
+      this.intent === "wanted"
+    );
   }
 
   /** The managers have changed the task, for example its desired state. */
@@ -160,6 +169,9 @@ export class TaskRunner {
   async #runToEnd(existing: Container | undefined): Promise<End> {
     if (existing === undefined && this.#state > TaskState.TASK_STATE_READY && !this.#isUnwanted)
       return failed("failed", CONTAINER_GONE);
+    // a power cut has lost the engine's record of the start
+    if (existing && neverStarted(existing) && this.#state === TaskState.TASK_STATE_RUNNING)
+      return INTERRUPTED;
     const throttled = <T>(step: () => Promise<T>) =>
       this.#isUnwanted ? step() : this.#env.throttle.run(this.#task, step, this.#unwanted.signal);
     let needsStart = neverStarted(existing);
@@ -169,7 +181,15 @@ export class TaskRunner {
       needsStart = false;
       return await this.#start();
     };
-    let end = existing ? undefined : await throttled(prepare);
+    // secrets are only in memory, so a container that was prepared before a reboot has lost them
+    const isPrepared =
+      existing &&
+      !(
+        needsStart &&
+        !this.#task.spec.container.runOptions?.startedByClient &&
+        (await this.#removeIfSecrets())
+      );
+    let end = isPrepared ? undefined : await throttled(prepare);
     if (!end && needsStart) {
       while (this.#awaitsManagers) await this.#nextChange();
       if (this.#writesVolumes) await this.#waitForVolumes();
@@ -313,11 +333,12 @@ export class TaskRunner {
     this.#beginChecks();
   }
 
-  /** Removes a container that was never started if it has secrets: the engine deletes secrets only when a container exits. */
-  async #removeIfSecrets(): Promise<void> {
+  /** Removes a container that was never started if it has secrets: the engine deletes secrets only when a container exits. Returns whether it did. */
+  async #removeIfSecrets(): Promise<boolean> {
     const container = this.#task.spec?.container;
-    if (this.#containerId !== "" && container && secretAndConfigKeys(container).length > 0)
-      await this.#removeContainer();
+    if (this.#containerId === "" || !container || secretAndConfigKeys(container).length === 0) return false;
+    await this.#removeContainer();
+    return true;
   }
 
   #log(level: "debug" | "info" | "warn" | "error", fields: object, message: string): void {

@@ -6,6 +6,7 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import type { Engine } from "../dependencies.ts";
 import { EngineCalls } from "./engine-calls.ts";
 import type { RunnerEnvironment, TaskEnvironment } from "./environment.ts";
+import { Servers } from "./servers.ts";
 import { DEFAULT_GRACE_SECONDS } from "./spec.ts";
 import { TaskRunner } from "./task.ts";
 import { ServiceThrottle } from "./throttle.ts";
@@ -29,6 +30,10 @@ export class Tasks {
     this.#env = {
       ...env,
       calls: new EngineCalls(env),
+      servers: new Servers(
+        env.engine,
+        (id) => this.#runners.values().find((runner) => runner.serves(id))?.containerId,
+      ),
       throttle: new ServiceThrottle(),
       intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "stopping",
     };
@@ -56,7 +61,8 @@ export class Tasks {
       const id = spec?.labels[TASK_LABEL] ?? "";
       if (this.#runners.get(id)?.intent === "stopping") continue;
       if (state?.status === "running" || state?.status === "paused") tasks.running.push(id);
-      else if (state?.status === "exited" && state.exitCode === 0) tasks.completed.push(id);
+      else if (state?.status === "exited" && state.exitCode === 0 && !state.interrupted)
+        tasks.completed.push(id);
     }
     return tasks;
   }

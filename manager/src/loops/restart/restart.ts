@@ -18,7 +18,7 @@ import {
 } from "../../store/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import type { Loop, LoopContext } from "../loop.ts";
-import { backoffAfter, mayRestart, restartDelay } from "../restart-policy.ts";
+import { backoffAfter, mayRestart, restartDelay, restartsBefore, wasStopped } from "../restart-policy.ts";
 import { byAge, SlotFinder } from "../slots.ts";
 import { updateSettings } from "../updater/settings.ts";
 
@@ -84,11 +84,11 @@ function replace(
 
 /** The cause for the replacement of a finished task. `count` is the number of restarts of the same spec version. */
 function restartCause(service: Service, ended: TaskRecord): Cause {
-  const before = ended.madeBy?.kind === CauseKind.CAUSE_RESTART ? ended.madeBy.count : 0;
+  const count = restartsBefore(ended) + (wasStopped(ended) ? 0 : 1);
   return newCause(CauseKind.CAUSE_RESTART, {
     subject: ended.id,
     detail: ended.err,
-    count: ended.specVersion === service.specVersion ? before + 1 : 0,
+    count: ended.specVersion === service.specVersion ? count : 0,
     backoff: backoffAfter(service, ended),
   });
 }

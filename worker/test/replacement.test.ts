@@ -1,0 +1,115 @@
+import assert from "node:assert/strict";
+import { createLogger } from "@creel/shared";
+import { type DeepPartial, NodeDescription, Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import type { ClientActivity } from "../src/dependencies.ts";
+import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
+import { Tasks } from "../src/tasks/tasks.ts";
+import { SimulatedEngine } from "./simulated-engine.ts";
+import { steppedClock } from "./stepped-clock.ts";
+
+const {
+  TASK_STATE_STARTING: STARTING,
+  TASK_STATE_RUNNING: RUNNING,
+  TASK_STATE_COMPLETE: COMPLETE,
+  TASK_STATE_SHUTDOWN: SHUTDOWN,
+  TASK_STATE_FAILED: FAILED,
+} = TaskState;
+
+function worker(engine = new SimulatedEngine()) {
+  const { clock, pass } = steppedClock();
+  const states = new Map<string, TaskState>();
+  const tasks = new Tasks({
+    engine,
+    clock,
+    logger: createLogger("fatal"),
+    context: (task) => ({ task, nodeId: "n1", node: NodeDescription.fromPartial({}) }),
+    networks: { ingress: new Set(), internal: new Set() },
+    secretsAndConfigs: new SecretsAndConfigs(),
+    describeNode: async () => {},
+    signal: new AbortController().signal,
+    report: (id, { state }) => states.set(id, state),
+  });
+  /** Assigns a task, and returns its state so much later. */
+  async function set(id: string, ms: number, fields: DeepPartial<Task> = {}): Promise<TaskState | undefined> {
+    const attachments = [{ networkId: "app", address: "10.0.1.5" }];
+    const spec = { container: { image: "app:1" }, restart: { condition: "on-failure" } } as const;
+    tasks.set(Task.fromPartial({ id, serviceId: "s", desiredState: RUNNING, spec, attachments, ...fields }));
+    await pass(ms);
+    return states.get(id);
+  }
+  return { engine, clock, tasks, set };
+}
+
+describe("a task that has ended while creeld was away", () => {
+  const cases: [string, Partial<ContainerState>, TaskState][] = [
+    ["a shutdown", { exitCode: 0, interrupted: true }, SHUTDOWN],
+    ["a power cut", { exitCode: 255, interrupted: true }, SHUTDOWN],
+    ["a power cut that lost the record of its start", { status: "created" }, SHUTDOWN],
+    ["its own end", { exitCode: 0, interrupted: false }, COMPLETE],
+    ["its own crash", { exitCode: 255, interrupted: false }, FAILED],
+  ];
+  for (const [what, state, expected] of cases)
+    it(`is reported truly after ${what}`, async () => {
+      for (const jobIteration of [0, 1]) {
+        const { engine, set } = worker();
+        await set("t", 1_000, { jobIteration });
+        Object.assign(engine.records.get("c-1")!.state, { status: "exited", ...state });
+        const next = worker(engine);
+        await next.tasks.adoptContainers();
+        assert.deepEqual((await next.tasks.states()).completed, expected === COMPLETE ? ["t"] : []);
+        assert.equal(await next.set("t", 1_000, { jobIteration, status: { state: RUNNING } }), expected);
+      }
+    });
+});
+
+describe("the stop signal", () => {
+  const asked = (ago: number): ClientActivity => ({ quietMillis: ago, unansweredMillis: [ago] });
+  const cases: [string, (ms: number) => ClientActivity, number][] = [
+    ["an idle pool", (ms) => ({ quietMillis: 2_000 + ms, unansweredMillis: [] }), 500],
+    ["a client that has long been blocked", (ms) => asked(60_000 + ms), 500],
+    ["a request of 6 s", (ms) => (ms < 6_000 ? asked(ms) : { unansweredMillis: [] }), 6_000],
+    ["a request that never ends", asked, 10_000],
+    ["a pool that is never idle", () => asked(0), 3_500],
+  ];
+  for (const [what, activity, delay] of cases)
+    it(`comes after ${delay} ms with ${what}`, async () => {
+      const { engine, clock, set } = worker();
+      await set("t", 1_000);
+      engine.clientActivity = async () => activity(clock.now() - 1_000);
+      assert.equal(await set("t", delay - 200, { desiredState: SHUTDOWN }), RUNNING);
+      assert.equal(await set("t", 600, { desiredState: SHUTDOWN }), SHUTDOWN);
+    });
+});
+
+describe("a task without a health check", () => {
+  for (const order of ["start-first", "stop-first"])
+    it(`is not ready before it listens, if its predecessor did (${order})`, async () => {
+      const { engine, set } = worker();
+      assert.equal(await set("old", 1_000), RUNNING);
+      const listening = new Set(["c-1"]);
+      engine.isListening = async (id) =>
+        listening.has(id) && engine.records.get(id)?.state.status === "running";
+      if (order === "stop-first") await set("old", 1_000, { desiredState: SHUTDOWN });
+      assert.equal(await set("new", 20_000), STARTING);
+      listening.add("c-2");
+      assert.equal(await set("new", 500), RUNNING);
+      assert.equal(await set("silent", 31_000), RUNNING);
+    });
+
+  it("has time to listen if its image exposes a port, unless it runs another command", async () => {
+    const { engine, set } = worker();
+    const inspect = engine.inspectContainer.bind(engine);
+    engine.inspectContainer = async (id) => ({ ...(await inspect(id)), mergedExposedPorts: ["9000/tcp"] });
+    assert.equal(await set("server", 4_000), STARTING);
+    assert.equal(await set("server", 2_000), RUNNING);
+    assert.equal(await set("next", 1_000), RUNNING, "its predecessor never listened");
+    assert.equal(
+      await set("worker", 1_000, {
+        serviceId: "other",
+        spec: { container: { image: "app:1", args: ["celery"] } },
+      }),
+      RUNNING,
+    );
+  });
+});
