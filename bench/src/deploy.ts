@@ -69,18 +69,42 @@ export const deploy: Bench = {
     };
     const served = await interleave(rounds, sides, 1);
 
+    const { address } = lab.node("node1");
+    const creel = (...args: string[]): Promise<unknown> =>
+      promisify(execFile)(join(root, "bin/creel"), ["-H", `unix://${lab.socket("node1")}`, ...args], {
+        cwd: project,
+        timeout: TIMEOUT_MS,
+      });
+    const good = await (await fetch(`http://${address}:8080/`)).text();
+    const rollbacks: number[] = [];
+    while (rollbacks.length < rounds) {
+      const text = `version ${++version}`;
+      writeFileSync(join(project, "source"), text);
+      await creel("up", "--detach", "--probation", "1h");
+      await untilServed(address, text);
+      const started = performance.now();
+      const back = untilServed(address, good).then(() =>
+        rollbacks.push((performance.now() - started) / 1000),
+      );
+      await Promise.all([back, creel("stack", "rollback", "site", "--probation", "0s")]);
+    }
+
     const time = (name: string) => ({ name, unit: "s", better: "less" }) as const;
     const command = { name: "docker compose up --build --wait", samples: whole.compose.slice(1) };
     return [
       measure(time("a changed file to the new version served"), served.creel, command, {
         of: "ratio",
-        atMost: 0.5,
+        atMost: 0.25,
       }),
       measure(time("the same"), served.creel, {
         name: "served with docker compose",
         samples: served.compose,
       }),
       measure(time("the whole command, with a probation of 5 s"), whole.creel.slice(1), command),
+      measure(time("stack rollback during the probation to the old version served"), rollbacks, undefined, {
+        of: "value",
+        atMost: 1,
+      }),
     ];
   },
 };

@@ -1,4 +1,5 @@
 // Reboots, failures and upgrades of nodes.
+
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
@@ -11,6 +12,7 @@ import { leader, nodeState } from "../../src/faults.ts";
 import { dataRoot, shutDown, slowDisk } from "../machines.ts";
 import type { World } from "../world.ts";
 import { backUp, restore, WAL_LOSS_MS } from "./data.ts";
+import { interruptedRelease } from "./releases.ts";
 
 /** Longer than the 15 s after which a node counts as down. */
 const CRASH_MS = 25_000;
@@ -22,6 +24,11 @@ export async function reboot(world: World, node = world.database().node): Promis
   await shutDown(world.lab, node);
   await world.boot(node);
   world.avoided.delete(node);
+}
+
+/** The release must complete, although its node reboots during the probation. */
+export function rebootDuringRelease(world: World): Promise<void> {
+  return interruptedRelease(world, /on probation/, () => reboot(world));
 }
 
 export async function crash(world: World, node = world.database().node): Promise<void> {

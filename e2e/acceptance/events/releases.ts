@@ -39,11 +39,19 @@ export async function rollback(world: World): Promise<void> {
 }
 
 /** The deployment must complete without its client. */
-export async function interruptedRelease(world: World): Promise<void> {
+export async function interruptedRelease(
+  world: World,
+  killAt = /^Updating service/m,
+  meanwhile?: () => Promise<void>,
+): Promise<void> {
   const { version } = await world.checkOut();
   world.audience.expected = undefined;
-  const { code, stderr } = await world.creel(["up", ...world.flags()], { killAt: /^Updating service/m });
+  const { code, stderr } = await world.creel(
+    ["up", ...(meanwhile ? world.flags(PRODUCTION, "45s") : world.flags())],
+    { killAt },
+  );
   assert.equal(code, 128, `the client exited before it could be killed: ${stderr}`);
+  await meanwhile?.();
   const completes = async (): Promise<boolean> => {
     const states = await world.ok(["stack", "history", PRODUCTION, "--format={{.State}}"], { quiet: true });
     return states.startsWith("completed");

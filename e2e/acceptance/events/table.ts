@@ -5,7 +5,16 @@ import type { Disruption } from "../invariants.ts";
 import type { World } from "../world.ts";
 import { backUp, backUpAndRestore, drain, moveVolume, stopDatabase, unreachableRepository } from "./data.ts";
 import { preview, staging } from "./environments.ts";
-import { crash, leaderOf, loseCluster, loseNode, reboot, slowDisks, upgrade } from "./nodes.ts";
+import {
+  crash,
+  leaderOf,
+  loseCluster,
+  loseNode,
+  reboot,
+  rebootDuringRelease,
+  slowDisks,
+  upgrade,
+} from "./nodes.ts";
 import {
   badRelease,
   interruptedRelease,
@@ -76,6 +85,7 @@ export function eventsFor(app: Application, nodes: number): Event[] {
     { name: "move-volume", run: moveVolume, disruption: STOPPED, applies: several },
     { name: "drain", run: drain, disruption: STOPPED, applies: several },
     { name: "reboot", run: reboot, disruption: NODE_DOWN },
+    { name: "reboot-during-release", run: rebootDuringRelease, disruption: NODE_DOWN, weight: 0.5 },
     { name: "crash", run: crash, disruption: NODE_DOWN },
     {
       name: "crash-leader",
