@@ -157,6 +157,23 @@ describe("a fault that is not the release's", () => {
     );
   });
 
+  it("is not assumed if the deployment itself has broken the old version, as by a new password", async () => {
+    const stack = (version: number) => [
+      service("cache", `cache:${version}`),
+      site("web", `web:${version}`, { after: { cache: "healthy" } }),
+      service("jobs", `jobs:${version}`),
+    ];
+    const sim = new ProbedCluster(stack(1));
+    sim.respond = (image) => (image.at(-1) === sim.serving("cache").at(-1) ? 200 : 500);
+    await sim.beginProbation(stack(2));
+    sim.fail(newest(sim, "jobs").id);
+    await sim.finish();
+    assert.deepEqual(
+      ["cache", "web", "jobs"].map((key) => sim.images(key)),
+      ["cache:1", "web:1", "jobs:1"],
+    );
+  });
+
   for (const [crashesAfter, state] of [
     [0, "completed"],
     [70_000, "failed"],

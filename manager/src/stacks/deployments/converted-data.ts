@@ -37,10 +37,7 @@ export function convertedData(
     .filter(({ spec }) => imageOf(spec) === imageOf(before.task));
   const isRead = (source: string, { nodeId }: TaskRecord): boolean =>
     !isTemplate(source) &&
-    readers.some(
-      (each) =>
-        (each.nodeId === nodeId || each.serviceId !== service.id) && dataOf(each.spec).includes(source),
-    );
+    readers.some((each) => each.nodeId === nodeId && dataOf(each.spec).includes(source));
   return dataOf(task).find(
     (source) => dataOf(before.task).includes(source) && writers.some((writer) => !isRead(source, writer)),
   );

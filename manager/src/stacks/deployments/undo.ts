@@ -45,7 +45,7 @@ function reasonToStay(
   if (isChangedManually(round.view, round.deployment, step.service))
     return "it keeps the spec that it was given by hand";
   if (round.deployment.fixesSite && !round.deployment.cancellation && step.state !== "failed")
-    return "it keeps the new spec, as the site failed before this deployment and works now";
+    return "it keeps the new spec, as the site works now, and fails with the old version";
   const { update } = service.spec;
   const action = update?.failureAction ?? "";
   if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))

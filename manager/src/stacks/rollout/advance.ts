@@ -14,7 +14,7 @@ import { keeping, taskToKeep } from "./keep-old.ts";
 import { type Conditions, ordersFor, type Phase, type Transition, transition } from "./machine.ts";
 import { noteOf } from "./notes.ts";
 import { hasPassed, probationEnd } from "./probation.ts";
-import { siteWatchOf } from "./sites.ts";
+import { fixesSite, siteWatchOf } from "./sites.ts";
 import { type Room, type Subject, subjectOf } from "./subject.ts";
 
 /** What depends on the time is checked this often. */
@@ -48,7 +48,7 @@ export function advanceStep(round: Round, step: DeploymentStep, service: Service
       round.planning && !isUnplaced(subject) ? verdict.deadline : round.now + TICK_MS,
     );
   const sites = siteWatchOf(round);
-  if (rollout?.releasesOld || sites?.isFixed) round.deployment.fixesSite = true;
+  if (fixesSite(round, step, rollout)) round.deployment.fixesSite = true;
   if (phase === "finishing")
     append(round.warnings, [...(rollout?.warnings ?? []), ...(sites?.warnings ?? [])]);
   return { ...subject, conditions };

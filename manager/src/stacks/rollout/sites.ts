@@ -5,7 +5,7 @@ import { type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probatio
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { canAskTasks, isJob, type StoreView, servingTasks, stackOf } from "../../store/mod.ts";
 import { checksOfService } from "../probes/judgement.ts";
 import { isExposed, pageKey } from "../probes/site-probe.ts";
@@ -72,6 +72,21 @@ export function brokenSiteOf(round: Round, step: DeploymentStep): SiteError | un
   );
   const suspects = open.filter(({ service }) => needed.has(service));
   return suspects.length === 0 || suspects.includes(step) ? error : undefined;
+}
+
+/** Whether a site works that a rollback would break again. If only a changed dependency has broken its old tasks, the rollback fixes them. */
+export function fixesSite(round: Round, step: DeploymentStep, rollout: Rollout | undefined): boolean {
+  const watch = siteWatchOf(round);
+  if (watch?.isFixed || !rollout?.releasesOld) return watch?.isFixed ?? false;
+  const needed = dependenciesOf(round, step.service);
+  const followsChange = round.deployment.steps.some(
+    (other) => other !== step && other.wasOnProbation && needed.has(other.service),
+  );
+  const wasBroken = watch?.pages.some(
+    ({ service, before }) =>
+      service === step.service && before && (before.loops || before.status === 0 || before.status >= 500),
+  );
+  return !followsChange || wasBroken === true;
 }
 
 /** The service, and all that it needs directly or through others. */
