@@ -44,6 +44,12 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     consequences: [["visitors", /: status 50[0234]|^Command failed: git push/]],
   },
   {
+    subject: "restarts of creeld on two nodes in a row raise an alert about a closed port",
+    apps: ["notes", "board", "wordpress", "gitea"],
+    event: /^upgrade$/,
+    symptom: ["status", /^false alarm node-unreachable: .* 2377\/tcp/],
+  },
+  {
     subject: "Creel's own prune locks the repository, and raises an alert for the continuous backup",
     apps: ["notes"],
     event: /^backup$/,
