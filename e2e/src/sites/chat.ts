@@ -46,7 +46,7 @@ export function nodeImage(example = CHAT): Promise<Buffer> {
         path: "etc/passwd",
         content: Buffer.from("root:x:0:0::/root:/bin/sh\nnode:x:1000:1000::/tmp:/bin/sh\n"),
       },
-      ...busyboxFiles(["sh"]).filter(({ path }) => path !== "etc/passwd"),
+      ...busyboxFiles(["sh", "cat"]).filter(({ path }) => path !== "etc/passwd"),
       ...programs,
       ...withLibraries(`/${libc}/librt.so.1`, `/${libc}/libutil.so.1`),
       { path: "usr/bin/env", link: "/bin/busybox" },
