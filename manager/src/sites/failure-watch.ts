@@ -128,7 +128,7 @@ export class FailureWatch implements Controller {
     try {
       const { metrics, problems } = await connection.calls.report({});
       const routes: RouteMetrics[] = JSON.parse(metrics || "[]");
-      const counts = new Map(routes.map(({ Route, Responses }) => [Route, countsOf(Responses)]));
+      const counts = new Map(routes.map((each) => [each.Route, countsOf(each)]));
       const unreachable = problems.map(({ taskId, text }): [string, string] => [taskId, text]);
       return [{ nodeId: node.id, counts, unreachable }];
     } catch (error) {
@@ -164,8 +164,12 @@ const keyOf = (node: Node): string => `${node.id} ${nodeAddress(node)}`;
 const hasProxy = (node: Node): boolean =>
   !isDown(node) && nodeAddress(node) !== "" && Boolean(node.description?.proxyKey);
 
-function countsOf(responses: number[]): Counts {
-  return { requests: responses.reduce((sum, count) => sum + count, 0), errors: responses.at(-1) ?? 0 };
+/** The visitors of a site that hangs leave long before the proxy would send them a 504. */
+function countsOf({ Responses, Abandoned = 0 }: RouteMetrics): Counts {
+  return {
+    requests: Responses.reduce((sum, count) => sum + count, Abandoned),
+    errors: (Responses.at(-1) ?? 0) + Abandoned,
+  };
 }
 
 /** Goes on from what an earlier leader has recorded. */
@@ -198,6 +202,6 @@ function failureOf(
   const { errors } = watched;
   if (!errors.isFailing) return undefined;
   const total = errors.total();
-  const detail = `${total.errors} of ${total.requests} requests got a status of 500 or more`;
+  const detail = `${total.errors} of ${total.requests} requests got a status of 500 or more or no response`;
   return { since: errors.since ?? now, fault: SiteFault.SITE_FAULT_ERRORS, detail };
 }

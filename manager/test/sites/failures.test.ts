@@ -22,6 +22,7 @@ const WAY_BACK =
 /** The stack `shop` in its second version, and the proxy of the node `w`. */
 class Site extends Cluster {
   answers = [0, 0, 0, 0, 0];
+  abandoned = 0;
   unreachable: string[] = [];
   watch = this.newWatch();
 
@@ -79,7 +80,9 @@ class Site extends Cluster {
 
   newWatch(): FailureWatch {
     const report = async (nodeId: string) => ({
-      metrics: JSON.stringify(nodeId === "w" ? [{ Route: ROUTE, Responses: this.answers }] : []),
+      metrics: JSON.stringify(
+        nodeId === "w" ? [{ Route: ROUTE, Responses: this.answers, Abandoned: this.abandoned }] : [],
+      ),
       problems: this.unreachable.map((taskId) => ({ taskId, text: "nothing listens on port 80" })),
     });
     const open = (_: unknown, __: string, { nodeId }: { nodeId: string }) => ({
@@ -126,6 +129,12 @@ class Site extends Cluster {
 describe("a site that fails", () => {
   const ERRORS = "critical site-failing: shop.internal answers most requests with errors";
 
+  it("is a problem if it hangs, so that its visitors give up", async () => {
+    const site = new Site();
+    for (; site.abandoned < 30; site.abandoned += 3) await site.visit(10, 0, 0);
+    assert.match(site.alerts().join(), /shop.internal answers most requests with errors.*no response/);
+  });
+
   it("is a problem while another program has its port on every node", () => {
     const site = new Site();
     const listen = (program: (id: string) => string) => {
@@ -151,7 +160,7 @@ describe("a site that fails", () => {
     assert.deepEqual(site.problems(), [ERRORS]);
     assert.equal(site.status().Services.Well, 0);
     const [[, count, advice]] = site.alerts() as [string[]];
-    assert.equal(count, "56 of 70 requests got a status of 500 or more");
+    assert.equal(count, "56 of 70 requests got a status of 500 or more or no response");
     assert.match(advice!, WAY_BACK);
     assert.ok(
       site.why().some((text) => WAY_BACK.test(text)),

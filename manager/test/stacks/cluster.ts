@@ -21,6 +21,7 @@ type More = {
   prune?: boolean;
   immediate?: boolean;
   timeout?: number;
+  probation?: number;
   rollbackTo?: number;
 };
 

@@ -45,7 +45,7 @@ export class ProbedCluster extends Cluster {
   /** Begins with these services. */
   constructor(services: Parameters<Cluster["up"]>[0]) {
     super();
-    if (services) this.up(services);
+    if (services) this.up(services, { probation: 0 });
     this.giveProxies();
   }
 

@@ -84,7 +84,7 @@ for (const [shape, stack] of Object.entries(SHAPES))
       it(`whose release ${title}`, async () => {
         const sim = new ProbedCluster(stack(1));
         serve(sim, { "app:1": old, "app:2": pages });
-        const { state } = await sim.deploy(stack(2));
+        const { state } = await sim.deploy(stack(2), { probation: 2_000 });
         assert.match(outcomeOf(sim), says);
         assert.equal(sim.serving(stack === php ? "php" : "web"), state === "failed" ? "app:1" : "app:2");
       });

@@ -5,9 +5,12 @@ use serde_json::{Value, json};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// `LATENCY_BOUNDS` of shared/src/api/http-routes.ts, in milliseconds.
 const BOUNDS: [u64; 12] = [1, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
+/// A client that leaves sooner may just have clicked on something else.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub struct Metrics {
@@ -15,6 +18,24 @@ pub struct Metrics {
     latencies: [AtomicU64; BOUNDS.len() + 1],
     microseconds: AtomicU64,
     retries: AtomicU64,
+    abandoned: AtomicU64,
+}
+
+/// A request that has no response yet. It is dropped when its client leaves.
+pub struct Pending<'a>(&'a Metrics, Option<Instant>);
+
+impl Pending<'_> {
+    pub fn finish(mut self) {
+        self.1 = None;
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        if self.1.is_some_and(|arrived| arrived.elapsed() >= PATIENCE) {
+            self.0.abandoned.fetch_add(1, Relaxed);
+        }
+    }
 }
 
 impl Metrics {
@@ -25,6 +46,10 @@ impl Metrics {
         self.microseconds.fetch_add(microseconds, Relaxed);
     }
 
+    pub fn begin(&self, arrived: Instant) -> Pending<'_> {
+        Pending(self, Some(arrived))
+    }
+
     pub fn count_retry(&self) {
         self.retries.fetch_add(1, Relaxed);
     }
@@ -33,14 +58,31 @@ impl Metrics {
     pub fn report(&self, route: &str) -> Option<Value> {
         let responses = self.responses.each_ref().map(|count| count.load(Relaxed));
         let retries = self.retries.load(Relaxed);
-        (responses != [0; 5] || retries > 0).then(|| {
+        let abandoned = self.abandoned.load(Relaxed);
+        (responses != [0; 5] || retries + abandoned > 0).then(|| {
             json!({
                 "Route": route,
                 "Responses": responses,
                 "Latencies": self.latencies.each_ref().map(|count| count.load(Relaxed)),
                 "LatencySeconds": self.microseconds.load(Relaxed) as f64 / 1e6,
                 "Retries": retries,
+                "Abandoned": abandoned,
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_is_abandoned_only_if_its_client_has_waited_in_vain() {
+        let (metrics, now) = (Metrics::default(), Instant::now());
+        metrics.begin(now - PATIENCE).finish();
+        drop(metrics.begin(now + PATIENCE));
+        assert_eq!(metrics.report("route"), None);
+        drop(metrics.begin(now - PATIENCE));
+        assert_eq!(metrics.report("route").unwrap()["Abandoned"], 1);
     }
 }

@@ -142,6 +142,7 @@ async fn from_client(
             let rules = route.config.rules.as_deref();
             let mut ruled =
                 rules.map(|rules| (rules, Box::new(Visit::new(&head, &host, &authority, &origin))));
+            let pending = route.state.metrics.begin(arrived);
             let mut answer = 'answer: {
                 if let Some(refusal) = check(&route, exchange, &head, &body, &host, &origin) {
                     break 'answer refusal;
@@ -172,6 +173,7 @@ async fn from_client(
                 }
                 forward(proxy, &route, forwarding, hints).await
             };
+            pending.finish();
             if let Some((rules, visit)) = ruled {
                 answer = Box::pin(rules.finish(proxy, visit, answer)).await;
             }

@@ -59,6 +59,8 @@ export interface RouteMetrics {
   LatencySeconds: number;
   /** Attempts that were repeated on another task or connection. */
   Retries: number;
+  /** Requests whose client gave up after 5 s or more without a response. Absent from nodes up to 0.4.0. */
+  Abandoned?: number;
 }
 
 /** The upper bounds of {@link RouteMetrics.Latencies}, in seconds. */

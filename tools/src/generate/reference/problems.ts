@@ -53,7 +53,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "15 min; at once if it expires so soon",
   ],
   "site-failing": [
-    "no task of a route is ready or can be reached, or most of its requests have got a 5xx for a minute ([routes](../routes.md#when-a-site-fails))",
+    "no task of a route is ready or can be reached, or most of its requests have got a 5xx or no response for a minute ([routes](../routes.md#when-a-site-fails))",
     "at once; 30 s if no task is ready",
   ],
   "route-failed": [
