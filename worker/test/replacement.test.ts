@@ -49,6 +49,16 @@ describe("a task that has ended while creeld was away", () => {
     ["its own end", { exitCode: 0, interrupted: false }, COMPLETE],
     ["its own crash", { exitCode: 255, interrupted: false }, FAILED],
   ];
+  it("has failed after a shutdown if it must not run twice", async () => {
+    const { engine, set } = worker();
+    const spec = { container: { image: "migrate:1" }, restart: { condition: "none" } } as const;
+    await set("t", 1_000, { spec });
+    Object.assign(engine.records.get("c-1")!.state, { status: "exited", exitCode: 0, interrupted: true });
+    const next = worker(engine);
+    await next.tasks.adoptContainers();
+    assert.equal(await next.set("t", 1_000, { spec, status: { state: RUNNING } }), FAILED);
+  });
+
   for (const [what, state, expected] of cases)
     it(`is reported truly after ${what}`, async () => {
       for (const jobIteration of [0, 1]) {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { Client, credentials, status } from "@grpc/grpc-js";
 import { buildImage } from "../../../tools/src/image.ts";
@@ -395,6 +396,20 @@ describe("routes", () => {
     });
 
     oddRequests(fixture, () => ca);
+  });
+
+  it("count a request whose client gives up waiting [long]", async () => {
+    const { lab } = fixture;
+    await removeServices(lab);
+    await createSite(lab, "hangs", { hosts: "hangs.internal", https: "off" });
+    await everywhere(lab, "http://hangs.internal/", 200);
+    const client = connect(80, lab.node("node1").address);
+    client.write("GET /?wait=100000 HTTP/1.1\r\nHost: hangs.internal\r\n\r\n");
+    await once(client.setTimeout(10_000), "timeout");
+    client.destroy();
+    await until("it is counted", async () =>
+      JSON.stringify(await lab.rest("node1").get("/creel/routes/proxies")).includes('"Abandoned":1'),
+    );
   });
 
   it("come from a compose file, with its secrets, for nginx [long]", async () => {

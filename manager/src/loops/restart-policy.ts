@@ -32,9 +32,8 @@ export function runsOnce({ spec }: Service): boolean {
 export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskRecord, now: Millis): boolean {
   const policy = service.spec?.task?.restart;
   const condition = restartConditionOf(service.spec);
-  if (runsOnce(service)) return false;
+  if (condition === "none" || runsOnce(service)) return false;
   if (wasStopped(ended)) return true;
-  if (condition === "none") return false;
   if (condition === "on-failure" && ended.state === TaskState.TASK_STATE_COMPLETE) return false;
   const max = policy?.maxAttempts ?? 0;
   if (max === 0) return true;

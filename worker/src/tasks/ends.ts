@@ -1,4 +1,4 @@
-import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 /** How a container's process has ended. */
 export interface Exit {
@@ -26,11 +26,13 @@ export interface End {
   exitCode?: number;
 }
 
-/** The end of a task whose machine has shut down or lost power. */
-export const INTERRUPTED: End = {
-  state: TaskState.TASK_STATE_SHUTDOWN,
-  message: "its node shut down or lost power",
-};
+/** The end of a task whose machine has shut down or lost power. One that must run at most once has failed, and is not replaced. */
+export function interrupted({ spec }: Task): End {
+  const text = "its node shut down or lost power";
+  return spec.restart?.condition === "none"
+    ? failed("failed", { code: TaskError.TASK_ERROR_EXITED, text })
+    : { state: TaskState.TASK_STATE_SHUTDOWN, message: text };
+}
 
 /** The end of a task that is stopped before this step. */
 export const shutdownBefore = (step: string): End => ({

@@ -2,7 +2,7 @@ import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
-import { CONTAINER_GONE, type End, type Exit, failedExit, INTERRUPTED, type Trouble } from "./ends.ts";
+import { CONTAINER_GONE, type End, type Exit, failedExit, interrupted, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
 import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
@@ -202,7 +202,7 @@ export class Supervision {
   }
 
   #endOf({ exitCode, trouble }: Exit, state: ContainerState | undefined): End {
-    if (state?.interrupted) return { ...INTERRUPTED, exitCode };
+    if (state?.interrupted) return { ...interrupted(this.#runner.task()), exitCode };
     if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
     // also if restored managers want it to run again
     if (this.#runner.isUnwanted() || this.#stopping)

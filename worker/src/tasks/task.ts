@@ -3,7 +3,7 @@ import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
-import { CONTAINER_GONE, type End, failed, INTERRUPTED, shutdownBefore, type Trouble } from "./ends.ts";
+import { CONTAINER_GONE, type End, failed, interrupted, shutdownBefore, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { watchMember } from "./member-check.ts";
 import { Preparation } from "./preparation.ts";
@@ -171,7 +171,7 @@ export class TaskRunner {
       return failed("failed", CONTAINER_GONE);
     // a power cut has lost the engine's record of the start
     if (existing && neverStarted(existing) && this.#state === TaskState.TASK_STATE_RUNNING)
-      return INTERRUPTED;
+      return interrupted(this.#task);
     const throttled = <T>(step: () => Promise<T>) =>
       this.#isUnwanted ? step() : this.#env.throttle.run(this.#task, step, this.#unwanted.signal);
     let needsStart = neverStarted(existing);

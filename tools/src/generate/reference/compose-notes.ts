@@ -76,7 +76,7 @@ export const SERVICE_NOTES: Record<string, Note> = {
   pull_policy:
     "By default, each `creel up` asks the registry what the tag means; with `missing` it does not. `daily`, `weekly` and `every_…` count as `always`.",
   restart:
-    'Counts if `deploy.restart_policy` is not set. With `"no"` a task that exits is not restarted. One that a reboot cuts off is.',
+    'Counts if `deploy.restart_policy` is not set. With `"no"` a task runs once, and is not restarted after a reboot either.',
   runtime: HOST_ACCESS,
   secrets: FILE_USE,
   security_opt: "Options that lift a protection need access to the nodes.",
