@@ -98,7 +98,13 @@ export function eventsFor(app: Application, nodes: number): Event[] {
     { name: "slow-disk", run: (world) => slowDisks(world, 200), breaks: true, overlap: "background" },
     { name: "stalled-disk", run: (world) => slowDisks(world, 2500), breaks: true, weight: 0.5 },
     // Only ever the first event: the cluster then starts on the last release.
-    { name: "upgrade", run: upgrade, breaks: true, neverReports: ["node-down", "node-unreachable"], weight: 0 },
+    {
+      name: "upgrade",
+      run: upgrade,
+      breaks: true,
+      neverReports: ["node-down", "node-unreachable"],
+      weight: 0,
+    },
   ];
   return table.filter(({ applies = true }) => applies);
 }
