@@ -51,7 +51,7 @@ describe("a task that has ended while creeld was away", () => {
   ];
   it("has failed after a shutdown if it must not run twice", async () => {
     const { engine, set } = worker();
-    const spec = { container: { image: "migrate:1" }, restart: { condition: "none" } } as const;
+    const spec = { container: { image: "app:1" }, restart: { condition: "none" } } as const;
     await set("t", 1_000, { spec });
     Object.assign(engine.records.get("c-1")!.state, { status: "exited", exitCode: 0, interrupted: true });
     const next = worker(engine);
