@@ -45,6 +45,8 @@ export interface Problem {
 export interface StatusSample {
   at: number;
   problems: Problem[];
+  /** The ids of work in progress, such as a deployment. It keeps an earlier alert from resolving. */
+  pending?: string[];
 }
 
 /** What the webhook has received about a problem. */
@@ -153,7 +155,10 @@ export function staleAlerts(samples: StatusSample[], alerts: Alert[], now: numbe
     const occurrences = listed.filter((isListed, i) => isListed && !listed[i - 1]).length;
     const firings = alerts.filter((alert) => alert.ID === ID && alert.State === "firing").length;
     const hold = Math.min(10_000 * 4 ** (Math.max(occurrences, firings) - 1), 1_800_000);
-    const lastSeen = Math.max(at, samples[listed.lastIndexOf(true)]?.at ?? 0);
+    const lastSeen = Math.max(
+      at,
+      samples.findLast(({ pending }, i) => listed[i] || pending?.includes(ID))?.at ?? 0,
+    );
     return now > lastSeen + hold + REPORT_WITHIN_MS ? [`the alert ${Kind} was never resolved`] : [];
   });
 }

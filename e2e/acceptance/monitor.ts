@@ -42,21 +42,24 @@ export class Monitor {
   async #sampleStatus(): Promise<void> {
     const world = this.#world;
     const at = Date.now();
-    const problems = await world.lab
+    const all = await world.lab
       .rest(world.node())
       .get<{ Problems: (Problem & { Severity: string })[] }>("/creel/status")
       .then(
-        ({ Problems }): Problem[] =>
-          Problems.filter((each) => each.Severity !== "pending" && this.#counts(each)),
-        (error: Error) => [{ ID: "no-response", Kind: "no-response", Summary: error.message }],
+        ({ Problems }) => Problems.filter((each) => this.#counts(each)),
+        (error: Error) => [
+          { ID: "no-response", Kind: "no-response", Summary: error.message, Severity: "critical" },
+        ],
       );
+    const problems = all.filter(({ Severity }) => Severity !== "pending");
+    const pending = all.filter(({ Severity }) => Severity === "pending").map(({ ID }) => ID);
     const before = this.samples.at(-1)?.problems ?? [];
     for (const problem of problems.filter(({ ID }) => !before.some((each) => each.ID === ID))) {
       world.timeline.print(`  status: ${problem.Summary}`);
       world.timeline.log(JSON.stringify(problem));
     }
     if (before.length > 0 && problems.length === 0) world.timeline.print("  status: all is well");
-    this.samples.push({ at, problems });
+    this.samples.push({ at, problems, pending });
   }
 
   #readAlerts(): void {

@@ -84,6 +84,10 @@ describe("the acceptance suite's invariants", () => {
   it("find an alert that outlasts its problem", () => {
     assert.equal(staleAlerts([], [alert(0)], 120_000).length, 1);
     assert.deepEqual(staleAlerts([{ at: 100_000, problems: [problem] }], [alert(0)], 120_000), []);
+    assert.deepEqual(
+      staleAlerts([{ at: 100_000, problems: [], pending: [problem.ID] }], [alert(0)], 120_000),
+      [],
+    );
     assert.deepEqual(staleAlerts([], [alert(0), alert(1, "resolved")], 120_000), []);
     assert.deepEqual(staleAlerts([], [alert(0), alert(1, "resolved"), alert(2)], 120_000), []);
   });
