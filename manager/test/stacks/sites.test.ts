@@ -56,7 +56,8 @@ const RELEASES: [string, Pages, RegExp, Pages?][] = [
     { "/": { status: 200, ms: 900 } },
     /^completed .*slower: GET \/ takes 900 ms, and took 10 ms/,
   ],
-  ["is a little slower", { "/": { status: 200, ms: 150 } }, /^completed $/],
+  ["is a little slower", { "/": { status: 200, ms: 150 } }, /^completed $/, { "/": 200 }],
+  ["shows an error with status 200", { "/": 200 }, /^completed .*may be an error page/],
   ["fails as before", { "/": 500 }, /^completed/, { "/": 500 }],
 ];
 
@@ -103,6 +104,19 @@ describe("the sites of a stack", () => {
       const { isOver, error } = sim.view.of(SITE_WATCHES).get("s")!;
       assert.deepEqual([sim.serving("php"), isOver, error], ["app:1", true, undefined]);
     });
+
+  it("are switched back within seconds, although a worker has restarted", async () => {
+    const stack = (version: number) => [
+      service("php", `app:${version}`, { update: { order: "start-first" } }),
+      { ...service("worker", `app:${version}`), ownImage: true },
+      nginx(1),
+    ];
+    const sim = new ProbedCluster(stack(1));
+    serve(sim, { "app:1": GOOD, "app:2": { "/": 500 } });
+    const { state, startedAt, endedAt } = await sim.deploy(stack(2));
+    assert.equal(state, "failed");
+    assert.ok(endedAt - startedAt < 9_000, `${endedAt - startedAt} ms`);
+  });
 
   it("may return 502 while the service behind them starts", async () => {
     const sim = new ProbedCluster(php(1));

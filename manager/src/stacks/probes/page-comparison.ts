@@ -72,5 +72,10 @@ export function pageWarnings(
     isMuchSlower(page, before) &&
       `is much slower: GET ${path} takes ${page.ms} ms, and took ${before?.ms} ms before`,
     missingText(check, page, before),
+    page.status === 200 &&
+      page.ms > 0 &&
+      page.assets === 0 &&
+      (before?.assets ?? 0) > 0 &&
+      `now serves ${path} without any script or style: it may be an error page`,
   ].flatMap((text) => text || []);
 }

@@ -50,7 +50,14 @@ export async function loadPage(site: Site, withAssets = true): Promise<Page | un
       cookie(),
     );
     const location = redirects === 0 && !next ? "" : shown(next ?? url);
-    return Page.fromPartial({ location, status, loops: Boolean(sendNext), missing: missing.map(shown), ms });
+    return Page.fromPartial({
+      location,
+      status,
+      loops: Boolean(sendNext),
+      missing: missing.map(shown),
+      assets: assets.length,
+      ms,
+    });
   }
 }
 

@@ -7,7 +7,7 @@ import {
   type WatchedPage,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
+import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { Progress } from "../../causes/progress.ts";
 import { acceptsTraffic, hasFailed, isJob, type StoreView, updatePlanOf } from "../../store/mod.ts";
@@ -169,10 +169,17 @@ export class SiteProbe implements Probe {
     await this.#report({ error: undefined, isFixed, ...ending });
   }
 
-  #patience({ steps }: Deployment, page: Page): Millis {
+  #patience({ steps, content }: Deployment, page: Page): Millis {
     if (mayBeStarting(page)) return LASTING_MS.gateway;
     const view = this.#context.view();
+    const { services } = contentOf(view, content);
+    const needed = services.flatMap(({ dependsOn }) => dependsOn.map(({ service }) => service));
+    // the project's own code that nothing depends on, unlike a database that nobody has named in depends_on
+    const workers = services.filter(
+      ({ spec, ownImage }) => ownImage && !needed.includes(spec.name) && checksOfService(spec).length === 0,
+    );
     const hasRestarted = steps
+      .filter(({ service }) => !workers.some(({ spec }) => spec.name === service))
       .flatMap(({ changes, service }) => (changes && view.serviceByName(service)) || [])
       .some((service) => !isJob(service) && !updatePlanOf(view, service).startFirst);
     return hasRestarted || this.#hasWorked ? LASTING_MS.usual : LASTING_MS.immediate;
