@@ -51,6 +51,9 @@ export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
 /** Deployments that are cancelled, go first, or give way to later changes. */
 export const CANCELLING: Feature = { what: "cancelling or overtaking a deployment", level: 4 };
 
+/** Decisions of the updater that lapse if the service changes before they are committed. */
+export const GUARDED_UPDATES: Feature = { what: "guarding an update", level: 4 };
+
 /** Proxies that know of tasks without traffic. */
 export const STANDBY: Feature = { what: "a task on standby", level: 4, everywhere: true };
 

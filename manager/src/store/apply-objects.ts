@@ -185,6 +185,7 @@ export function removeService(tx: Transaction, id: string): Outcome {
 export function setUpdateStatus(tx: Transaction, action: SetUpdateStatus): Outcome {
   const existing = tx.tables.services.get(action.serviceId);
   if (!existing) return deny("no_such_service", { id: action.serviceId });
+  if (!versionMatches(existing, action.ifVersion ?? 0)) return;
   tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), updateStatus: action.status }));
 }
 

@@ -17,7 +17,7 @@ import { setNodeStatus } from "./apply-objects.ts";
 import { freeze } from "./freeze.ts";
 import { TaskRow } from "./task-row.ts";
 import { isWanted } from "./task-state.ts";
-import { deny, type Outcome, type Transaction } from "./transaction.ts";
+import { deny, type Outcome, type Transaction, versionMatches } from "./transaction.ts";
 
 const STATES: ReadonlySet<number> = new Set(Object.values(TaskState).filter((s) => s >= 0));
 
@@ -101,6 +101,7 @@ function assignTask(tx: Transaction, { taskId, nodeId, err, genericResources }: 
 export function adoptTasks(tx: Transaction, action: AdoptTasks): Outcome {
   const service = tx.tables.services.get(action.serviceId);
   if (!service) return deny("no_such_service", { id: action.serviceId });
+  if (!versionMatches(service, action.ifVersion ?? 0)) return;
   const group = tx.tables.groupOf(service);
   for (const [item, id] of action.taskIds.entries()) {
     const existing = tx.tables.tasks.get(id);

@@ -1,5 +1,5 @@
 import { append, type Millis, maxOf, minOf } from "@creel/shared";
-import { nodesWithout, STORED_KINDS } from "@creel/shared/features";
+import { GUARDED_UPDATES, nodesWithout, STORED_KINDS } from "@creel/shared/features";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   CauseKind,
@@ -53,11 +53,22 @@ export const updater: Loop = (view, changed, context) => {
     const service = view.service(id);
     if (!service || !(isReplicated(service) || isGlobal(service))) continue;
     const result = advance(view, service, context);
-    append(actions, result.actions);
+    append(
+      actions,
+      result.actions.map((action) => guarded(view, service, action)),
+    );
     wakeAt = Math.min(wakeAt, result.wakeAt ?? wakeAt);
   }
   return wakeAt === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt };
 };
+
+/** A new spec may be committed before this round. It must inherit neither the status nor the tasks of the one that the round has seen. */
+function guarded(view: StoreView, { meta }: Service, action: Action): Action {
+  const { kind } = action;
+  if (kind?.$case !== "setUpdateStatus" && kind?.$case !== "adoptTasks") return action;
+  if (nodesWithout(GUARDED_UPDATES, view.nodes()).length === 0) kind.value.ifVersion = meta?.version;
+  return action;
+}
 
 function advance(view: StoreView, service: Service, context: LoopContext): LoopResult {
   const status = service.updateStatus;
