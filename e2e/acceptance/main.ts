@@ -19,9 +19,16 @@ function plan(): RunOptions[] {
       nodes: text,
       events: text,
       probation: text,
+      help: { type: "boolean" },
       "keep-going": { type: "boolean" },
     },
   });
+  if (values.help) {
+    console.log(`Usage: ${USAGE}`);
+    process.exit(0);
+  }
+  if (!/^\d+(ms|s|m)$/.test(values.probation ?? "0s"))
+    throw new Error("--probation must be a duration such as 5s");
   const seed = Number(values.seed ?? randomInt(1_000_000));
   const minutes = Number(values.minutes ?? 40);
   const apps = APPLICATIONS.filter(({ name }) => name === (values.app ?? name));
