@@ -84,7 +84,9 @@ export function failsAsBefore(
 export function wasUnproven(view: StoreView, { stack, number }: Deployment, serviceName: string): boolean {
   const last = deploymentsOf(view, stack)
     .filter((each) => each.number < number)
-    .flatMap(({ steps }) => steps)
+    .flatMap(({ steps, immediate }) =>
+      steps.map((step) => ({ ...step, hasPassed: step.state === "done" && !immediate })),
+    )
     .findLast(({ service, state }) => service === serviceName && state !== "skipped" && state !== "undone");
-  return last !== undefined && last.state !== "done" && last.wasOnProbation;
+  return last !== undefined && !last.hasPassed && last.wasOnProbation;
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { write } from "@creel/shared/kind";
-import { ROLLOUTS } from "@creel/shared/kinds/rollout";
+import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { service } from "./cluster.ts";
 import { ProbedCluster, site } from "./probed-cluster.ts";
 
@@ -155,6 +155,31 @@ describe("a fault that is not the release's", () => {
       [(await sim.finish()).state, sim.serving(), sim.serving("jobs")],
       ["failed", "web:2", "jobs:1"],
     );
+  });
+
+  for (const [isFixed, php] of [
+    [true, "php:2"],
+    [false, "php:1"],
+  ] as const)
+    it(`leaves ${php} if a worker crashes before the site is found ${isFixed ? "fixed" : "still broken"}`, async () => {
+      const stack = (version: number) => [
+        service("jobs", `jobs:${version}`),
+        service("php", `php:${version}`, THREE),
+        site("web", "nginx:1", { after: { php: "started" } }),
+      ];
+      const sim = new ProbedCluster(stack(1));
+      sim.respond = () => (isFixed && sim.serving("php") === "php:2" ? 200 : 500);
+      sim.broken.set("jobs:2", TaskState.TASK_STATE_STARTING);
+      const { state } = await sim.deploy(stack(2));
+      assert.deepEqual([state, sim.serving("php"), sim.serving("jobs")], ["failed", php, "jobs:1"]);
+      assert.equal(sim.view.of(SITE_WATCHES).get("s")?.error === undefined, isFixed);
+    });
+
+  it("is not assumed for the errors of a release that was deployed with --now", async () => {
+    const sim = new ProbedCluster(shop(1));
+    sim.respond = (image) => (image === "web:1" ? 200 : 500);
+    await sim.deploy(shop(2), { immediate: true });
+    assert.match((await sim.deploy(shop(3))).error, /answers GET \/ with 500/);
   });
 
   it("is not assumed if the deployment itself has broken the old version, as by a new password", async () => {

@@ -168,6 +168,13 @@ describe("the sites of a stack", () => {
       assert.match((await sim.deploy([site("web", image)])).error, /in a loop/);
   });
 
+  it("get a warning for a redirect that leaves their routes", async () => {
+    const sim = new ProbedCluster([site("web", "app:1")]);
+    sim.respond = (_, { path }) => (path === "/start" ? 200 : to("/start"));
+    await sim.deploy([site("web", "app:2", { labels: { "creel.http.paths": "/wiki" } })]);
+    assert.match(outcomeOf(sim), /^completed WARNING: .* to \/start, which returns 404/);
+  });
+
   it("get a warning for a check that both versions answer with 404", async () => {
     const sim = new ProbedCluster([site("web", "app:1")]);
     serve(sim, { "app:1": GOOD, "app:2": GOOD });

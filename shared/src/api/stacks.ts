@@ -180,7 +180,7 @@ export interface Deployment {
   EndedAt?: string;
   /** When the probation ends; absent until all services are ready, and after the deployment. */
   ProbationUntil?: string;
-  /** After a rollback: whether the stack's sites respond as they did before the deployment. Absent if they were not watched. */
+  /** After a rollback: whether the stack's sites work. Absent if they were not watched. */
   SitesAfterRollback?: "checking" | "restored" | "failing";
   Changes: StackChange[];
   Steps: DeploymentStep[];

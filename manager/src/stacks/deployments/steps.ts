@@ -11,13 +11,15 @@ import { withForceUpdate } from "../changes.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { advanceRollouts, advanceStep, meets, type Observed } from "../rollout/advance.ts";
 import { beginAfterFailure, beginForNew, beginForUpdate, rolloutIn } from "../rollout/begin.ts";
-import { abortRollouts } from "../rollout/end.ts";
+import { abortRollout, abortRollouts } from "../rollout/end.ts";
+import { mayFixWithout } from "../rollout/sites.ts";
 import type { Room } from "../rollout/subject.ts";
 import { type Round, request, serviceIn } from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
 import { goOnWithout, isOptional } from "./optional.ts";
 import { displace } from "./removals.ts";
 import { makeRoom } from "./room.ts";
+import { undoStep } from "./undo.ts";
 
 /** A spec is not stored if somebody else changes the service at that moment. */
 const MAX_ATTEMPTS = 5;
@@ -69,6 +71,7 @@ export const mustStop = (round: Round): boolean =>
 function stopsAll(round: Round, step: DeploymentStep): boolean {
   if (step.state === "skipped") return step.changes;
   if (step.state !== "failed" || !step.changes || step.failsAsBefore || isOptional(round, step)) return false;
+  if (step.isUndoneAlone) return !round.deployment.fixesSite && !mayFixWithout(round, step);
   const { spec } = serviceIn(round, step.service);
   const isUpdate = round.deployment.changes.some(
     ({ kind, name, action }) => kind === "service" && name === step.service && action === "update",
@@ -160,6 +163,12 @@ function watch(round: Round, step: DeploymentStep, observed: Map<string, Observe
   else if (hasSchedule(service.spec)) step.state = "done";
   else observed.set(step.service, advanceStep(round, step, service, room));
   if (step.state === "failed" && isOptional(round, step)) goOnWithout(round, step);
+  else if (service && !isJob(service) && stopsAll(round, step) && mayFixWithout(round, step)) {
+    step.isUndoneAlone = true;
+    abortRollout(round, step);
+    if (undoStep(round, step))
+      step.note = "it is rolled back alone, as the site was failing before this deployment";
+  }
   if (service && step.state === "done")
     step.note = [step.note, addressNote(round, service)].filter(Boolean).join("; ");
 }

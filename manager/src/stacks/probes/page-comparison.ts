@@ -34,9 +34,10 @@ export function pageRegression(
   needsAssets: boolean,
 ): string | undefined {
   if (isBroken(check, before)) return undefined;
-  // After a redirect that could not be followed, nothing is known of the page.
   const hadPage = before.status < 300;
-  const isUnknown = before.status >= 300 && before.status < 400 && before.location === "";
+  // After a redirect that could not be followed, nothing is known of the page.
+  const isUnknown =
+    before.status >= 300 && before.status < 400 && ["", page.location].includes(before.location);
   const error = isUnknown && page.location !== "" ? undefined : pageError(check, page, before);
   return error ?? (needsAssets && hadPage && before.ms > 0 ? missingText(check, page, before) : undefined);
 }
@@ -68,6 +69,10 @@ export function pageWarnings(
     isChosen &&
       page.status === 404 &&
       `answers GET ${path} with 404, so the check proves nothing: correct the label creel.check`,
+    page.status === 404 &&
+      page.location !== "" &&
+      before?.status !== 404 &&
+      `redirects GET ${path} to ${page.location}, which returns 404`,
     hasMoved && `now redirects GET ${path} to ${page.location}`,
     isMuchSlower(page, before) &&
       `is much slower: GET ${path} takes ${page.ms} ms, and took ${before?.ms} ms before`,

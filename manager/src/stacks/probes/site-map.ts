@@ -33,6 +33,13 @@ export function siteOf(
       : undefined;
   const byRoute = (url: URL): Send | undefined => {
     const claim = claimFor(view, url, url.hostname === check.host);
+    if (
+      !claim &&
+      url.origin === start.origin &&
+      (currentDeployment(view, stackOf(service))?.steps.every(isSettled) ?? true)
+    )
+      // a CDN in front may serve assets that have no route
+      return async ({ loads }) => (loads === "page" ? Answer.fromPartial({ status: 404 }) : undefined);
     if (!claim || stackOf(claim.service) !== stackOf(service)) return undefined;
     const { route, service: owner } = claim;
     const path = (url.pathname.slice(prefixOf(route).length) || "/") + url.search;

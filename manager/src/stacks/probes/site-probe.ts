@@ -193,15 +193,17 @@ export class SiteProbe implements Probe {
       .every((slots) => slots.outdated.length === 0 && slots.readyFor(0) >= slots.wanted);
     if (now < this.#checkAt || (!isRestored && now < deployment.endedAt + RECOVERY_MS.tasks)) return;
     this.#restoredAt ??= now;
-    const broken = (await this.#load(watch.pages, deployment, true)).find(({ regression }) => regression);
+    const loaded = await this.#load(watch.pages, deployment, true);
+    const worse = loaded.find(({ regression }) => regression);
+    const broken = worse ?? loaded.find(({ check, page }) => isBroken(check, page));
     this.#checkAt = now + PAUSE_MS;
-    if (!broken || now >= this.#restoredAt + RECOVERY_MS.site)
+    if (!worse || now >= this.#restoredAt + RECOVERY_MS.site)
       await this.#report({ error: broken && { ...errorOf(broken), isFinal: true }, isOver: true });
   }
 }
 
 function errorOf({ service: { spec }, regression }: Loaded): { service: string; text: string } {
-  return { service: spec.name, text: `${spec.name} ${regression}` };
+  return { service: spec.name, text: `${spec.name} ${regression ?? "fails as before"}` };
 }
 
 /** A service with new tasks gets its warnings from their probe. */

@@ -80,7 +80,11 @@ function unprovenNote(
           `only Creel's own request has tried the new version, as ${hasRoute ? "no visitor has come" : "Creel does not see what goes through a published port"}`,
         ]
       : []),
-    ...(shared ? [`${objectionCause(view, shared).text}, like the version before`] : []),
+    ...(shared
+      ? [
+          `WARNING: ${objectionCause(view, shared).text}, like the version before (earlier releases: creel stack history)`,
+        ]
+      : []),
     ...(names.length > 0
       ? [`its tasks on ${names.join(", ")} could not be asked, so their answers were not compared`]
       : []),

@@ -82,11 +82,26 @@ export function fixesSite(round: Round, step: DeploymentStep, rollout: Rollout |
   const followsChange = round.deployment.steps.some(
     (other) => other !== step && other.wasOnProbation && needed.has(other.service),
   );
-  const wasBroken = watch?.pages.some(
-    ({ service, before }) =>
-      service === step.service && before && (before.loops || before.status === 0 || before.status >= 500),
+  return !followsChange || brokenBefore(round).includes(step.service);
+}
+
+/** Whether the deployment may yet fix a broken site, although this step has failed. */
+export function mayFixWithout(round: Round, step: DeploymentStep): boolean {
+  const { steps, probationUntil } = round.deployment;
+  const isChecked = probationUntil > 0 && (siteWatchOf(round)?.passedAt ?? 0) >= probationUntil;
+  const isOpen = steps.some(
+    ({ changes, state }) => changes && !["done", "failed", "skipped"].includes(state),
   );
-  return !followsChange || wasBroken === true;
+  return (
+    isOpen && !isChecked && brokenBefore(round).some((site) => !dependenciesOf(round, site).has(step.service))
+  );
+}
+
+/** The services whose sites failed before the deployment. */
+function brokenBefore(round: Round): string[] {
+  return (siteWatchOf(round)?.pages ?? [])
+    .filter(({ before }) => before && (before.loops || before.status === 0 || before.status >= 500))
+    .map(({ service }) => service);
 }
 
 /** The service, and all that it needs directly or through others. */
