@@ -8,6 +8,8 @@ mod networks;
 mod plugins;
 mod volumes;
 
+use std::any::Any;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio_stream::wrappers::ReceiverStream;
@@ -15,11 +17,13 @@ use tonic::service::Routes;
 use tonic::{Response, Status};
 
 use crate::engine::Engine;
+use crate::error::EngineError;
 use crate::proto;
 use crate::spawn::spawn;
 
 /// A stream of replies.
 type Answers<T> = ReceiverStream<Result<T, Status>>;
+type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 type Reply<T> = Result<Response<T>, Status>;
 
 /// Implements a service by calling a part of the engine.
@@ -66,14 +70,19 @@ fn empty() -> Reply<proto::Empty> {
 }
 
 /// Runs `work` as a task of its own, so that it is completed even if the caller disconnects.
-async fn run<T: Send + 'static>(
+fn run<T: Send + 'static>(
     work: impl Future<Output = crate::error::Result<T>> + Send + 'static,
-) -> Result<T, Status> {
-    match spawn(work).await {
-        Ok(result) => Ok(result?),
-        Err(error) => Err(crate::error::EngineError::internal(format!(
-            "an operation ended unexpectedly: {error}"
-        ))
-        .into()),
-    }
+) -> Boxed<Result<T, Status>> {
+    run_boxed(Box::pin(work))
+}
+
+/// With futures and results in boxes, tokio's task code is compiled once, and not for every call.
+fn run_boxed<T: Send + 'static>(work: Boxed<crate::error::Result<T>>) -> Boxed<Result<T, Status>> {
+    Box::pin(async move {
+        let task = spawn(async move { work.await.map(|value| Box::new(value) as Box<dyn Any + Send>) });
+        let value = task
+            .await
+            .map_err(|error| EngineError::internal(format!("an operation ended unexpectedly: {error}")))??;
+        Ok(*value.downcast().expect("the box holds what `work` returned"))
+    })
 }
