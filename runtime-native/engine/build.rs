@@ -50,6 +50,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut builder = tonic_prost_build::configure()
         .build_transport(false)
         .build_client(false)
+        // Unit tests are built without the server (src/lib.rs).
+        .server_mod_attribute("creel.engine.v1", "#[cfg(not(test))]")
         // creeld compares a container's encoding with the one that it has decoded last.
         .btree_map(".creel.engine.v1.Container.merged_labels")
         // Secrets must not be saved with the container's record.
