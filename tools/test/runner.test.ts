@@ -76,6 +76,28 @@ describe("the test runner", () => {
     assert.partialDeepStrictEqual(await runStage(exits), { passed: 0, failed: 1 });
   });
 
+  it("fails for a rejection that is never handled, also after the last test", async () => {
+    const dir = mkdtempSync(join(tmpdir(), "creel-runner-"));
+    const file = join(dir, "late.cjs");
+    const run = (body: string) => {
+      writeFileSync(file, `it("a", async () => { ${body}; });`);
+      return runStage(stage("late", { command: stagesOf("unit")[0]?.command ?? [], files: [file] }));
+    };
+    try {
+      const late = await run(`setTimeout(() => Promise.reject(new Error("too late")), 500)`);
+      assert.equal(late.failed, 1);
+      assert.match(late.output, /too late/);
+      const awaitedLate =
+        "const p = Promise.reject(); await new Promise(setImmediate); await p.catch(() => {})";
+      assert.partialDeepStrictEqual(await run(`setInterval(() => {}, 100); ${awaitedLate}`), {
+        passed: 1,
+        failed: 0,
+      });
+    } finally {
+      rmSync(dir, { recursive: true });
+    }
+  });
+
   it("leaves tagged tests, and the hooks that only they need, to the long tier", () => {
     const dir = mkdtempSync(join(tmpdir(), "creel-runner-"));
     const file = join(dir, "tags.cjs");
