@@ -4,7 +4,13 @@ import { unpackPackages } from "../../tools/src/debian-packages.ts";
 import { CACHE } from "./peers.ts";
 
 const RELEASE = "trixie";
-const PACKAGES = ["docker.io=26.1.*", "containerd=1.7.*", "docker-buildx=0.13.*", "docker-compose=2.26.*"];
+const PACKAGES = [
+  "docker.io=26.1.*",
+  "containerd=1.7.*",
+  "docker-buildx=0.13.*",
+  "docker-compose=2.26.*",
+  "tini",
+];
 
 /** dockerd 26.1 with containerd 1.7, unpacked into the cache folder; runc is the machine's. */
 export interface Docker26 {
