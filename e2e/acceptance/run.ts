@@ -61,7 +61,9 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
   while (next && !isOver()) {
     timeline.print(`${app.name} on ${nodes} node${nodes > 1 ? "s" : ""}; logs in ${timeline.dir}`);
     await using cleanup = new AsyncDisposableStack();
-    const installation = next.some(({ name }) => name === "upgrade") ? buildRelease(LAST_RELEASE) : undefined;
+    const installation = next.some(({ name }) => name.startsWith("upgrade"))
+      ? buildRelease(LAST_RELEASE)
+      : undefined;
     const { world, monitor } = await createWorld(options, timeline, cleanup, installation);
     const play = async (step: Step): Promise<boolean> => {
       signal?.throwIfAborted();

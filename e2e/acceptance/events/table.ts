@@ -105,6 +105,15 @@ export function eventsFor(app: Application, nodes: number): Event[] {
       neverReports: ["node-down", "node-unreachable"],
       weight: 0,
     },
+    {
+      name: "upgrade-during-release",
+      run: (world) => interruptedRelease(world, /on probation/, () => upgrade(world)),
+      disruption: {
+        reason: "0.4.0 sends requests to both versions (docs/upgrade.md)",
+        only: /status 404|socket\.io got 400/,
+      },
+      weight: 0,
+    },
   ];
   return table.filter(({ applies = true }) => applies);
 }
@@ -150,7 +159,7 @@ export function parseSteps(events: Event[], list: string): Step[] {
         throw new Error(
           `no event "${name}" for this application and cluster: use ${events.map((each) => each.name).join(", ")}`,
         );
-      if (name === "upgrade" && index > 0) throw new Error("upgrade must be the first event");
+      if (name.startsWith("upgrade") && index > 0) throw new Error("upgrade must be the first event");
       return event;
     }),
   );
