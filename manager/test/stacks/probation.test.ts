@@ -339,13 +339,15 @@ describe("a probation", () => {
     assert.ok(sim.last.endedAt - sim.now < 20_000);
   });
 
-  it("sends no traffic to the version that a rollback replaces", () => {
+  it("does not keep the version that a rollback replaces", () => {
     const sim = new Site();
     sim.up([web(1)]);
     sim.up([web(2)]);
     sim.onProbation(undefined);
     sim.run(1_000);
     assert.equal(sim.serving(), "web:1 web:1");
+    sim.run(10_000);
+    assert.deepEqual([sim.images("web"), sim.last.state], ["web:1 web:1", "running"]);
   });
 
   it("is left out, with a warning, while a manager has an older release", () => {

@@ -47,7 +47,10 @@ export function capacityOf(subject: Subject, rollout: Rollout): Capacity {
     isNewComplete: deferred.length === 0,
     isOldBroken: rollout.releasesOld,
     mustDropOld:
-      rollout.isInternal && phase === "probation" && round.now >= halfTime && !siteWatchOf(round)?.error,
+      (rollout.isInternal || round.deployment.rollbackTo > 0) &&
+      phase === "probation" &&
+      round.now >= halfTime &&
+      !siteWatchOf(round)?.error,
   };
 }
 

@@ -72,7 +72,7 @@ export interface Capacity {
   isOldComplete: boolean;
   isNewComplete: boolean;
   isOldBroken: boolean;
-  /** Callers may still use pooled connections to the old tasks, so those stop before the probation ends. */
+  /** The old tasks stop before the probation ends: callers may have pooled connections to them, or a user is rolling them back. */
   mustDropOld: boolean;
 }
 
