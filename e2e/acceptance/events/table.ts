@@ -142,7 +142,8 @@ export function* drawSteps(events: Event[], seed: number): Generator<Step> {
     const tickets = among.flatMap((event) => Array<Event>(Math.ceil(20 * (event.weight ?? 1))).fill(event));
     return tickets.splice(random(tickets.length), 1);
   };
-  if (random(4) === 0) yield* parseSteps(events, "upgrade");
+  const first = ["upgrade", "upgrade-during-release"][random(4)];
+  if (first) yield* parseSteps(events, first);
   for (;;) {
     const step = draw(events);
     const overlaps = step[0]?.overlap === "foreground" && random(3) === 0;
