@@ -215,11 +215,11 @@ export class Supervision {
     if (exitCode === SIGKILLED && trouble.text === "" && state?.oomKilled)
       return failedExit(exitCode, OUT_OF_MEMORY);
     if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
-    // Engines up to 0.4.0 did not record a shutdown, at which a server ends with 0.
+    // The engine knows nothing of a shutdown in which init signals the containers itself. A server then exits with 0, and has to come back.
     const mayBeServer =
       this.#runner.task().jobIteration === 0 &&
       (this.#runner.task().spec?.restart?.condition || "any") === "any";
-    return this.#runner.hadEnded && state?.interrupted === undefined && mayBeServer
+    return this.#runner.hadEnded && mayBeServer
       ? { state: TaskState.TASK_STATE_SHUTDOWN, message: "ended while creeld did not run", exitCode }
       : { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
   }
