@@ -3,41 +3,21 @@
 use std::ffi::CString;
 use std::fs::File;
 use std::io::{self, Read};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path};
 
-const RESOLVE_IN_ROOT: u64 = 0x10;
-const RESOLVE_NO_MAGICLINKS: u64 = 0x02;
+use crate::sys;
 
 /// Opens a path as a process in the root would: links are followed, but never leave the root.
 pub fn open_in_root(root: &File, path: &Path, flags: i32) -> io::Result<File> {
-    #[repr(C)]
-    struct OpenHow {
-        flags: u64,
-        mode: u64,
-        resolve: u64,
-    }
-    let how = OpenHow {
-        flags: (flags | libc::O_CLOEXEC) as u64,
-        mode: 0,
-        resolve: RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS,
-    };
-    let path = CString::new(path.as_os_str().as_bytes())?;
-    // SAFETY: path and how outlive the call; the descriptor is new and ours.
-    let fd = unsafe {
-        libc::syscall(
-            libc::SYS_openat2,
-            root.as_raw_fd(),
-            path.as_ptr(),
-            &how,
-            std::mem::size_of::<OpenHow>(),
-        )
-    };
-    if fd < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    Ok(File::from(unsafe { OwnedFd::from_raw_fd(fd as i32) }))
+    sys::open_at(
+        root,
+        path,
+        flags,
+        sys::RESOLVE_IN_ROOT | sys::RESOLVE_NO_MAGICLINKS,
+    )
+    .map(File::from)
 }
 
 /// Reads up to `limit` bytes of a regular file in the root.
@@ -94,6 +74,27 @@ mod tests {
     use super::*;
     use std::fs;
     use std::os::unix::fs::symlink;
+
+    #[test]
+    fn renames_elsewhere_do_not_fail_a_lookup() {
+        let root = tempfile::tempdir().unwrap();
+        let at = |name: &str| root.path().join(name);
+        for name in ["var", "run", "a"] {
+            fs::create_dir(at(name)).unwrap();
+        }
+        symlink("../run", at("var/run")).unwrap();
+        let directory = File::open(root.path()).unwrap();
+        std::thread::scope(|scope| {
+            let renames = scope.spawn(|| {
+                for (from, to) in [("a", "b"), ("b", "a")].repeat(5_000) {
+                    fs::rename(at(from), at(to)).unwrap();
+                }
+            });
+            while !renames.is_finished() {
+                open_in_root(&directory, Path::new("/var/run"), libc::O_PATH).unwrap();
+            }
+        });
+    }
 
     #[test]
     fn links_never_lead_out_of_the_root() {

@@ -90,7 +90,7 @@ pub fn check_kernel() -> Result<(), RuntimeError> {
 }
 
 /// Opens a path relative to `at`, with the given `RESOLVE_` flags.
-pub(super) fn open_at(at: &OwnedFd, path: &Path, flags: i32, resolve: u64) -> io::Result<OwnedFd> {
+pub(crate) fn open_at(at: &impl AsRawFd, path: &Path, flags: i32, resolve: u64) -> io::Result<OwnedFd> {
     let path = c_path(path)?;
     let how = OpenHow {
         flags: (flags | libc::O_CLOEXEC) as u64,
@@ -98,7 +98,7 @@ pub(super) fn open_at(at: &OwnedFd, path: &Path, flags: i32, resolve: u64) -> io
         resolve,
     };
     // SAFETY: path and structure outlive the call, and the size is the structure's.
-    owned(unsafe {
+    let open = || unsafe {
         libc::syscall(
             libc::SYS_openat2,
             at.as_raw_fd(),
@@ -106,7 +106,11 @@ pub(super) fn open_at(at: &OwnedFd, path: &Path, flags: i32, resolve: u64) -> io
             &how,
             size_of::<OpenHow>(),
         )
-    })
+    };
+    creel_failure::retry_path_lookup(
+        || owned(open()),
+        |error| error.raw_os_error() == Some(libc::EAGAIN),
+    )
 }
 
 /// A detached copy of the mount at a path.

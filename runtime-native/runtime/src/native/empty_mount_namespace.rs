@@ -14,7 +14,7 @@ static EMPTY: OnceLock<OwnedFd> = OnceLock::new();
 /// Creates the namespace for processes that this single-threaded process forks from now on and that keep `mounts_file`.
 /// Without it, containers start with a copy of the host's mounts.
 pub fn prepare_mounts() -> io::Result<()> {
-    let proc = File::open("/proc")?.into();
+    let proc = File::open("/proc")?;
     let own = || sys::open_at(&proc, Path::new("self/ns/mnt"), libc::O_RDONLY, 0);
     let host = own()?;
     unshare()?;

@@ -76,8 +76,7 @@ impl Root {
         } else {
             path
         };
-        let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-        rustix::fs::openat2(&self.fd, path, DIRECTORY, Mode::empty(), resolve)
+        open_in_root(&self.fd, path, DIRECTORY)
     }
 
     /// Clears the cached directories, because one of them may be deleted next.
@@ -143,9 +142,8 @@ impl Root {
     /// The file at `path` in the topmost layer below that contains it.
     fn lower(&self, path: &Path, flags: OFlags) -> Option<OwnedFd> {
         let flags = flags | OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
         for parent in &self.parents {
-            match rustix::fs::openat2(parent, path, flags, Mode::empty(), resolve) {
+            match open_in_root(parent, path, flags) {
                 Ok(fd) => {
                     return Some(fd).filter(|fd| rustix::fs::fstat(fd).is_ok_and(|stat| !is_whiteout(&stat)));
                 }
@@ -455,4 +453,13 @@ fn times(time: Timespec) -> Timestamps {
         last_access: time,
         last_modification: time,
     }
+}
+
+/// Follows links as a process in `root` would.
+fn open_in_root(root: impl std::os::fd::AsFd, path: &Path, flags: OFlags) -> rustix::io::Result<OwnedFd> {
+    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
+    creel_failure::retry_path_lookup(
+        || rustix::fs::openat2(&root, path, flags, Mode::empty(), resolve),
+        |error| *error == Errno::AGAIN,
+    )
 }
