@@ -56,13 +56,6 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     symptom: ["status", /^false alarm backup-stream: .* is locked: exclusively/],
   },
   {
-    subject: "status does not notice a site whose API hangs while its static files load",
-    apps: ["board"],
-    event: /^stop-database$/,
-    symptom: ["status", /^visitors have failed for 90 s, but /],
-    replay: { events: "stop-database" },
-  },
-  {
     subject: "managers with very slow disks keep no leader",
     apps: ["notes", "board", "wordpress", "gitea"],
     event: /^stalled-disk$/,

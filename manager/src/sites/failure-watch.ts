@@ -14,7 +14,8 @@ import type { Controller, ControllerContext } from "../controllers/controller.ts
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { acceptsTraffic, type ChangeSet, changesOf, isDown, type StoreView } from "../store/mod.ts";
 import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
-import { type Counts, ErrorStreak } from "./error-streak.ts";
+import { ErrorStreak } from "./error-streak.ts";
+import { type Interval, Traffic } from "./traffic.ts";
 
 const INTERVAL_MS = 10_000;
 const TIMEOUT_MS = 5_000;
@@ -24,7 +25,7 @@ const AT_ONCE = 32;
 interface Report {
   nodeId: string;
   /** Since its start, by the ids of routes. */
-  counts: Map<string, Counts>;
+  counts: Map<string, RouteMetrics>;
   /** Why it does not reach a task, by the task's id. */
   unreachable: [string, string][];
 }
@@ -33,6 +34,7 @@ interface Report {
 interface Watched {
   version: string;
   errors: ErrorStreak;
+  traffic: Traffic;
   unreachableSince: Millis | undefined;
 }
 
@@ -91,7 +93,8 @@ export class FailureWatch implements Controller {
       // The answers since the last look may be those of the version before. And a site without tasks is known to be down.
       const hasTasks = view.recordsOfService(service.id).some(acceptsTraffic);
       if (!hasTasks) watched.errors = new ErrorStreak(now);
-      else if (watched === known) watched.errors.add(this.#newAnswers(route.id, reports), now);
+      else if (watched === known)
+        watched.errors.add(watched.traffic.sample(this.#intervals(route.id, reports), now), now);
       const failure = failureOf(view, claim, watched, unreachable, now);
       if (!failure) continue;
       failing.add(route.id);
@@ -104,18 +107,11 @@ export class FailureWatch implements Controller {
   }
 
   /** A node that did not answer the last time has nothing to compare with. */
-  #newAnswers(routeId: string, reports: Report[]): Counts {
-    const sum = { requests: 0, errors: 0 };
-    for (const { nodeId, counts } of reports) {
+  #intervals(routeId: string, reports: Report[]): Interval[] {
+    return reports.flatMap(({ nodeId, counts }): Interval[] => {
       const [last, now] = [this.#counts.get(nodeId), counts.get(routeId)];
-      if (!last || !now) continue;
-      const was = last.get(routeId);
-      // a proxy that was restarted counts from 0
-      const isContinued = was && was.requests <= now.requests && was.errors <= now.errors;
-      sum.requests += now.requests - (isContinued ? was.requests : 0);
-      sum.errors += now.errors - (isContinued ? was.errors : 0);
-    }
-    return sum;
+      return last && now ? [[now, last.get(routeId)]] : [];
+    });
   }
 
   async #ask(node: Node, { logger, signal }: ControllerContext): Promise<Report[]> {
@@ -128,7 +124,7 @@ export class FailureWatch implements Controller {
     try {
       const { metrics, problems } = await connection.calls.report({});
       const routes: RouteMetrics[] = JSON.parse(metrics || "[]");
-      const counts = new Map(routes.map((each) => [each.Route, countsOf(each)]));
+      const counts = new Map(routes.map((each) => [each.Route, each]));
       const unreachable = problems.map(({ taskId, text }): [string, string] => [taskId, text]);
       return [{ nodeId: node.id, counts, unreachable }];
     } catch (error) {
@@ -164,19 +160,12 @@ const keyOf = (node: Node): string => `${node.id} ${nodeAddress(node)}`;
 const hasProxy = (node: Node): boolean =>
   !isDown(node) && nodeAddress(node) !== "" && Boolean(node.description?.proxyKey);
 
-/** The visitors of a site that hangs leave long before the proxy would send them a 504. */
-function countsOf({ Responses, Abandoned = 0 }: RouteMetrics): Counts {
-  return {
-    requests: Responses.reduce((sum, count) => sum + count, Abandoned),
-    errors: (Responses.at(-1) ?? 0) + Abandoned,
-  };
-}
-
 /** Goes on from what an earlier leader has recorded. */
 function resumed(version: string, record: SiteFailure | undefined, now: Millis): Watched {
   const since = (fault: SiteFault) => (record?.fault === fault ? record.since : undefined);
   return {
     version,
+    traffic: new Traffic(),
     errors: new ErrorStreak(now, since(SiteFault.SITE_FAULT_ERRORS)),
     unreachableSince: since(SiteFault.SITE_FAULT_UNREACHABLE),
   };

@@ -23,6 +23,7 @@ const WAY_BACK =
 class Site extends Cluster {
   answers = [0, 0, 0, 0, 0];
   abandoned = 0;
+  counters = { Latencies: [0], Assets: 0, Waiting: 0 };
   unreachable: string[] = [];
   watch = this.newWatch();
 
@@ -81,7 +82,9 @@ class Site extends Cluster {
   newWatch(): FailureWatch {
     const report = async (nodeId: string) => ({
       metrics: JSON.stringify(
-        nodeId === "w" ? [{ Route: ROUTE, Responses: this.answers, Abandoned: this.abandoned }] : [],
+        nodeId === "w"
+          ? [{ Route: ROUTE, Responses: this.answers, Abandoned: this.abandoned, ...this.counters }]
+          : [],
       ),
       problems: this.unreachable.map((taskId) => ({ taskId, text: "nothing listens on port 80" })),
     });
@@ -134,6 +137,21 @@ describe("a site that fails", () => {
     for (; site.abandoned < 30; site.abandoned += 3) await site.visit(10, 0, 0);
     assert.match(site.alerts().join(), /shop.internal answers most requests with errors.*no response/);
   });
+
+  for (const [title, files, errors, waiting, slow, problems] of [
+    ["is a problem if its API fails while its static files load", 30, 4, 0, 0, [ERRORS]],
+    ["is a problem if its API hangs while visitors wait", 10, 0, 3, 0, [ERRORS]],
+    ["is none if it serves mostly files, and one path fails", 300, 4, 0, 0, []],
+    ["is none for long polling", 0, 0, 20, 1, []],
+  ] as const)
+    it(title, async () => {
+      const site = new Site();
+      for (let i = 1; i <= 9; i++) {
+        site.counters = { Latencies: [slow * i], Assets: files * i, Waiting: waiting };
+        await site.visit(10, files + 1, errors);
+      }
+      assert.deepEqual(site.problems(), problems);
+    });
 
   it("is a problem while another program has its port on every node", () => {
     const site = new Site();

@@ -30,6 +30,15 @@ pub enum RequestBody {
 }
 
 impl RequestBody {
+    /// Whether it may be larger than a form.
+    pub fn is_upload(&self) -> bool {
+        let length = match self {
+            Self::Http1(body) => body.size_hint().exact(),
+            Self::Http2(stream, left) => left.or(stream.is_end_stream().then_some(0)),
+        };
+        length.is_none_or(|bytes| bytes > 64 << 10)
+    }
+
     /// Fields after the body are dropped, as they would get past the checks of the header.
     fn poll_data(&mut self, context: &mut Context) -> Poll<Result<Option<Bytes>, Error>> {
         let data = match self {

@@ -75,7 +75,12 @@ fn is_missing<B>(response: &Response<B>, is_code: bool) -> bool {
 
 /// Whether the response to a second attempt shows that the other version has lost a page, rather than an asset.
 pub fn is_page<B>(path: &str, response: &Response<B>) -> bool {
-    is_html(response) && !has_extension(path, &CODE) && !has_extension(path, &MEDIA)
+    is_html(response) && !is_asset(path)
+}
+
+/// Whether the path is that of a script, a style, an image or the like.
+pub fn is_asset(path: &str) -> bool {
+    has_extension(path, &CODE) || has_extension(path, &MEDIA)
 }
 
 fn is_html<B>(response: &Response<B>) -> bool {

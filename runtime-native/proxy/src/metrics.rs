@@ -19,21 +19,30 @@ pub struct Metrics {
     microseconds: AtomicU64,
     retries: AtomicU64,
     abandoned: AtomicU64,
+    assets: AtomicU64,
+    waiting: AtomicU64,
 }
 
 /// A request that has no response yet. It is dropped when its client leaves.
-pub struct Pending<'a>(&'a Metrics, Option<Instant>);
+pub struct Pending<'a> {
+    metrics: &'a Metrics,
+    arrived: Option<Instant>,
+    is_upload: bool,
+}
 
 impl Pending<'_> {
     pub fn finish(mut self) {
-        self.1 = None;
+        self.arrived = None;
     }
 }
 
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
-        if self.1.is_some_and(|arrived| arrived.elapsed() >= PATIENCE) {
-            self.0.abandoned.fetch_add(1, Relaxed);
+        self.metrics
+            .waiting
+            .fetch_sub(u64::from(!self.is_upload), Relaxed);
+        if self.arrived.is_some_and(|arrived| arrived.elapsed() >= PATIENCE) {
+            self.metrics.abandoned.fetch_add(1, Relaxed);
         }
     }
 }
@@ -46,8 +55,19 @@ impl Metrics {
         self.microseconds.fetch_add(microseconds, Relaxed);
     }
 
-    pub fn begin(&self, arrived: Instant) -> Pending<'_> {
-        Pending(self, Some(arrived))
+    /// An upload does not count as waiting, since its client may be the slow side.
+    pub fn begin(&self, arrived: Instant, is_upload: bool) -> Pending<'_> {
+        self.waiting.fetch_add(u64::from(!is_upload), Relaxed);
+        Pending {
+            metrics: self,
+            arrived: Some(arrived),
+            is_upload,
+        }
+    }
+
+    /// A static file was served.
+    pub fn count_asset(&self) {
+        self.assets.fetch_add(1, Relaxed);
     }
 
     pub fn count_retry(&self) {
@@ -59,7 +79,8 @@ impl Metrics {
         let responses = self.responses.each_ref().map(|count| count.load(Relaxed));
         let retries = self.retries.load(Relaxed);
         let abandoned = self.abandoned.load(Relaxed);
-        (responses != [0; 5] || retries + abandoned > 0).then(|| {
+        let waiting = self.waiting.load(Relaxed);
+        (responses != [0; 5] || retries + abandoned + waiting > 0).then(|| {
             json!({
                 "Route": route,
                 "Responses": responses,
@@ -67,6 +88,8 @@ impl Metrics {
                 "LatencySeconds": self.microseconds.load(Relaxed) as f64 / 1e6,
                 "Retries": retries,
                 "Abandoned": abandoned,
+                "Assets": self.assets.load(Relaxed),
+                "Waiting": waiting,
             })
         })
     }
@@ -79,10 +102,20 @@ mod tests {
     #[test]
     fn a_request_is_abandoned_only_if_its_client_has_waited_in_vain() {
         let (metrics, now) = (Metrics::default(), Instant::now());
-        metrics.begin(now - PATIENCE).finish();
-        drop(metrics.begin(now + PATIENCE));
+        metrics.begin(now - PATIENCE, false).finish();
+        drop(metrics.begin(now + PATIENCE, false));
         assert_eq!(metrics.report("route"), None);
-        drop(metrics.begin(now - PATIENCE));
+        drop(metrics.begin(now - PATIENCE, false));
         assert_eq!(metrics.report("route").unwrap()["Abandoned"], 1);
+    }
+
+    #[test]
+    fn requests_other_than_uploads_wait_until_they_end() {
+        let metrics = Metrics::default();
+        let pending =
+            [false, false, true].map(|is_upload| metrics.begin(Instant::now() + PATIENCE, is_upload));
+        assert_eq!(metrics.report("route").unwrap()["Waiting"], 2);
+        drop(pending);
+        assert_eq!(metrics.report("route"), None);
     }
 }

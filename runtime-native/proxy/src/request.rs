@@ -142,7 +142,7 @@ async fn from_client(
             let rules = route.config.rules.as_deref();
             let mut ruled =
                 rules.map(|rules| (rules, Box::new(Visit::new(&head, &host, &authority, &origin))));
-            let pending = route.state.metrics.begin(arrived);
+            let pending = route.state.metrics.begin(arrived, body.is_upload());
             let mut answer = 'answer: {
                 if let Some(refusal) = check(&route, exchange, &head, &body, &host, &origin) {
                     break 'answer refusal;
@@ -188,6 +188,9 @@ async fn from_client(
         .filter(|_| cause.is_none_or(|it| it.code != MAINTENANCE))
     {
         route.state.metrics.count(answer.status(), took);
+        if !answer.status().is_server_error() && fallback::is_asset(uri.path()) {
+            route.state.metrics.count_asset();
+        }
     }
     if route.as_ref().is_none_or(|route| route.config.log) {
         proxy.access_log.add(&Line {

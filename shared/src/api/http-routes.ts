@@ -61,6 +61,10 @@ export interface RouteMetrics {
   Retries: number;
   /** Requests whose client gave up after 5 s or more without a response. Absent from nodes up to 0.4.0. */
   Abandoned?: number;
+  /** Responses below 500 for scripts, styles, images and the like. Absent from nodes up to 0.4.0. */
+  Assets?: number;
+  /** Requests that have no response yet, without uploads. Absent from nodes up to 0.4.0. */
+  Waiting?: number;
 }
 
 /** The upper bounds of {@link RouteMetrics.Latencies}, in seconds. */
