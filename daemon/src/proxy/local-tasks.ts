@@ -53,6 +53,14 @@ export async function whichRun(ids: string[], engine: EngineClient): Promise<str
   return ids.filter((id) => running.has(id));
 }
 
+/** Empty if the task does not run. */
+export async function listeningPorts(taskId: string, { containers }: EngineClient): Promise<number[]> {
+  const options = { timeoutMs: TIMEOUT_MS };
+  const [container] = (await containers.list({ all: false, labels: { [TASK_LABEL]: taskId } }, options))
+    .containers;
+  return container ? (await containers.listening({ id: container.id }, options)).ports : [];
+}
+
 function toLocalTask(
   id: string,
   { id: containerId, spec, state, endpoints, mergedExposedPorts }: Container,

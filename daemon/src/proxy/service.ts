@@ -5,7 +5,7 @@ import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluste
 import { type NodeActivityServer, NodeActivityService } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { NodeServer } from "@creel/shared/tls";
 import type { EngineClient } from "@creel/worker";
-import { whichRun } from "./local-tasks.ts";
+import { listeningPorts, whichRun } from "./local-tasks.ts";
 import type { ProxySupervisor } from "./supervisor.ts";
 
 /** Lets managers ask about this node's proxy, and try its tasks. */
@@ -36,6 +36,11 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: E
         (error: unknown) => done(toGrpc(error)),
       ),
     whichRun: ({ request }, done) => whichRun(request.ids, engine).then((ids) => done(null, { ids })),
+    listeningPorts: ({ request }, done) =>
+      listeningPorts(request.taskId, engine).then(
+        (ports) => done(null, { ports }),
+        (error: unknown) => done(toGrpc(error)),
+      ),
     countVisits: (_, done) =>
       proxy.visits().then(
         (tasks) => done(null, { tasks }),
@@ -46,6 +51,7 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: E
     ask: managers,
     reach: managers,
     whichRun: managers,
+    listeningPorts: managers,
     countVisits: managers,
   });
   const activity: NodeActivityServer = {

@@ -48,6 +48,16 @@ export const wordpress: Application = {
     "wrong-password": {
       apply: (checkout) => checkout.replace("compose.yaml", /(?<=WORDPRESS_DB_PASSWORD: ).*/, "outdated"),
     },
+    "wrong-port": {
+      apply: (checkout) =>
+        checkout.replace(
+          "compose.yaml",
+          "image: wordpress:fpm",
+          `image: wordpress:fpm
+    command: sh -c "sed -i s/9000/9001/ /etc/php/8.2/fpm/php-fpm.conf && exec php-fpm"
+    deploy: {update_config: {order: start-first}}`,
+        ),
+    },
     "nginx-config": { apply: (checkout) => checkout.replace("nginx.conf", "listen 80;", "listen 80") },
     "redirect-loop": withCode(
       "add_action('template_redirect', fn () => wp_redirect(home_url('/')) && exit);",

@@ -25,6 +25,7 @@ export function site(key: string, image: string, { labels, ...more }: Parameters
 export class ProbedCluster extends Cluster {
   respond: (image: string, check: Check, task: TaskRecord) => Response = () => 200;
   whichRun: (ids: string[]) => string[] | undefined = (ids) => ids;
+  ports: (image: string) => number[] = () => [9000];
   readonly #clock = new HandClock();
   readonly #nodes: Nodes = {
     ask: async (node, taskId, check, count) => {
@@ -37,6 +38,7 @@ export class ProbedCluster extends Cluster {
       );
     },
     whichRun: async (_node, ids) => this.whichRun(ids),
+    listeningPorts: async (_node, id) => this.ports(this.view.record(id)?.spec.container.image ?? ""),
     countVisits: async () => undefined,
     close() {},
   };

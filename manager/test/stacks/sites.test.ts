@@ -127,6 +127,33 @@ describe("the sites of a stack", () => {
     assert.equal(sim.view.of(SITE_WATCHES).size, 0);
   });
 
+  for (const [title, portsAfter, says, outageMs] of [
+    ["listens on another port", () => [9001], /^failed .*s_php listens on port 9001 instead of 9000/, 5_000],
+    ["never listens", () => [], /^failed .*s_php does not listen on port 9000/, 5_000],
+    ["listens late", (ms: number) => (ms > 45_000 ? [9000] : []), /^completed/, 0],
+  ] as const)
+    it(`fail briefly at most if the service behind them ${title}`, async () => {
+      const stack = (version: number) => [
+        service("php", `app:${version}`, { update: { order: "start-first" } }),
+        nginx(1),
+      ];
+      const sim = new ProbedCluster(stack(1));
+      const began = sim.now;
+      const failures: number[] = [];
+      sim.ports = (image) => (image === "app:2" ? [...portsAfter(sim.now - began)] : [9000]);
+      sim.respond = () => {
+        if (sim.ports(sim.serving("php")).includes(9000)) return 200;
+        failures.push(sim.now);
+        return 502;
+      };
+      await sim.deploy(stack(2));
+      assert.match(outcomeOf(sim), says);
+      assert.ok(
+        failures.every((at) => at - failures[0]! < outageMs),
+        failures.join(),
+      );
+    });
+
   it("are not called restored if a migration has broken both versions", async () => {
     const stack = (version: number) => [
       service("migrate", `migrate:${version}`, { job: true }),

@@ -1,6 +1,12 @@
 import { createHash } from "node:crypto";
 import { CreelError } from "../errors/error.ts";
-import { Deployment, ManualChange, StackContent, StackValue } from "../gen/creel/cluster/v1/stacks.ts";
+import {
+  Deployment,
+  type DeploymentStep,
+  ManualChange,
+  StackContent,
+  StackValue,
+} from "../gen/creel/cluster/v1/stacks.ts";
 import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
 
 /** The deployments of stacks: the last ten of each. */
@@ -110,3 +116,7 @@ export function contentOf(view: View, valueId: string): StackContent {
   if (!contents.has(value)) contents.set(value, StackContent.decode(value.data));
   return contents.get(value)!;
 }
+
+/** Whether a deployment under way has nothing more to do for the step. */
+export const isStepOver = ({ state }: DeploymentStep): boolean =>
+  state === "done" || state === "failed" || state === "skipped";

@@ -1,6 +1,7 @@
 import { CreelError, invalid, messageOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { isStepOver } from "@creel/shared/kinds/deployment";
 import { toAllocate } from "@creel/shared/overlay-addresses";
 import { hasSchedule } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
@@ -45,7 +46,7 @@ export function rollOut(round: Round): boolean {
   else if (next && !mustStop(round) && displace(round, next)) apply(round, next);
   if (mustStop(round)) abortRollouts(round);
   else advanceRollouts(round, [...observed.values()]);
-  return mustStop(round) || steps.every(({ state }) => ["done", "failed", "skipped"].includes(state));
+  return mustStop(round) || steps.every(isStepOver);
 }
 
 /** Stops the steps of a cancelled deployment. A job that no node has got yet is removed, or it would start afterwards. */

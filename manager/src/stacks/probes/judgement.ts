@@ -4,6 +4,7 @@ import { checksOf } from "@creel/shared/checks";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Answer, type Check, Outcome, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { isStepOver } from "@creel/shared/kinds/deployment";
 import { validRoutesOf } from "@creel/shared/route-labels";
 
 /** How unlikely a difference must be by chance: at one of the many looks of a probation, and at its last. */
@@ -19,8 +20,8 @@ export function checksOfService(spec: ServiceSpec | undefined): Check[] {
 }
 
 /** Whether the step's service serves the version that it is to get. */
-export const isSettled = ({ changes, state, servingSince }: DeploymentStep): boolean =>
-  !changes || servingSince > 0 || ["done", "failed", "skipped"].includes(state);
+export const isSettled = (step: DeploymentStep): boolean =>
+  !step.changes || step.servingSince > 0 || isStepOver(step);
 
 export const sum = (a: Visits, b: Visits): Visits => ({
   requests: a.requests + b.requests,

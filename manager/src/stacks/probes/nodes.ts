@@ -20,6 +20,7 @@ export interface Nodes {
   ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
   whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
+  listeningPorts(node: Node | undefined, taskId: string): Promise<number[] | undefined>;
   close(): void;
 }
 
@@ -47,6 +48,12 @@ export class NodeConnections implements Nodes {
     const ifOutdated = (error: unknown) =>
       isCreelError(error, "peer_outdated") ? { ids } : Promise.reject(error);
     return (await this.#call(node, (calls) => calls.whichRun({ ids }).catch(ifOutdated)))?.ids;
+  }
+
+  async listeningPorts(node: Node | undefined, taskId: string): Promise<number[] | undefined> {
+    return (
+      await this.#call(node, (calls) => calls.listeningPorts({ taskId }, { timeoutMs: COUNT_TIMEOUT_MS }))
+    )?.ports;
   }
 
   close(): void {

@@ -5,6 +5,9 @@ import { isError } from "./judgement.ts";
 /** Smaller differences are noise. */
 const SLOWER = { times: 10, ms: 250 };
 
+/** A node of 0.4.0 reports only the status. */
+const wasRead = ({ ms }: Page): boolean => ms > 0;
+
 const answerOf = ({ status }: Page): Answer => ({
   outcome: status > 0 ? Outcome.OUTCOME_ANSWERED : Outcome.OUTCOME_CLOSED,
   status,
@@ -39,7 +42,7 @@ export function pageRegression(
   const isUnknown =
     before.status >= 300 && before.status < 400 && ["", page.location].includes(before.location);
   const error = isUnknown && page.location !== "" ? undefined : pageError(check, page, before);
-  return error ?? (needsAssets && hadPage && before.ms > 0 ? missingText(check, page, before) : undefined);
+  return error ?? (needsAssets && hadPage && wasRead(before) ? missingText(check, page, before) : undefined);
 }
 
 /** By their number, since the name of an asset that has always been missing may have a hash. */
@@ -51,7 +54,9 @@ function missingText({ path }: Check, { missing }: Page, before: Page | undefine
 
 export function isMuchSlower({ ms }: Page, before: Page | undefined): boolean {
   return (
-    before?.status === 200 && before.ms > 0 && ms >= Math.max(before.ms * SLOWER.times, before.ms + SLOWER.ms)
+    before?.status === 200 &&
+    wasRead(before) &&
+    ms >= Math.max(before.ms * SLOWER.times, before.ms + SLOWER.ms)
   );
 }
 
@@ -64,7 +69,7 @@ export function pageWarnings(
 ): string[] {
   const { path } = check;
   const hasMoved =
-    before && before.ms > 0 && !isBroken(check, before) && ![before.location, ""].includes(page.location);
+    before && wasRead(before) && !isBroken(check, before) && ![before.location, ""].includes(page.location);
   return [
     isChosen &&
       page.status === 404 &&
@@ -78,7 +83,7 @@ export function pageWarnings(
       `is much slower: GET ${path} takes ${page.ms} ms, and took ${before?.ms} ms before`,
     missingText(check, page, before),
     page.status === 200 &&
-      page.ms > 0 &&
+      wasRead(page) &&
       page.assets === 0 &&
       (before?.assets ?? 0) > 0 &&
       `now serves ${path} without any script or style: it may be an error page`,

@@ -18,6 +18,7 @@ import type { Nodes } from "./nodes.ts";
 import { loadPage, type Site } from "./page.ts";
 import { isBroken, mayBeStarting, pageRegression } from "./page-comparison.ts";
 import { warningsOf } from "./page-trial.ts";
+import { lostPort } from "./ports.ts";
 import { type Probe, type ProbeContext, report } from "./probe.ts";
 import { probedTask, siteOf } from "./site-map.ts";
 
@@ -158,8 +159,15 @@ export class SiteProbe implements Probe {
     const broken = loaded.find(({ regression }) => regression);
     if (broken) {
       if (this.#failingSince === undefined || isRecovering(view(), deployment, now)) this.#failingSince = now;
-      const isFinal = now >= this.#failingSince + this.#patience(deployment, broken.page);
-      return await this.#report({ error: { ...errorOf(broken), isFinal }, isFixed: false });
+      const cause = await this.#lostPort(deployment, broken);
+      const patience = mayBeStarting(broken.page) && !cause ? LASTING_MS.gateway : this.#patience(deployment);
+      const { service, text } = errorOf(broken);
+      const error = {
+        service,
+        text: cause ? `${text} (${cause})` : text,
+        isFinal: now >= this.#failingSince + patience,
+      };
+      return await this.#report({ error, isFixed: false });
     }
     [this.#hasWorked, this.#failingSince] = [true, undefined];
     const isFixed = loaded.some(
@@ -169,8 +177,19 @@ export class SiteProbe implements Probe {
     await this.#report({ error: undefined, isFixed, ...ending });
   }
 
-  #patience({ steps, content }: Deployment, page: Page): Millis {
-    if (mayBeStarting(page)) return LASTING_MS.gateway;
+  /** A gateway that has not changed still calls the old port, so waiting will not help. */
+  async #lostPort({ steps }: Deployment, { service, page }: Loaded): Promise<string | undefined> {
+    const view = this.#context.view();
+    const changed = steps.flatMap((step) => (step.changes && view.serviceByName(step.service)) || []);
+    if (!mayBeStarting(page) || changed.some(({ id }) => id === service.id)) return undefined;
+    return await lostPort(
+      view,
+      this.#nodes,
+      changed.filter(({ spec }) => checksOfService(spec).length === 0),
+    );
+  }
+
+  #patience({ steps, content }: Deployment): Millis {
     const view = this.#context.view();
     const { services } = contentOf(view, content);
     const needed = services.flatMap(({ dependsOn }) => dependsOn.map(({ service }) => service));

@@ -18,6 +18,7 @@ import { compare, compareWithUnproven, type Result, SERIES, type Trial } from ".
 import { checksOfService, isError, NO_VISITS, sum } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
 import { type PageTrial, tryPage, warningsOf } from "./page-trial.ts";
+import { portChange } from "./ports.ts";
 import { type Probe, type ProbeContext, report } from "./probe.ts";
 import { RollCall } from "./roll-call.ts";
 import { checkFor, siteOf } from "./site-map.ts";
@@ -121,7 +122,7 @@ export class TaskProbe implements Probe {
     const until = state.deployment.probationUntil;
     const isOver = until > 0 && now >= until && rollout.lookedAt < until;
     const isLast = isOver && (await this.#stillRun(fresh, until));
-    if (!rollout.hasChecks) return isLast ? await this.#store(() => ({ lookedAt: now })) : undefined;
+    if (!rollout.hasChecks) return await this.#admitByPorts(state, isLast ? now : rollout.lookedAt);
     const isUntried = ({ id }: TaskRecord) => !this.#tried.has(id);
     const due = isLast || now >= this.#askAt ? [...withheld, ...fresh] : withheld.filter(isUntried);
     if (due.length === 0) return;
@@ -158,6 +159,24 @@ export class TaskProbe implements Probe {
         ...(isLast && !isOpen && { lookedAt: now, ...ending, shared: objection("shared") }),
       };
     });
+  }
+
+  /** The old tasks serve while a new one does not listen yet. It may have dropped its ports on purpose, so the wait ends. */
+  async #admitByPorts({ view, old, withheld }: RolloutState, lookedAt: Millis): Promise<void> {
+    const now = this.#context.clock.now();
+    const admitted: string[] = [];
+    let waiting: Objection | undefined;
+    for (const task of withheld.slice(0, AT_ONCE)) {
+      const change = await portChange(view, this.#nodes, old[0], task);
+      if (!change || change.hasMoved || now >= this.#worseSince.getOrInsert(task.id, now) + YOUNG_MS)
+        admitted.push(task.id);
+      else waiting ??= { taskId: task.id, text: change.text };
+    }
+    await this.#store((stored) => ({
+      admitted: [...new Set([...stored.admitted, ...admitted])],
+      waiting,
+      lookedAt,
+    }));
   }
 
   async #stillRun(tasks: TaskRecord[], until: Millis): Promise<boolean> {

@@ -98,7 +98,8 @@ function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollou
   const stored = view.of(ROLLOUTS).get(id);
   if (stored?.deployment === deployment.id) return;
   const passed = round.planning || deployment.immediate === true;
-  const plan = { isSupervised: true, needsClearance: hasChecks && !passed, cleared: more.earlier ?? [] };
+  const needsClearance = (hasChecks || more.isInternal === true) && !passed;
+  const plan = { isSupervised: true, needsClearance, cleared: more.earlier ?? [] };
   const rollout = Probation.fromPartial({ id, deployment: deployment.id, hasChecks, passed, plan, ...more });
   const canOverlap = startsBeside(rollout);
   const needsBaseline = !canOverlap && baselineTasks(view, { id }, rollout).length > 0;

@@ -1,6 +1,8 @@
 // The services of a deployment share one probation: no old task stops while anything may still fail.
+
 import { type Millis, maxOf } from "@creel/shared";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { isStepOver } from "@creel/shared/kinds/deployment";
 import { canAskTasks } from "../../store/mod.ts";
 import type { Round } from "../round.ts";
 import { durationOf } from "./begin.ts";
@@ -15,7 +17,7 @@ export function probationEnd(round: Round, open: Subject[]): Millis {
   const { deployment, now, leadsSince } = round;
   const isSettled = (step: DeploymentStep): boolean => {
     const subject = open.find((each) => each.step === step);
-    if (!subject) return !step.changes || ["done", "failed", "skipped"].includes(step.state);
+    if (!subject) return !step.changes || isStepOver(step);
     const { outdated, stopping } = subject.verdict.progress;
     return step.servingSince > 0 && !(subject.rollout?.isInternal && outdated.length + stopping.length > 0);
   };

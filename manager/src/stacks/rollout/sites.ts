@@ -1,11 +1,13 @@
 // A release can break a site whose own service does not change, as php-fpm does behind nginx. So a deployment watches all sites of its
 // stack. probes/site-probe.ts sends the requests.
+
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { DEPLOYMENTS, isStepOver } from "@creel/shared/kinds/deployment";
 import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { HTTP_PORT } from "../../sites/claims.ts";
 import { canAskTasks, isJob, type StoreView, servingTasks, stackOf } from "../../store/mod.ts";
 import { checksOfService } from "../probes/judgement.ts";
 import { isExposed, pageKey } from "../probes/site-probe.ts";
@@ -14,7 +16,6 @@ import type { Round } from "../round.ts";
 const MAX_PAGES = 32;
 /** A site that hangs must not delay its fix for long. */
 const BASELINE_TIMEOUT_MS = 8_000;
-const HTTP_PORT = 80;
 
 export function siteWatchOf({ view, deployment }: Round): SiteWatch | undefined {
   const watch = view.of(SITE_WATCHES).get(deployment.stack);
@@ -89,9 +90,7 @@ export function fixesSite(round: Round, step: DeploymentStep, rollout: Rollout |
 export function mayFixWithout(round: Round, step: DeploymentStep): boolean {
   const { steps, probationUntil } = round.deployment;
   const isChecked = probationUntil > 0 && (siteWatchOf(round)?.passedAt ?? 0) >= probationUntil;
-  const isOpen = steps.some(
-    ({ changes, state }) => changes && !["done", "failed", "skipped"].includes(state),
-  );
+  const isOpen = steps.some((each) => each.changes && !isStepOver(each));
   return (
     isOpen && !isChecked && brokenBefore(round).some((site) => !dependenciesOf(round, site).has(step.service))
   );
