@@ -56,6 +56,7 @@ const clusterCreate = lazy(() => import("./commands/cluster/create.ts"));
 const labs = lazy(() => import("./commands/cluster/labs.ts"));
 const clusterRebalance = lazy(() => import("./commands/cluster/rebalance.ts"));
 const clusterRecover = lazy(() => import("./commands/cluster/recover.ts"));
+const clusterReboot = lazy(() => import("./commands/cluster/reboot.ts"));
 const clusterUpgrade = lazy(() => import("./commands/cluster/upgrade.ts"));
 const completionCandidates = lazy(() => import("./commands/completion/candidates.ts"));
 const completion = lazy(() => import("./commands/completion/completion.ts"));
@@ -300,6 +301,7 @@ export const groups: CommandGroup[] = [
     commands: [
       command("create", "install Creel on machines over SSH, and make them a cluster", clusterCreate.create),
       command("upgrade", "install a newer package on the nodes, one by one", clusterUpgrade.upgrade),
+      command("reboot", "reboot the nodes one by one, as after a kernel update", clusterReboot.reboot),
       command("up", "create a lab", labs.up),
       command("ls", "list labs and their nodes", labs.ls),
       command("down", "remove a lab", labs.down),

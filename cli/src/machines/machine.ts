@@ -2,6 +2,7 @@ import { once } from "node:events";
 import type { Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { Duplex } from "node:stream";
+import { setTimeout as delay } from "node:timers/promises";
 import { invalid } from "@creel/shared/errors";
 import { DaemonError } from "../error.ts";
 import { Client } from "../rest/client.ts";
@@ -35,6 +36,8 @@ const REQUEST = `${FIND_ROOT}
     process.stdin.pipe(socket, { end: false }); socket.on("error", () => process.exit(1)).pipe(process.stdout)'`;
 
 const SCRIPT_MS = 180_000;
+/** `ufw limit ssh` blocks an address after six attempts in 30 s. */
+const RECONNECT_MS = 7_000;
 const CHUNK = 1 << 20;
 
 interface RunOptions {
@@ -51,8 +54,8 @@ export class Machine {
   readonly name: string;
   /** The machine's creeld, for requests with JSON. */
   readonly client: Client;
-  readonly #ssh: SshProcess;
-  readonly #answers: AsyncIterator<string>;
+  #ssh: SshProcess;
+  #answers: AsyncIterator<string>;
   /** Scripts run one after the other. */
   #last: Promise<unknown> = Promise.resolve();
 
@@ -68,6 +71,14 @@ export class Machine {
     const ssh = new SshProcess(target, `sh -c ${quote(AS_ROOT)} ${quote(LOOP)}`);
     await ssh.greeted(`${GREETING}\n`);
     return new Machine(target, ssh);
+  }
+
+  /** Replaces a connection that has ended. */
+  async reconnect(): Promise<void> {
+    this.close();
+    await delay(RECONNECT_MS);
+    const fresh = await Machine.connect(this.target);
+    [this.#ssh, this.#answers] = [fresh.#ssh, fresh.#answers];
   }
 
   /** Runs a script, which ends at the first command that fails. */

@@ -1,0 +1,115 @@
+import { existsSync, readFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { invalid } from "@creel/shared/errors";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
+import { MachineLines, waitUntilWell } from "../../machines/progress.ts";
+import {
+  type RollingOptions,
+  rankOf,
+  rollingOptions,
+  rollingTargets,
+  takeTurn,
+  timeoutOf,
+} from "../../machines/rolling.ts";
+import { plural } from "../../output/format.ts";
+import type { Client } from "../../rest/client.ts";
+import { SshError } from "../../ssh/process.ts";
+
+const BOOT_ID = "/proc/sys/kernel/random/boot_id";
+/** /run is empty after a boot. Unlike the boot id, that also holds for a system container. */
+const MARKER = "/run/creel-reboot-requested";
+const SCRIPT = { timeoutMs: 20_000 };
+
+interface RebootOptions extends RollingOptions {
+  ifRequired?: boolean;
+}
+
+/** `creel cluster reboot` */
+export function reboot(command: Command, bind: Bind): void {
+  rollingOptions(command)
+    .option(
+      "--if-required",
+      "only machines that have /run/reboot-required, as after a kernel update on Debian or Ubuntu",
+    )
+    .action(
+      bind(async (context: Context, named: string[], o: RebootOptions) => {
+        await withMachines(await rollingTargets("reboot", named, context), (machines) =>
+          rebootAll(context, machines, o),
+        );
+      }),
+    );
+  examples(
+    command,
+    "creel cluster reboot",
+    "creel cluster reboot --if-required",
+    "creel cluster reboot root@a",
+  );
+}
+
+async function rebootAll(context: Context, machines: Machine[], options: RebootOptions): Promise<void> {
+  const lines = new MachineLines(machines.map(({ name }) => name));
+  const found = await onAll(machines, async (machine) => ({
+    machine,
+    swarm: (await machine.client.call("GET /info")).Swarm,
+  }));
+  const managers = found.filter(({ swarm }) => swarm.ControlAvailable).map(({ machine }) => machine);
+  const clusterFor = (machine?: Machine): Client =>
+    (managers.find((each) => each !== machine) ?? managers[0] ?? context).client;
+  const nodes = await clusterFor().call("GET /nodes");
+  const turns = await onAll(found, async ({ machine, swarm }) => {
+    const node = nodes.find(({ ID }) => ID === swarm.NodeID);
+    if (!node) throw invalid(`${machine.name} is not a node of this cluster: leave it out`);
+    const isDue = !options.ifRequired || (await exists(machine, "/run/reboot-required"));
+    if (isDue && (await isThisMachine(machine)))
+      throw invalid(
+        `this command runs on ${machine.name}, and would end with it: run it elsewhere, or name the other machines`,
+      );
+    lines.of(machine.name)(isDue ? "waiting" : "needs no reboot");
+    return isDue ? [{ machine, node }] : [];
+  });
+  const due = turns.flat().sort((a, b) => rankOf(a.node) - rankOf(b.node));
+  for (const { machine, node } of due)
+    await lines.on(machine.name, async (report) => {
+      await takeTurn(
+        { verb: "reboot", options, cluster: clusterFor(machine), machine, nodeId: node.ID, report },
+        () => {
+          report("rebooting");
+          return rebootMachine(machine, timeoutOf(options));
+        },
+      );
+      report(`rebooted, runs Linux ${await machine.run("read the kernel's version", "uname -r")}`);
+    });
+  context.print(`\nRebooted ${plural(due.length, "node")}.`);
+}
+
+const exists = async (machine: Machine, path: string): Promise<boolean> =>
+  (await machine.attempt(`test -e ${path}`, SCRIPT)).status === 0;
+
+async function isThisMachine(machine: Machine): Promise<boolean> {
+  const identity = await machine.run("read the boot id", `cat ${BOOT_ID}; uname -n`);
+  return existsSync(BOOT_ID) && identity === readFileSync(BOOT_ID, "utf8") + hostname();
+}
+
+async function rebootMachine(machine: Machine, timeoutMs: number): Promise<void> {
+  await machine.run("prepare the reboot", `touch ${MARKER}`);
+  await machine.run("reboot", "systemctl reboot", SCRIPT).catch((error: unknown) => {
+    // the shutdown may end the connection before the reply
+    if (!(error instanceof SshError)) throw error;
+  });
+  const problem = async (): Promise<string | undefined> => {
+    const isOldBoot = await exists(machine, MARKER).catch(async () => {
+      await machine.reconnect();
+      return await exists(machine, MARKER);
+    });
+    return isOldBoot ? "it has not shut down" : undefined;
+  };
+  await waitUntilWell(
+    machine.client,
+    timeoutMs,
+    () => problem().catch((error: Error) => error.message),
+    (text) => `the reboot stops at ${machine.name}, and leaves the remaining nodes as they are: ${text}`,
+  );
+}

@@ -1,0 +1,143 @@
+// What `cluster upgrade` and `cluster reboot` do around the restart of one node.
+import { setTimeout as delay } from "node:timers/promises";
+import type { Node } from "@creel/shared/api/nodes";
+import { invalid } from "@creel/shared/errors";
+import type { Command } from "commander";
+import { parseDuration } from "../options/values.ts";
+import type { Client } from "../rest/client.ts";
+import { parseTarget, type SshTarget } from "../ssh/target.ts";
+import {
+  type BalancerOptions,
+  balancerOption,
+  balancerWaitMs,
+  canBePaused,
+  pauseTraffic,
+} from "./balancers.ts";
+import type { Machine } from "./machine.ts";
+import { sshTargetOf, troubleOf } from "./nodes.ts";
+import { type Report, waitUntilWell } from "./progress.ts";
+import { lostTasks, neededMember, servicesOf } from "./services.ts";
+
+/** A node counts as well if it still is after this time, in which managers notice tasks that have ended. */
+const SETTLE_MS = 3000;
+const DEFAULT_TIMEOUT_MS = 5 * 60_000;
+
+type Verb = "upgrade" | "reboot";
+
+export interface RollingOptions extends BalancerOptions {
+  /** In nanoseconds. */
+  timeout?: number;
+}
+
+/** One node's turn. */
+export interface Turn {
+  verb: Verb;
+  options: RollingOptions;
+  /** Another manager, if there is one. */
+  cluster: Client;
+  machine: Machine;
+  /** Absent if creeld does not run. */
+  nodeId: string | undefined;
+  /** That it must run afterwards. */
+  version?: string;
+  report: Report;
+}
+
+/** Adds the arguments and options that both commands have. */
+export function rollingOptions(command: Command): Command {
+  return balancerOption(command)
+    .argument("[machine...]", "[USER@]HOST[:PORT] (default: all nodes, as they were added)")
+    .option(
+      "--timeout <duration>",
+      "how long a node and its services may take to be well again (default: 5m)",
+      parseDuration,
+    );
+}
+
+export const timeoutOf = ({ timeout }: RollingOptions): number =>
+  timeout === undefined ? DEFAULT_TIMEOUT_MS : timeout / 1e6;
+
+/** Workers go first and the leader last, so that there is one election. */
+export const rankOf = ({ ManagerStatus }: Node): number =>
+  ManagerStatus?.Leader ? 2 : Number(Boolean(ManagerStatus));
+
+/** The named machines, or else all nodes. */
+export async function rollingTargets(
+  verb: Verb,
+  named: string[],
+  context: { client: Client },
+): Promise<SshTarget[]> {
+  if (named.length > 0) return named.map(parseTarget);
+  const nodes = await context.client.call("GET /nodes");
+  const unknown = nodes.filter((node) => !sshTargetOf(node)).map(({ Description }) => Description.Hostname);
+  if (unknown.length > 0)
+    throw invalid(
+      `the cluster does not know how ssh reaches ${unknown.join(", ")}: name the machines, as in creel cluster ${verb} root@a root@b`,
+    );
+  return nodes.flatMap((node) => sshTargetOf(node) ?? []);
+}
+
+/** Calls `restart` when the cluster can spare the node, and waits until the node and all services are back. */
+export async function takeTurn(turn: Turn, restart: () => Promise<void>): Promise<void> {
+  const { cluster, nodeId, options, report } = turn;
+  if (nodeId) await awaitSpare(turn, nodeId);
+  if (!nodeId || !(await canBePaused(cluster, nodeId))) return await restartNode(turn, restart);
+  const balancerMs = balancerWaitMs(options);
+  report("waiting for the load balancer");
+  // after a failure, the pause runs out by itself
+  await pauseTraffic(cluster, nodeId, balancerMs + 2 * timeoutOf(options));
+  await delay(balancerMs);
+  await restartNode(turn, restart);
+  await pauseTraffic(cluster, nodeId, 0);
+  // it must have taken this node back before the next one turns it away
+  report("waiting for the load balancer");
+  await delay(balancerMs);
+}
+
+const nodeTrouble = async (cluster: Client): Promise<string | undefined> =>
+  (await cluster.call("GET /nodes")).map(troubleOf).find(Boolean);
+
+/** Waits while the node has a member of a service that lacks another one, or while any node is away. */
+async function awaitSpare({ verb, cluster, machine, options, report }: Turn, nodeId: string): Promise<void> {
+  let shown: string | undefined;
+  const memberProblem = async (): Promise<string | undefined> => {
+    const text = neededMember(await servicesOf(cluster), nodeId);
+    if (text && text !== shown) report(`waiting, as ${text}`);
+    shown = text;
+    return text;
+  };
+  const stops = (problem: string): string => `the ${verb} stops before ${machine.name}, because ${problem}`;
+  await waitUntilWell(cluster, timeoutOf(options), memberProblem, stops);
+  await waitUntilWell(
+    cluster,
+    Math.min(timeoutOf(options), 30_000),
+    () => nodeTrouble(cluster),
+    (problem) => `${stops(problem)}: bring that node back or remove it, and run the command again`,
+  );
+}
+
+async function restartNode(
+  { verb, cluster, machine, version, options, report }: Turn,
+  restart: () => Promise<void>,
+): Promise<void> {
+  const before = await servicesOf(cluster);
+  const { UnlockKey } = await cluster.call("GET /swarm/unlockkey");
+  await restart();
+  report("waiting for the node and its services");
+  const trouble = async (): Promise<string | undefined> => {
+    const { ServerVersion, Swarm } = await machine.client.call("GET /info");
+    if (version && ServerVersion !== version) return `it runs ${ServerVersion}, and not ${version}`;
+    if (Swarm.LocalNodeState === "locked")
+      await machine.client.call("POST /swarm/unlock", { body: { UnlockKey } });
+    if (Swarm.LocalNodeState !== "active" || Swarm.Error)
+      return `it is ${Swarm.LocalNodeState} in the cluster ${Swarm.Error ?? ""}`.trim();
+    return (await nodeTrouble(cluster)) ?? lostTasks(before, await servicesOf(cluster));
+  };
+  await waitUntilWell(
+    cluster,
+    timeoutOf(options),
+    async () => (await trouble()) ?? (await delay(SETTLE_MS).then(trouble)),
+    (problem) =>
+      `the ${verb} stops at ${machine.name}, and leaves the remaining nodes as they are: ${problem}`,
+  );
+}
