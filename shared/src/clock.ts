@@ -9,6 +9,8 @@ export interface Timer {
 /** The source of time: {@link systemClock} in production, a virtual clock in simulations. */
 export interface Clock {
   now(): Millis;
+  /** Read it with {@link elapsed}. Absent from a clock that is never set. */
+  monotonic?(): number;
   /** Calls `fn` once, `ms` milliseconds from now, however long that is. */
   after(ms: number, fn: () => void): Timer;
 }
@@ -19,6 +21,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 /** The machine's clock; its timers do not keep the process alive. */
 export const systemClock: Clock = {
   now: () => Date.now(),
+  monotonic: () => Math.round(performance.timeOrigin + performance.now()),
   after(ms, fn) {
     let timer: NodeJS.Timeout;
     const wait = (left: number) => {
@@ -32,6 +35,11 @@ export const systemClock: Clock = {
     return { cancel: () => clearTimeout(timer) };
   },
 };
+
+/** Milliseconds that advance evenly, even if the clock is set. For delays and timeouts within one process. */
+export function elapsed(clock: Clock): number {
+  return clock.monotonic?.() ?? clock.now();
+}
 
 /** Resolves `ms` milliseconds from now, or as soon as `signal` aborts. */
 export function sleep(clock: Clock, ms: number, signal?: AbortSignal): Promise<void> {

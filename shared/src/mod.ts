@@ -1,7 +1,7 @@
 export type { NodeCheck, PathCheck } from "./api/nodes.ts";
 export type { PlannedAction } from "./api/plan.ts";
 export { Backoff, backoff, retryOutOfSequence } from "./backoff.ts";
-export { type Clock, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
+export { type Clock, elapsed, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
 export type { DistributionProgress, EngineServices } from "./engine-services.ts";
 export * from "./errors/mod.ts";
 export { newId } from "./ids.ts";

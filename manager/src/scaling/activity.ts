@@ -51,23 +51,17 @@ type Context = Pick<ControllerContext, "view" | "signal" | "clock" | "logger">;
 /** Asks the proxies for one term of leadership. Each reader needs its own, as means go from one reading to the next. */
 export class ProxyActivity {
   readonly #peers: NodeConnector;
-  /** Kept open, since a handshake costs more than the question. By node id and address. */
-  readonly #connections = new Map<string, NodeConnection<NodeActivityServer>>();
   #before = new Map<string, Answer>();
-  #hasRead = false;
 
   constructor(peers: NodeConnector) {
     this.#peers = peers;
   }
 
   async read(context: Context, serviceIds: string[]): Promise<ActivityReading> {
-    if (!this.#hasRead) context.signal.addEventListener("abort", () => this.#keepConnections([]));
-    this.#hasRead = true;
     const nodes = context
       .view()
       .nodes()
       .filter((node) => !isDown(node));
-    this.#keepConnections(nodes);
     const turns = new Semaphore(AT_ONCE);
     const answers = await Promise.all(
       nodes.map((node) => turns.run(() => this.#ask(node, serviceIds, context))),
@@ -105,27 +99,13 @@ export class ProxyActivity {
 
   async #ask(node: Node, serviceIds: string[], { clock, logger, signal }: Context): Promise<Answer> {
     if (signal.aborted || !countsRequests(node)) return { node, at: clock.now(), report: undefined };
-    const key = connectionKey(node);
-    const connection = this.#connections.get(key) ?? connectTo(this.#peers, node, TIMEOUT_MS);
-    this.#connections.set(key, connection);
+    using connection = connectTo(this.#peers, node, TIMEOUT_MS);
     try {
       const report = await connection.calls.report({ serviceIds });
       return { node, at: clock.now(), report };
     } catch (error) {
       logger.debug({ node: node.id, error: messageOf(error) }, "a node does not tell of its requests");
-      // a connection that has failed waits ever longer before it tries again
-      connection.close();
-      this.#connections.delete(key);
       return { node, at: clock.now(), report: undefined };
-    }
-  }
-
-  #keepConnections(nodes: Node[]): void {
-    const kept = new Set(nodes.map(connectionKey));
-    for (const [key, connection] of this.#connections) {
-      if (kept.has(key)) continue;
-      connection.close();
-      this.#connections.delete(key);
     }
   }
 }

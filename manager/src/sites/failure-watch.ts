@@ -8,7 +8,7 @@ import { write } from "@creel/shared/kind";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
-import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
+import type { NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../causes/format.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
@@ -43,12 +43,9 @@ type Failure = Pick<SiteFailure, "since" | "fault" | "detail">;
 /** Asks the proxies how the routes answer, and records those that fail. Without routes it does nothing. */
 export class FailureWatch implements Controller {
   readonly #peers: NodeConnector;
-  /** Kept open, since a handshake with each node costs more than the question. By node id and address. */
-  readonly #connections = new Map<string, NodeConnection<NodeProxyServer>>();
   /** The counts that each node has told last. */
   #counts = new Map<string, Report["counts"]>();
   #watched = new Map<string, Watched>();
-  #hasRun = false;
 
   constructor(peers: NodeConnector) {
     this.#peers = peers;
@@ -61,12 +58,9 @@ export class FailureWatch implements Controller {
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
-    const { clock, signal } = context;
-    if (!this.#hasRun) signal.addEventListener("abort", () => this.#keepConnections([]));
-    this.#hasRun = true;
+    const { clock } = context;
     const hasRoutes = watchedClaims(context.view()).length > 0;
     const nodes = hasRoutes ? context.view().nodes().filter(hasProxy) : [];
-    this.#keepConnections(nodes);
     const turns = new Semaphore(AT_ONCE);
     const reports = (
       await Promise.all(nodes.map((node) => turns.run(() => this.#ask(node, context))))
@@ -116,11 +110,7 @@ export class FailureWatch implements Controller {
 
   async #ask(node: Node, { logger, signal }: ControllerContext): Promise<Report[]> {
     if (signal.aborted) return [];
-    const key = keyOf(node);
-    const connection =
-      this.#connections.get(key) ??
-      openNode<NodeProxyServer>(this.#peers, NodeProxyService, node, TIMEOUT_MS);
-    this.#connections.set(key, connection);
+    using connection = openNode<NodeProxyServer>(this.#peers, NodeProxyService, node, TIMEOUT_MS);
     try {
       const { metrics, problems } = await connection.calls.report({});
       const routes: RouteMetrics[] = JSON.parse(metrics || "[]");
@@ -131,15 +121,6 @@ export class FailureWatch implements Controller {
       // the other nodes tell enough, and a node that stays away is a problem of its own
       logger.debug({ node: node.id, error: messageOf(error) }, "a proxy does not report");
       return [];
-    }
-  }
-
-  #keepConnections(nodes: Node[]): void {
-    const kept = new Set(nodes.map(keyOf));
-    for (const [key, connection] of this.#connections) {
-      if (kept.has(key)) continue;
-      connection.close();
-      this.#connections.delete(key);
     }
   }
 }
@@ -154,8 +135,6 @@ const watchedClaims = (view: StoreView): Claim[] =>
   [...claimsOf(view).served.values()].filter(
     (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && !view.of(SLEEPS).get(claim.service.id),
   );
-
-const keyOf = (node: Node): string => `${node.id} ${nodeAddress(node)}`;
 
 const hasProxy = (node: Node): boolean =>
   !isDown(node) && nodeAddress(node) !== "" && Boolean(node.description?.proxyKey);

@@ -12,7 +12,7 @@ import { keptImages } from "./kept-images.ts";
 import { recordManualChange } from "./manual-changes.ts";
 import { compareVolumes } from "./node-resources.ts";
 import { probes } from "./probes/controller.ts";
-import { NodeConnections } from "./probes/nodes.ts";
+import { RemoteNodes } from "./probes/nodes.ts";
 import { stackRecords, withRecord } from "./records.ts";
 import { deploy, forgetStack, storeStackValue } from "./requests.ts";
 import { deploymentFindings } from "./status.ts";
@@ -40,7 +40,7 @@ export const stacks = {
   loops: () => [{ name: "stack records", run: stackRecords }],
   controllers: ({ peers }) => ({
     "kept images": keptImages(peers),
-    probations: probes(({ logger }) => new NodeConnections(peers, logger)),
+    probations: probes(({ logger }) => new RemoteNodes(peers, logger)),
   }),
   serviceCauses: deploymentCauses,
   firstFindings: deploymentFindings,

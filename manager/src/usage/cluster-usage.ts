@@ -39,14 +39,8 @@ export class ClusterUsage {
 
   constructor(peers: NodeConnector, clock: Clock) {
     this.#clock = clock;
-    this.#usage = new NodeCalls(
-      (addr, nodeId) => peers.open(NodeUsageService, addr, { nodeId }, TIMEOUT_MS),
-      clock,
-    );
-    this.#load = new NodeCalls(
-      (addr, nodeId) => peers.open(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
-      clock,
-    );
+    this.#usage = new NodeCalls((addr, nodeId) => peers.open(NodeUsageService, addr, { nodeId }, TIMEOUT_MS));
+    this.#load = new NodeCalls((addr, nodeId) => peers.open(NodeLoadService, addr, { nodeId }, TIMEOUT_MS));
   }
 
   /** The usage of a node and its tasks, or why it is unknown. */
@@ -95,11 +89,6 @@ export class ClusterUsage {
     ]);
     const Values = columnsOf(answers, PLOTTED, count, (values) => values.reduce((a, b) => a + b));
     return { Start: start, Step: step, Values, ...(Load && { Load }), Missing: missing };
-  }
-
-  stop(): void {
-    this.#usage.stop();
-    this.#load.stop();
   }
 
   /** Each manager has the times at which it has led; at a change of leader, two may have the same step. */

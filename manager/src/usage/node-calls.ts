@@ -1,4 +1,4 @@
-import { type Clock, isCreelError, messageOf, type PromiseClient, type Timer } from "@creel/shared";
+import { isCreelError, messageOf, type PromiseClient } from "@creel/shared";
 import type { MissingNode } from "@creel/shared/api/usage";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -6,9 +6,6 @@ import type { NodeConnection } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { hasLeft, isDown } from "../store/mod.ts";
-
-/** A connection to a node is closed when it was not used for so long. */
-const UNUSED_MS = 30_000;
 
 /** What the nodes have answered, and which have not. */
 export interface Answers<T> {
@@ -18,15 +15,12 @@ export interface Answers<T> {
 
 type Open<S> = (addr: string, nodeId: string) => NodeConnection<S>;
 
-/** Calls one gRPC service of the nodes, by connections that stay open while they are used. */
+/** Calls one gRPC service of the nodes. */
 export class NodeCalls<S> {
   readonly #open: Open<S>;
-  readonly #clock: Clock;
-  readonly #connections = new Map<string, { connection: NodeConnection<S>; timer: Timer }>();
 
-  constructor(open: Open<S>, clock: Clock) {
+  constructor(open: Open<S>) {
     this.#open = open;
-    this.#clock = clock;
   }
 
   async askAll<T extends object>(
@@ -51,33 +45,12 @@ export class NodeCalls<S> {
     const addr = nodeAddress(node);
     if (isDown(node)) return { Node, Reason: "down" };
     if (addr === "") return { Node, Reason: "not connected yet" };
-    const key = `${node.id} ${addr}`;
     try {
-      return await call(this.#connect(key, addr, node.id));
+      using peer = this.#open(addr, node.id);
+      return await call(peer.calls);
     } catch (error) {
-      // a connection that has failed waits ever longer before it tries again
-      if (codeOf(error) === status.UNAVAILABLE) this.#close(key);
       return { Node, Reason: reasonOf(error) };
     }
-  }
-
-  stop(): void {
-    for (const key of this.#connections.keys()) this.#close(key);
-  }
-
-  #connect(key: string, addr: string, nodeId: string): PromiseClient<S> {
-    const known = this.#connections.get(key);
-    known?.timer.cancel();
-    const connection = known?.connection ?? this.#open(addr, nodeId);
-    this.#connections.set(key, { connection, timer: this.#clock.after(UNUSED_MS, () => this.#close(key)) });
-    return connection.calls;
-  }
-
-  #close(key: string): void {
-    const known = this.#connections.get(key);
-    this.#connections.delete(key);
-    known?.timer.cancel();
-    known?.connection.close();
   }
 }
 

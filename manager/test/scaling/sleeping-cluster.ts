@@ -76,6 +76,7 @@ export class SleepingCluster extends Cluster {
     const open = (_: unknown, __: string, { nodeId }: { nodeId: "a" }) => ({
       calls: this.#callsOf(this.proxies[nodeId]),
       close: () => {},
+      [Symbol.dispose]() {},
     });
     const peers = { open } as unknown as NodeConnector;
     const context: ConstructorParameters<typeof ControllerRunner>[1] = {

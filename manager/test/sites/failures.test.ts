@@ -91,6 +91,7 @@ class Site extends Cluster {
     const open = (_: unknown, __: string, { nodeId }: { nodeId: string }) => ({
       calls: { report: () => report(nodeId) },
       close: () => {},
+      [Symbol.dispose]() {},
     });
     return new FailureWatch({ open } as unknown as NodeConnector);
   }

@@ -40,7 +40,6 @@ export class ProbedCluster extends Cluster {
     whichRun: async (_node, ids) => this.whichRun(ids),
     listeningPorts: async (_node, id) => this.ports(this.view.record(id)?.spec.container.image ?? ""),
     countVisits: async () => undefined,
-    close() {},
   };
   readonly #probes = probes(() => this.#nodes);
 

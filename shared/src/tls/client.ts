@@ -1,6 +1,13 @@
-import type { ChannelCredentials, Client, ClientOptions, ServiceError } from "@grpc/grpc-js";
+import {
+  type ChannelCredentials,
+  type Client,
+  type ClientOptions,
+  connectivityState,
+  type ServiceError,
+} from "@grpc/grpc-js";
+import { systemClock } from "../clock.ts";
 import { CreelError } from "../errors/mod.ts";
-import { type ExpectedPeer, mutualTlsCredentials, SERVER_NAME } from "./credentials.ts";
+import { CONNECT_TIMEOUT_MS, type ExpectedPeer, mutualTlsCredentials, SERVER_NAME } from "./credentials.ts";
 import type { IdentitySource } from "./identity.ts";
 import { CHANNEL_OPTIONS } from "./server.ts";
 
@@ -32,7 +39,16 @@ export function openClient<C extends Client>(
   more: Partial<ClientOptions> = {},
 ): C & Disposable {
   const client = new ctor(addr, credentials, { ...CLIENT_OPTIONS, ...more });
-  return Object.assign(client, { [Symbol.dispose]: () => client.close() });
+  const channel = client.getChannel();
+  const deadline = systemClock.after(CONNECT_TIMEOUT_MS, () => {
+    // this fails the calls that wait for the connection
+    if (channel.getConnectivityState(false) === connectivityState.CONNECTING) channel.close();
+  });
+  const close = (): void => {
+    deadline.cancel();
+    channel.close();
+  };
+  return Object.assign(client, { close, [Symbol.dispose]: close });
 }
 
 /** Creates a client for another node over mutual TLS. The server must match `expected`. */
@@ -44,6 +60,12 @@ export function connect<C extends Client>(
   more: Partial<ClientOptions> = {},
 ): C & Disposable {
   return openClient(ctor, addr, mutualTlsCredentials(identity, expected), more);
+}
+
+/** Whether a client that is kept has to be replaced: it would reject calls for as long as its next attempt to connect hangs. */
+export function hasFailed(client: Client): boolean {
+  const state = client.getChannel().getConnectivityState(false);
+  return state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN;
 }
 
 /** The metadata key under which followers return the leader's address (host:port). */

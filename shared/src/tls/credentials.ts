@@ -14,6 +14,9 @@ export interface ExpectedPeer {
 /** Node's TLS requires a server name, but certificates are verified by their subject, not by an address. */
 export const SERVER_NAME = "node.creel";
 
+/** For TCP and TLS together. grpc-js has no such limit. */
+export const CONNECT_TIMEOUT_MS = 20_000;
+
 const MIN_VERSION = "TLSv1.3" as const;
 
 /** The TLS settings of a node with its current certificate. */
@@ -46,7 +49,13 @@ class RenewableChannelCredentials extends ChannelCredentials {
     const createConnector = () => this.#current()._createSecureConnector(...args);
     const first = createConnector();
     return {
-      connect: (socket) => createConnector().connect(socket),
+      connect(socket) {
+        // closing a channel would leave the socket of a handshake that hangs
+        const timer = systemClock.after(CONNECT_TIMEOUT_MS, () => socket.destroy());
+        return createConnector()
+          .connect(socket)
+          .finally(() => timer.cancel());
+      },
       waitForReady: () => Promise.resolve(),
       getCallCredentials: () => first.getCallCredentials(),
       destroy: () => first.destroy(),

@@ -1,4 +1,4 @@
-import { type Clock, type Millis, sleep } from "../clock.ts";
+import { type Clock, elapsed, type Millis, sleep } from "../clock.ts";
 import { CreelError, type ErrorCode } from "../errors/mod.ts";
 import { leaderOf } from "./client.ts";
 
@@ -35,7 +35,7 @@ export async function callLeader<T>(
   { managers, clock, retryForMs, retryUnreachable = false }: LeaderCallOptions,
   call: (addr: string) => Promise<T>,
 ): Promise<T> {
-  const end = clock.now() + retryForMs;
+  const end = elapsed(clock) + retryForMs;
   for (;;) {
     const errors: CreelError[] = [];
     const tried = new Set<string>();
@@ -53,7 +53,7 @@ export async function callLeader<T>(
       }
     }
     const retry = retryUnreachable || errors.some(hasNoLeader);
-    if (!retry || clock.now() >= end) throw finalError(errors.at(-1));
+    if (!retry || elapsed(clock) >= end) throw finalError(errors.at(-1));
     await sleep(clock, RETRY_MS);
   }
 }

@@ -1,5 +1,5 @@
 export { issuerOf, nodeTlsInfo, publicKeyOf, subjectOf } from "./certificates.ts";
-export { type ClientConstructor, connect, LEADER_KEY, leaderOf, openClient } from "./client.ts";
+export { type ClientConstructor, connect, hasFailed, LEADER_KEY, leaderOf, openClient } from "./client.ts";
 export { type ExpectedPeer, oneWayTlsCredentials, unverifiedCredentials } from "./credentials.ts";
 export { Guests } from "./guests.ts";
 export {

@@ -1,7 +1,10 @@
 import { Client, type ServiceDefinition } from "@grpc/grpc-js";
+import { systemClock } from "../clock.ts";
+import { type CreelError, fromGrpc } from "../errors/mod.ts";
 import { createPromiseClient, type PromiseClient } from "../promise-client.ts";
-import { openClient } from "./client.ts";
-import { type ExpectedPeer, mutualTlsCredentials } from "./credentials.ts";
+import { connect } from "./client.ts";
+import { ConnectionPool, type Lease } from "./connection-pool.ts";
+import type { ExpectedPeer } from "./credentials.ts";
 import type { IdentitySource } from "./identity.ts";
 
 /** A client of one gRPC service on another node. */
@@ -21,15 +24,41 @@ export interface NodeConnector {
   ): NodeConnection<Server>;
 }
 
-/** Connects over mutual TLS with the certificate of `identity`. */
+/** Calls with a longer timeout get a new connection, since they would wait that long on one whose node has vanished. */
+const MAX_SHARED_TIMEOUT_MS = 15_000;
+/** Work that takes minutes survives a pause of this length on a busy node. */
+const PATIENCE_MS = 60_000;
+
+const pools = new WeakMap<IdentitySource, ConnectionPool>();
+
+/** A connection from the node's one pool, or an exclusive one. */
+function lease(identity: IdentitySource, addr: string, expected: ExpectedPeer, timeoutMs: number): Lease {
+  const patient = { "grpc.keepalive_timeout_ms": PATIENCE_MS };
+  if (timeoutMs > MAX_SHARED_TIMEOUT_MS) {
+    const client = connect(Client, addr, identity, expected, timeoutMs > 2 * PATIENCE_MS ? patient : {});
+    return { client, reset() {}, release: () => client.close() };
+  }
+  // a connection keeps the certificate, and so the role, of its handshake
+  const key = [addr, expected.nodeId, expected.role, identity.current().certificate].join(" ");
+  return pools
+    .getOrInsertComputed(identity, () => new ConnectionPool(systemClock))
+    .lease(key, () => connect(Client, addr, identity, expected, patient));
+}
+
+/** Connects over mutual TLS with the certificate of `identity`. Open a connection for each call, and keep none. */
 export function tlsNodeConnector(identity: IdentitySource): NodeConnector {
   return {
     open<Server>(service: ServiceDefinition, addr: string, expected: ExpectedPeer, timeoutMs: number) {
-      const client = openClient(Client, addr, mutualTlsCredentials(identity, expected));
+      const { client, reset, release } = lease(identity, addr, expected, timeoutMs);
+      const translate = (thrown: unknown): CreelError => {
+        const error = fromGrpc(thrown, addr);
+        if (error.code === "timeout" || error.code === "remote_unreachable") reset();
+        return error;
+      };
       return {
-        calls: createPromiseClient<Server>(client, service, addr, timeoutMs),
-        close: () => client.close(),
-        [Symbol.dispose]: () => client.close(),
+        calls: createPromiseClient<Server>(client, service, addr, timeoutMs, translate),
+        close: release,
+        [Symbol.dispose]: release,
       };
     },
   };

@@ -22,7 +22,8 @@ export function tryPort(addr: string, ms: number): Promise<"open" | "closed" | "
       else socket.destroy();
       resolve(state);
     };
-    const timer = setTimeout(finish, ms, "blocked");
+    // after a stall of this process, timers run before it learns that the connection has succeeded
+    const timer = setTimeout(() => setImmediate(() => socket.destroyed || finish("blocked")), ms);
     socket.once("connect", () => finish("open"));
     socket.once("error", ({ code }: NodeJS.ErrnoException) =>
       finish(code === "ECONNREFUSED" ? "closed" : "blocked"),

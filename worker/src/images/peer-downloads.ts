@@ -2,6 +2,7 @@ import {
   backoff,
   type Clock,
   CreelError,
+  elapsed,
   type Logger,
   type Millis,
   messageOf,
@@ -123,14 +124,14 @@ export class PeerDownloads {
     const { clock, random } = this.#options;
     // nobody may wait for a node that waits itself
     this.#endReceiving(digest);
-    const since = clock.now();
+    const since = elapsed(clock);
     const fairUntil = this.#wantedSince.getOrInsert(digest, since) + REST_MS;
     for (let tries = 1; ; tries++) {
       const candidates = await this.#candidates(digest);
-      const selected = selectSource(candidates, clock.now() < fairUntil, random);
+      const selected = selectSource(candidates, elapsed(clock) < fairUntil, random);
       if (typeof selected !== "string") return selected;
       if (selected === "absent" && !candidates.some(({ stat }) => stat === SILENT)) return "absent";
-      if (clock.now() - since >= BUSY_TIMEOUT_MS || signal.aborted) return "busy";
+      if (elapsed(clock) - since >= BUSY_TIMEOUT_MS || signal.aborted) return "busy";
       await sleep(clock, backoff(MIN_WAIT_MS, MAX_WAIT_MS, tries, 1.5) * (0.5 + random.next()), signal);
     }
   }

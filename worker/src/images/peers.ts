@@ -1,6 +1,7 @@
 import {
   type Clock,
   createPromiseClient,
+  elapsed,
   type Logger,
   type Millis,
   messageOf,
@@ -15,7 +16,7 @@ import {
   type NodeImagesServer,
 } from "@creel/shared/gen/cluster/v1/images.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { connect, type IdentitySource } from "@creel/shared/tls";
+import { connect, hasFailed, type IdentitySource } from "@creel/shared/tls";
 import { FastNodeImagesService } from "./content-codec.ts";
 
 const LIST_TIMEOUT_MS = 3_000;
@@ -107,10 +108,10 @@ export class ClusterPeers implements PeerDirectory {
       },
       isAvailable: () => {
         const known = this.#connections.get(id);
-        return known?.addr !== addr || clock.now() >= known.unavailableUntil;
+        return known?.addr !== addr || elapsed(clock) >= known.unavailableUntil;
       },
       markFailed() {
-        connection().unavailableUntil = clock.now() + UNAVAILABLE_MS;
+        connection().unavailableUntil = elapsed(clock) + UNAVAILABLE_MS;
       },
     };
   }
@@ -120,7 +121,7 @@ export class ClusterPeers implements PeerDirectory {
    * manager has responded yet.
    */
   async isMember(id: string): Promise<boolean> {
-    const age = this.#options.clock.now() - this.#members.at;
+    const age = elapsed(this.#options.clock) - this.#members.at;
     if (this.#members.ids.has(id) && age < MEMBERS_CACHE_MS) return true;
     if (age >= MIN_REFRESH_MS) {
       this.#refreshing ??= this.#fetchNodes("").finally(() => {
@@ -149,7 +150,7 @@ export class ClusterPeers implements PeerDirectory {
       try {
         const calls = createPromiseClient<ImageNodesServer>(client, ImageNodesService, addr, LIST_TIMEOUT_MS);
         const { nodes } = await calls.list({ image, search }, search ? { timeoutMs: SEARCH_TIMEOUT_MS } : {});
-        this.#members = { ids: new Set(nodes.map(({ id }) => id)), at: this.#options.clock.now() };
+        this.#members = { ids: new Set(nodes.map(({ id }) => id)), at: elapsed(this.#options.clock) };
         return { nodes, answered: true };
       } catch (error) {
         logger.debug(
@@ -165,11 +166,16 @@ export class ClusterPeers implements PeerDirectory {
 
   #connect(id: string, addr: string): Connection {
     const previous = this.#connections.get(id);
-    if (previous?.addr === addr) return previous;
+    if (previous?.addr === addr && !hasFailed(previous.client)) return previous;
     previous?.client.close();
     const client = connect(NodeImagesClient, addr, this.#options.identity, { nodeId: id }, CHANNEL_OPTIONS);
     const calls = createPromiseClient<NodeImagesServer>(client, FastNodeImagesService, addr, CALL_TIMEOUT_MS);
-    const connection = { addr, client, calls, unavailableUntil: 0 };
+    const connection = {
+      addr,
+      client,
+      calls,
+      unavailableUntil: previous?.addr === addr ? previous.unavailableUntil : 0,
+    };
     this.#connections.set(id, connection);
     return connection;
   }

@@ -1,4 +1,5 @@
 import type { Clock, Millis } from "@creel/shared";
+import { elapsed } from "@creel/shared";
 import type { ContentStat } from "@creel/shared/gen/cluster/v1/images.ts";
 
 /** Smaller blobs are sent without checking how often this node has sent them. */
@@ -69,7 +70,7 @@ export class TransferTracker {
         ended = true;
         count.sending--;
         count.sent -= remaining;
-        count.ended = this.#clock.now();
+        count.ended = elapsed(this.#clock);
         if (small) this.#small--;
         else this.#large--;
       },
@@ -93,7 +94,7 @@ export class TransferTracker {
 
   #count(digest: string): Count {
     const count = this.#counts.get(digest);
-    const isExpired = count?.sending === 0 && this.#clock.now() - count.ended > REST_MS;
+    const isExpired = count?.sending === 0 && elapsed(this.#clock) - count.ended > REST_MS;
     return !count || isExpired ? { sending: 0, sent: 0, ended: 0 } : count;
   }
 

@@ -16,18 +16,14 @@ export interface LoadSources {
   record(view: StoreView, span: Millis, services: Record<string, LoadValues>): void;
 }
 
-/** Asks the nodes, for one term of leadership. Connections that are not used close by themselves. */
+/** Asks the nodes, for one term of leadership. */
 export function nodeSources({ peers, clock, identity, stopped }: ManagerParts): LoadSources {
   const proxies = new ProxyActivity(peers);
-  const nodes = new NodeCalls(
-    (addr, nodeId) => peers.open<NodeLoadServer>(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
-    clock,
+  const nodes = new NodeCalls((addr, nodeId) =>
+    peers.open<NodeLoadServer>(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
   );
-  let hasAsked = false;
   return {
     async ask(context, measured) {
-      if (!hasAsked) context.signal.addEventListener("abort", () => nodes.stop());
-      hasAsked = true;
       const [view, at] = [context.view(), clock.now()];
       const routed = measured
         .filter(({ rule }) => rule.requests !== undefined)

@@ -21,7 +21,6 @@ export function probes(connect: (context: ControllerContext) => Nodes): Controll
     const probe = create(nodes);
     running.set(id, probe);
     const end = (pause: number): void => {
-      nodes.close();
       running.delete(id);
       // the next deployment may have begun meanwhile
       if (!signal.aborted) clock.after(pause, () => context.wake());

@@ -21,14 +21,12 @@ export interface Nodes {
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
   whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
   listeningPorts(node: Node | undefined, taskId: string): Promise<number[] | undefined>;
-  close(): void;
 }
 
-/** Keeps a connection to each node that it has asked, until it is closed. */
-export class NodeConnections implements Nodes {
+/** Asks the nodes over gRPC. */
+export class RemoteNodes implements Nodes {
   readonly #peers: NodeConnector;
   readonly #logger: Logger;
-  readonly #open = new Map<string, NodeConnection<NodeChecksServer>>();
 
   constructor(peers: NodeConnector, logger: Logger) {
     this.#peers = peers;
@@ -56,22 +54,13 @@ export class NodeConnections implements Nodes {
     )?.ports;
   }
 
-  close(): void {
-    for (const connection of this.#open.values()) connection.close();
-    this.#open.clear();
-  }
-
   async #call<T>(
     node: Node | undefined,
     call: (calls: NodeConnection<NodeChecksServer>["calls"]) => Promise<T>,
   ): Promise<T | undefined> {
     if (!node || !canAskTasks(node) || isDown(node) || nodeAddress(node) === "") return undefined;
     try {
-      const key = `${node.id} ${nodeAddress(node)}`;
-      const connection =
-        this.#open.get(key) ??
-        openNode<NodeChecksServer>(this.#peers, NodeChecksService, node, ASK_TIMEOUT_MS);
-      this.#open.set(key, connection);
+      using connection = openNode<NodeChecksServer>(this.#peers, NodeChecksService, node, ASK_TIMEOUT_MS);
       return await call(connection.calls);
     } catch (error) {
       this.#logger.debug(
