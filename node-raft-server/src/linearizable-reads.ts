@@ -1,4 +1,4 @@
-import { type Clock, CreelError, type Timer } from "@creel/shared";
+import { type Clock, CreelError, elapsed, type Timer } from "@creel/shared";
 import type { LogIndex } from "./types.ts";
 
 interface Waiter {
@@ -21,7 +21,7 @@ export interface LinearizableReadsOptions {
   whenApplied: (index: LogIndex, done: () => void) => void;
   leader: () => number;
   retryMs: number;
-  timeoutMs: number;
+  timeoutMs: () => number;
 }
 
 /**
@@ -51,7 +51,7 @@ export class LinearizableReads {
     const batch = this.#requests.get(id);
     if (!batch) return;
     this.#removeRequests(batch);
-    batch.timer = this.#options.clock.after(Math.max(0, batch.deadline - this.#options.clock.now()), () =>
+    batch.timer = this.#options.clock.after(Math.max(0, batch.deadline - elapsed(this.#options.clock)), () =>
       this.#settle(batch, this.#timeoutError()),
     );
     this.#options.whenApplied(index, () => this.#settle(batch, index));
@@ -81,7 +81,7 @@ export class LinearizableReads {
     this.#next = [];
     const batch: Batch = {
       waiters,
-      deadline: this.#options.clock.now() + this.#options.timeoutMs,
+      deadline: elapsed(this.#options.clock) + this.#options.timeoutMs(),
       done: false,
     };
     this.#current = batch;
@@ -90,7 +90,7 @@ export class LinearizableReads {
 
   #request(batch: Batch): void {
     if (batch.done || this.#current !== batch) return;
-    if (this.#options.clock.now() >= batch.deadline) {
+    if (elapsed(this.#options.clock) >= batch.deadline) {
       this.#removeRequests(batch);
       this.#settle(batch, this.#timeoutError());
       this.#start();
@@ -104,7 +104,7 @@ export class LinearizableReads {
 
   #timeoutError(): CreelError {
     if (this.#options.leader() === 0) return new CreelError("no_leader");
-    return new CreelError("timeout", { what: "the leader", ms: this.#options.timeoutMs });
+    return new CreelError("timeout", { what: "the leader", ms: this.#options.timeoutMs() });
   }
 
   #removeRequests(batch: Batch): void {

@@ -39,10 +39,13 @@ export type NativeEvent =
   | { kind: "failed"; id: number; code: string; text: string }
   | { kind: "status"; status: NativeStatus }
   | { kind: "fatal"; code: string; text: string }
+  | { kind: "wrote"; ms: number }
+  | { kind: "log" | "warning"; text: string }
   | { kind: "stopped" };
 
 export interface NativeRaft {
   tick(): void;
+  heartbeat(): void;
   propose(id: number, data: Uint8Array): void;
   change(id: number, kind: "learner" | "voter" | "remove", peer: Peer): void;
   readIndex(id: number): void;

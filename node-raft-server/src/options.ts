@@ -1,4 +1,4 @@
-import type { Clock } from "@creel/shared";
+import type { Clock, Logger } from "@creel/shared";
 import type { NodeOpener } from "./native.ts";
 import type { Inbound, LogIndex, Peer, Transport } from "./types.ts";
 
@@ -15,6 +15,8 @@ export interface RaftOptions {
   join?: Peer[];
   transport: (inbound: Inbound) => Transport;
   clock: Clock;
+  /** Gets the log of raft-rs: its warnings, and the rest at the level `debug`. */
+  logger?: Logger;
   /** Default 100. */
   tickMs?: number;
   /** Ticks without a leader before an election; default 10. */

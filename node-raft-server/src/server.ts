@@ -1,10 +1,20 @@
-import { type Clock, CreelError, invalid, sleep, type Timer } from "@creel/shared";
+import { type Clock, CreelError, elapsed, invalid, sleep, type Timer } from "@creel/shared";
 import { CommittedStream } from "./committed-stream.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
 import { errorOf, type NativeEvent, type NativeRaft, type NativeStatus, openNode } from "./native.ts";
 import type { RaftOptions } from "./options.ts";
+import { Pace } from "./pace.ts";
 import { PendingRequests } from "./pending-requests.ts";
-import type { Committed, LogIndex, Peer, PeerProgress, RaftServer, RaftStatus, Transport } from "./types.ts";
+import type {
+  Committed,
+  LogIndex,
+  Peer,
+  PeerProgress,
+  RaftServer,
+  RaftStatus,
+  Stall,
+  Transport,
+} from "./types.ts";
 
 const MAX_PROPOSALS = 4096;
 const MAX_PROPOSAL_BYTES = 128 << 20;
@@ -30,6 +40,7 @@ class Server implements RaftServer {
   readonly #clock: Clock;
   readonly #tickMs: number;
   readonly #electionTicks: number;
+  readonly #pace: Pace;
   readonly #stream: CommittedStream;
   readonly #proposals = new PendingRequests(MAX_PROPOSALS, MAX_PROPOSAL_BYTES);
   readonly #reads: LinearizableReads;
@@ -42,6 +53,8 @@ class Server implements RaftServer {
   #error: CreelError | undefined;
   #ticker: Timer | undefined;
   #ticks = 0;
+  /** The part of a tick that is due while the election timeout is stretched. */
+  #partialTick = 0;
   #idleTicks = 0;
   #isQuiesced = false;
   #stopping = false;
@@ -51,6 +64,7 @@ class Server implements RaftServer {
     this.#clock = options.clock;
     this.#tickMs = options.tickMs ?? 100;
     this.#electionTicks = options.electionTicks ?? 10;
+    this.#pace = new Pace(options.id, this.#electionMs, this.#clock);
     this.#stream = new CommittedStream((bytes) => this.#native?.consumed(bytes));
     this.committed = this.#stream;
     this.closed = new Promise((resolve) => {
@@ -63,10 +77,14 @@ class Server implements RaftServer {
       whenApplied: (index, done) => this.#stream.whenApplied(index, done),
       leader: () => this.#status?.leader ?? 0,
       retryMs: Math.max(this.#tickMs, this.#electionMs / 5),
-      timeoutMs: this.#electionMs * READ_TIMEOUT_ELECTIONS,
+      timeoutMs: () => Math.max(this.#electionMs * READ_TIMEOUT_ELECTIONS, this.#pace.timeoutMs),
     });
     this.#transport = options.transport({
-      deliver: (from, message) => this.receive(from, message),
+      deliver: (from, message, stall) => {
+        this.#pace.onMessage(from, stall);
+        return this.receive(from, message);
+      },
+      stall: () => this.#pace.own,
       unreachable: (id) => this.#native?.unreachable(id),
       snapshotSent: (id, arrived) => this.#native?.snapshotSent(id, arrived),
     });
@@ -163,7 +181,7 @@ class Server implements RaftServer {
   async transferLeader(to: number): Promise<void> {
     if (to === this.status().id && this.status().role === "leader") return;
     await this.#request((native, id) => native.transferLeader(id, to));
-    const ms = this.#electionMs * 2;
+    const ms = this.#pace.timeoutMs * 2;
     const arrived = await this.#until(() => this.#status?.leader === to, ms);
     if (!arrived) throw new CreelError("timeout", { what: `raft node ${to}`, ms });
   }
@@ -174,6 +192,14 @@ class Server implements RaftServer {
 
   status(): RaftStatus {
     return { ...this.#status!, applied: this.#stream.appliedIndex };
+  }
+
+  stalls(): (Stall & { id: number })[] {
+    return this.#pace.stalls();
+  }
+
+  setElectionTicks(ticks: number): void {
+    this.#pace.minimumMs = Math.max(ticks, this.#electionTicks) * this.#tickMs;
   }
 
   onStatus(listener: (status: RaftStatus) => void): () => void {
@@ -192,6 +218,10 @@ class Server implements RaftServer {
       this.#native?.stop();
     }
     await this.closed;
+  }
+
+  get failure(): CreelError | undefined {
+    return this.#error;
   }
 
   get #electionMs(): number {
@@ -237,10 +267,10 @@ class Server implements RaftServer {
   }
 
   async #until(reached: () => boolean, ms: number): Promise<boolean> {
-    const deadline = this.#clock.now() + ms;
+    const deadline = elapsed(this.#clock) + ms;
     while (!reached()) {
       if (this.#stopReason) throw this.#stopReason;
-      if (this.#clock.now() >= deadline) return false;
+      if (elapsed(this.#clock) >= deadline) return false;
       await sleep(this.#clock, Math.min(CATCH_UP_POLL_MS, this.#tickMs));
     }
     return true;
@@ -251,9 +281,16 @@ class Server implements RaftServer {
     const status = this.#status;
     const isAlone = status?.role === "leader" && status.peers.length === 1 && !status.diskFull;
     this.#isQuiesced = isAlone && this.#idleTicks++ >= this.#electionTicks;
-    this.#ticker = this.#clock.after(this.#isQuiesced ? this.#electionMs : this.#tickMs, () => {
+    const pause = this.#isQuiesced ? this.#electionMs : this.#tickMs;
+    const dueAt = elapsed(this.#clock) + pause;
+    this.#ticker = this.#clock.after(pause, () => {
       if (this.#stopping || this.#error) return;
-      this.#native!.tick();
+      this.#pace.onTick(elapsed(this.#clock) - dueAt);
+      // raft-rs counts a fixed number of ticks. Heartbeats keep their rate, for members with a shorter timeout.
+      this.#partialTick += isAlone ? 1 : this.#electionMs / this.#pace.timeoutMs;
+      if (this.#partialTick >= 1) this.#native!.tick();
+      else if (this.#status?.role === "leader") this.#native!.heartbeat();
+      this.#partialTick %= 1;
       if (++this.#ticks % this.#electionTicks === 0) this.#announce();
       this.#tick();
     });
@@ -300,6 +337,15 @@ class Server implements RaftServer {
         break;
       case "status":
         this.#updateStatus(event.status);
+        break;
+      case "wrote":
+        this.#pace.onWrite(event.ms);
+        break;
+      case "log":
+        this.#options.logger?.debug(event.text);
+        break;
+      case "warning":
+        this.#options.logger?.warn(event.text);
         break;
       case "fatal":
         this.#end(errorOf(event.code, event.text));

@@ -26,6 +26,12 @@ export interface PeerProgress {
   snapshot: boolean;
 }
 
+/** For how long a member is repeatedly held up: by a write to its log, and while its process gets no CPU. */
+export interface Stall {
+  diskMs: number;
+  cpuMs: number;
+}
+
 /** A server's state. Indexes and progress are updated with each tick. */
 export interface RaftStatus {
   id: number;
@@ -85,19 +91,27 @@ export interface RaftServer {
   /** Starts an election without waiting for the election timeout. */
   campaign(): void;
   status(): RaftStatus;
+  /** The slow members among this one and those that have sent it messages. */
+  stalls(): (Stall & { id: number })[];
+  /** Raises the election timeout to this many ticks. It is never shorter than the options say, and longer while a member is slow. */
+  setElectionTicks(ticks: number): void;
   /** Calls `listener` when role, leader, term, members or disk state change. Returns a function that unsubscribes. */
   onStatus(listener: (status: RaftStatus) => void): () => void;
   /** Processes a message from another node; returns false if it was dropped. */
   receive(from: number, message: Uint8Array): boolean;
   /** Resolves when the server has stopped, with the error if it has failed. */
   readonly closed: Promise<CreelError | undefined>;
+  /** That error, from the moment of the failure. */
+  readonly failure: CreelError | undefined;
   stop(): Promise<void>;
 }
 
 /** What a transport reports to the server. */
 export interface Inbound {
   /** Delivers a message from the node `from`; returns false if it was dropped. */
-  deliver(from: number, message: Uint8Array): boolean;
+  deliver(from: number, message: Uint8Array, stall?: Stall): boolean;
+  /** To be sent with each message of this node. */
+  stall?(): Stall | undefined;
   /** A message to that node was lost. */
   unreachable(id: number): void;
   /** A snapshot to that node has arrived or was lost. */

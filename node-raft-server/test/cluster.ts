@@ -53,7 +53,8 @@ export class TestNode {
       id: this.peer.id,
       address: this.peer.address,
       clock: systemClock,
-      open: (peer) => new RaftClient(peer.address, credentials.createInsecure()),
+      open: (peer) =>
+        new RaftClient(peer.address, credentials.createInsecure(), { "grpc.use_local_subchannel_pool": 1 }),
     });
     this.#grpc!.addService(grpc.service, grpc.implementation);
     const opening = openRaft({

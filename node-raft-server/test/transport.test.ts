@@ -1,3 +1,5 @@
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { promisify } from "node:util";
 import { CreelError, systemClock } from "@creel/shared";
 import { RaftClient } from "@creel/shared/gen/cluster/v1/raft.ts";
@@ -11,7 +13,8 @@ describe("Raft's messages over a connection that stays open", () => {
   let ends: DisposableStack;
 
   function member(id: number, authorize = () => {}) {
-    const open = () => new RaftClient(address, credentials.createInsecure());
+    const open = () =>
+      new RaftClient(address, credentials.createInsecure(), { "grpc.use_local_subchannel_pool": 1 });
     const grpc = grpcTransport({ id, address: "", clock: systemClock, open, guard: () => authorize });
     const got: Uint8Array[] = [];
     const deliver = (_: number, message: Uint8Array) => got.push(message) > 0;
@@ -40,6 +43,23 @@ describe("Raft's messages over a connection that stays open", () => {
     ends.use(setInterval(() => transport.send({ id: 2, address }, Buffer.from("heartbeat"), false), 20));
   });
   afterEach(() => ends.dispose());
+
+  it("arrive after the receiver has dropped a connection, and left the next one hanging", async () => {
+    const { got } = receiver();
+    const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
+    let connections = 0;
+    const front = createServer((socket) => {
+      ends.defer(() => void socket.destroy());
+      if (++connections === 1) socket.destroy();
+      else if (connections > 2) injector.injectConnection(socket);
+    }).listen(0, "127.0.0.1");
+    ends.defer(() => void front.close());
+    await once(front, "listening");
+    address = `127.0.0.1:${(front.address() as AddressInfo).port}`;
+    await until("a third connection", () => connections > 2);
+    got.length = 0;
+    await until("a message arrives", () => got.length > 0);
+  });
 
   it("arrive after the receiver has refused a stream", async () => {
     let streams = 0;

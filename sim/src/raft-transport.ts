@@ -56,7 +56,7 @@ export class RaftTransport {
         return;
       }
       member.addresses.set(from.id, addr);
-      accepted = member.inbound.deliver(from.id, message);
+      accepted = member.inbound.deliver(from.id, message, from.inbound.stall?.());
       if (snapshot && accepted)
         clock.after(this.#network.delay(), () => from.inbound.snapshotSent(to.id, true));
     });

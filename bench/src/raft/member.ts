@@ -17,7 +17,8 @@ const grpc = grpcTransport({
   id,
   address,
   clock: systemClock,
-  open: (peer) => new RaftClient(peer.address, credentials.createInsecure()),
+  open: (peer) =>
+    new RaftClient(peer.address, credentials.createInsecure(), { "grpc.use_local_subchannel_pool": 1 }),
 });
 const raft = await openRaft({
   dir: dir!,

@@ -11,6 +11,7 @@ import type { MemoryDisk } from "./disk.ts";
 
 const COMMANDS = [
   "tick",
+  "heartbeat",
   "propose",
   "change",
   "readIndex",
@@ -90,7 +91,9 @@ class Stepper {
   }
 
   async #sync(writes: number): Promise<void> {
-    await sleep(this.#clock, this.#disk.syncMs());
+    const ms = this.#disk.syncMs();
+    await sleep(this.#clock, ms);
     this.#native.settle(writes);
+    this.#sink([{ kind: "wrote", ms }]);
   }
 }

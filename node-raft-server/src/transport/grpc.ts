@@ -27,7 +27,7 @@ export interface GrpcTransportOptions {
   /** This node's address (host:port), which is sent to the others. */
   address: string;
   clock: Clock;
-  /** Opens a client for that peer; the transport closes it. */
+  /** Opens a client with a connection of its own for that peer; the transport closes it. */
   open: (peer: Peer) => RaftClient;
   /** Returns a check that throws if the caller may not speak for the node `from`. It is repeated while the caller sends. */
   guard?: (call: RaftCall, from: number) => () => void;
@@ -43,7 +43,6 @@ export interface GrpcTransport {
 
 interface Link {
   address: string;
-  client: RaftClient | undefined;
   messages: OutgoingStream;
   /** Snapshots have their own stream, so that they do not delay heartbeats. */
   snapshots: OutgoingStream;
@@ -125,7 +124,7 @@ class Grpc implements Transport {
         }
         const message = assembler.add(frame);
         if (!message) return;
-        const accepted = this.inbound!.deliver(frame.from, message);
+        const accepted = this.inbound!.deliver(frame.from, message, frame.stall);
         if (frame.acknowledge) call.write({ message: frame.message, accepted });
       } catch (error) {
         this.#fail(call, error);
@@ -173,30 +172,22 @@ class Grpc implements Transport {
   #onSenderRunning(frame: RaftFrame): void {
     if (frame.address) this.#addresses.set(frame.from, frame.address);
     const link = this.#links.get(frame.from);
-    if (link?.messages.isWaiting) {
-      resetClient(link);
-      link.messages.wake();
-      link.snapshots.wake();
-    }
+    link?.messages.wake();
+    link?.snapshots.wake();
   }
 
   #link(peer: Peer): Link {
-    const client = () => {
-      link.client ??= this.#options.open(peer);
-      return link.client;
-    };
     const common = {
       from: this.#options.id,
       to: peer.id,
       address: this.#options.address,
       clock: this.#options.clock,
       random: this.#options.random ?? systemRandom,
-      client,
-      resetClient: () => resetClient(link),
+      connect: () => this.#options.open(peer),
+      stall: () => this.inbound?.stall?.(),
     };
     const link: Link = {
       address: peer.address,
-      client: undefined,
       messages: new OutgoingStream({
         ...common,
         maxMessages: MAX_MESSAGES,
@@ -222,14 +213,7 @@ class Grpc implements Transport {
     this.#links.delete(id);
     link.messages.close();
     link.snapshots.close();
-    link.client?.close();
   }
-}
-
-/** The next stream gets a new channel, without the backoff of the old one. */
-function resetClient(link: Link): void {
-  link.client?.close();
-  link.client = undefined;
 }
 
 const stopped = (): CreelError => new CreelError("stopped", { what: "the Raft server" });

@@ -1,6 +1,7 @@
 import { backoff, type Clock, type Random, type Timer } from "@creel/shared";
 import type { RaftAck, RaftClient, RaftFrame } from "@creel/shared/gen/cluster/v1/raft.ts";
 import { type ClientDuplexStream, Metadata } from "@grpc/grpc-js";
+import type { Stall } from "../types.ts";
 
 /** Longer messages are split into several frames. */
 const MAX_FRAME_BYTES = 512 << 10;
@@ -16,9 +17,9 @@ export interface OutgoingStreamOptions {
   address: string;
   clock: Clock;
   random: Random;
-  client: () => RaftClient;
-  /** Makes the next stream use a new client. */
-  resetClient: () => void;
+  /** Each stream has a new connection: after a failure, grpc-js rejects calls for as long as its next attempt hangs. */
+  connect: () => RaftClient;
+  stall: () => Stall | undefined;
   maxMessages: number;
   maxBytes: number;
   /** Whether messages are acknowledged: then `onLost` or `onArrived` is called for each. */
@@ -38,6 +39,7 @@ type Exchange = ClientDuplexStream<RaftFrame, RaftAck>;
 /** A stream of messages to one node. It is opened when needed; if it breaks, its queue is dropped. */
 export class OutgoingStream {
   readonly #options: OutgoingStreamOptions;
+  #client: RaftClient | undefined;
   #stream: Exchange | undefined;
   #queue: Outgoing[] = [];
   #bytes = 0;
@@ -78,28 +80,21 @@ export class OutgoingStream {
     this.#failures = 0;
   }
 
-  get isWaiting(): boolean {
-    return this.#backoffTimer !== undefined;
-  }
-
   close(): void {
     this.#closed = true;
     this.#backoffTimer?.cancel();
-    const stream = this.#stream;
     this.#drop();
-    stream?.cancel();
   }
 
   #open(): Exchange {
-    const stream = this.#options.client().exchange(new Metadata());
+    this.#client = this.#options.connect();
+    const stream = this.#client.exchange(new Metadata());
     const broken = () => {
       if (this.#stream === stream) this.#onBroken();
     };
     this.#acceptTimer = this.#options.clock.after(this.#acceptTimeoutMs, () => {
       this.#acceptTimeoutMs = Math.min(MAX_ACCEPT_TIMEOUT_MS, this.#acceptTimeoutMs * 2);
-      this.#options.resetClient();
       broken();
-      stream.cancel();
     });
     stream.on("metadata", () => {
       if (this.#stream === stream) this.#acceptTimer?.cancel();
@@ -132,6 +127,7 @@ export class OutgoingStream {
         message: message.number,
         data: message.data.subarray(message.offset, end) as Buffer,
         more,
+        stall: this.#options.stall(),
         acknowledge: this.#options.acknowledge,
       });
       this.#sentAddress = true;
@@ -157,7 +153,10 @@ export class OutgoingStream {
 
   #drop(): void {
     this.#acceptTimer?.cancel();
-    this.#stream = undefined;
+    const [stream, client] = [this.#stream, this.#client];
+    this.#stream = this.#client = undefined;
+    stream?.cancel();
+    client?.close();
     this.#queue = [];
     this.#bytes = 0;
     this.#awaiting = new Set();

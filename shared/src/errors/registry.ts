@@ -193,6 +193,11 @@ export const ERRORS = {
     text: "{path} is damaged: {message}",
     hint: "if other managers are running, remove this node from the cluster and join it again: they send it the cluster's data. Otherwise restore a backup",
   },
+  raft_log_lost: {
+    ...UNAVAILABLE,
+    text: "this manager has lost a part of its Raft log, and cannot join the other managers again: {message}",
+    hint: "it keeps trying. Start a majority of the managers without it, or run 'creel swarm init --force-new-cluster' on the one with the newest data",
+  },
   data_format_newer: {
     ...PRECONDITION,
     status: 500,

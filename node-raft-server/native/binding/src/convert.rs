@@ -80,6 +80,7 @@ pub struct NativeEvent {
     pub address: Option<String>,
     pub snapshot: Option<bool>,
     pub code: Option<&'static str>,
+    pub ms: Option<u32>,
     pub text: Option<String>,
     pub voters: Option<Vec<i64>>,
     pub learners: Option<Vec<i64>>,
@@ -227,6 +228,14 @@ impl From<Event> for NativeEvent {
                 code: Some(error.code.as_str()),
                 text: Some(error.text),
                 ..of("fatal")
+            },
+            Event::Wrote { ms } => NativeEvent {
+                ms: Some(ms),
+                ..of("wrote")
+            },
+            Event::Log { text, is_warning } => NativeEvent {
+                text: Some(text),
+                ..of(if is_warning { "warning" } else { "log" })
             },
             Event::Stopped => of("stopped"),
         }

@@ -144,6 +144,12 @@ impl NativeRaft {
         self.push(Command::Tick);
     }
 
+    /// Makes a leader send heartbeats.
+    #[napi]
+    pub fn heartbeat(&self) {
+        self.push(Command::Heartbeat);
+    }
+
     /// Proposes an entry.
     #[napi]
     pub fn propose(&self, id: i64, data: Uint8Array) {

@@ -18,6 +18,8 @@ pub enum Change {
 #[derive(Debug)]
 pub enum Command {
     Tick,
+    /// A leader sends heartbeats, although no tick has passed.
+    Heartbeat,
     Propose {
         id: u64,
         data: Vec<u8>,

@@ -53,6 +53,7 @@ impl EngineDisk {
         let reserve = Reserve::new(dir, reserve_bytes);
         let open = || Engine::open(config.clone()).map_err(|e| Error::engine(&log_dir, &e));
         let engine = reserve.with_room(0, open)?;
+        log_check::make_durable(&log_dir)?;
         Ok(EngineDisk {
             dir: dir.to_path_buf(),
             log_dir,

@@ -15,6 +15,7 @@ pub enum Code {
     Conflict,
     DiskFull,
     StorageDamaged,
+    LogLost,
     DataFormatNewer,
     Internal,
 }
@@ -32,6 +33,7 @@ impl Code {
             Code::Conflict => "conflict",
             Code::DiskFull => "disk_full",
             Code::StorageDamaged => "storage_damaged",
+            Code::LogLost => "raft_log_lost",
             Code::DataFormatNewer => "data_format_newer",
             Code::Internal => "internal",
         }

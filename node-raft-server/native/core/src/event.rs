@@ -70,6 +70,15 @@ pub enum Event {
         /// Whether voters, learners or addresses have changed since the previous status.
         members_changed: bool,
     },
+    /// The duration of a synced write, if it or one of the last few was slow.
+    Wrote {
+        ms: u32,
+    },
+    /// A line of the log of raft-rs.
+    Log {
+        text: String,
+        is_warning: bool,
+    },
     /// The node has failed, because its disk has.
     Fatal(Error),
     Stopped,

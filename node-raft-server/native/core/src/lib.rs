@@ -14,6 +14,7 @@ mod engine_disk;
 mod error;
 mod event;
 mod free_space;
+mod library_log;
 mod log_check;
 mod mailbox;
 mod members;

@@ -4,9 +4,10 @@
 //! torn, but not for durable data. A torn write is the last one in the file; everything else is damage.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 
 const MAGIC: &[u8] = b"RAFT-LOG-FILE-HEADER-9986AB3E47F320B394C8E84916EB0ED5";
 const FILE_HEADER: usize = MAGIC.len() + 16;
@@ -18,6 +19,26 @@ pub fn verify(dir: &Path) -> Result<()> {
         let files = files(dir, extension)?;
         for (at, file) in files.iter().enumerate() {
             verify_file(file, at + 1 == files.len())?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes the newest files again. After a failed `fdatasync`, Linux still serves data from its cache that it will never store.
+pub fn make_durable(dir: &Path) -> Result<()> {
+    for extension in ["raftlog", "rewrite"] {
+        let Some(path) = files(dir, extension)?.pop() else {
+            continue;
+        };
+        let rewrite = || {
+            let file = fs::OpenOptions::new().write(true).open(&path)?;
+            file.write_all_at(&fs::read(&path)?, 0)?;
+            file.sync_data()
+        };
+        match rewrite().map_err(|e| Error::io(&path, &e)) {
+            // A copy-on-write file system needs space for it. The node must start all the same, so that users can free some.
+            Err(error) if error.code == Code::DiskFull => {}
+            result => result?,
         }
     }
     Ok(())

@@ -33,6 +33,9 @@ impl Mailbox {
         match &command {
             Command::Tick if queue.ticks >= MAX_TICKS => return false,
             Command::Tick => queue.ticks += 1,
+            Command::Heartbeat if queue.commands.iter().any(|c| matches!(c, Command::Heartbeat)) => {
+                return false;
+            }
             Command::Receive { message, .. } => {
                 if queue.messages >= MAX_MESSAGES || queue.message_bytes + message.len() > MAX_MESSAGE_BYTES {
                     return false;

@@ -15,6 +15,7 @@ use crate::command::Command;
 use crate::delivery::Delivery;
 use crate::error::{Code, Error, Result};
 use crate::event::Event;
+use crate::library_log::LibraryLog;
 use crate::mailbox::Mailbox;
 use crate::members::Members;
 use crate::memory_disk::MemoryDisk;
@@ -87,6 +88,9 @@ pub struct Node {
     /// The tick of the last message from each node.
     last_message: HashMap<u64, u64>,
     boot: [u8; 8],
+    library_log: LibraryLog,
+    /// How many more writes are reported after a slow one.
+    pub(crate) writes_to_report: u8,
     /// The commit index that other nodes have received last.
     sent_commit: u64,
     status: Status,
@@ -130,7 +134,8 @@ impl Node {
         };
         let invalid = |e: raft::Error| Error::new(Code::InvalidParameter, e.to_string());
         config.validate().map_err(invalid)?;
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let library_log = LibraryLog::default();
+        let logger = slog::Logger::root(library_log.clone(), slog::o!());
         let raw = RawNode::new(&config, storage, &logger).map_err(invalid)?;
         let mut boot = [0; 8];
         getrandom::fill(&mut boot).map_err(|e| Error::new(Code::Internal, e.to_string()))?;
@@ -158,6 +163,8 @@ impl Node {
             snapshots_since: HashMap::new(),
             last_message: HashMap::new(),
             boot,
+            library_log,
+            writes_to_report: 0,
             sent_commit: 0,
             status: Status::default(),
             reported: Status::default(),
@@ -217,6 +224,7 @@ impl Node {
     }
 
     pub(crate) fn flush(&mut self, sink: &mut dyn FnMut(Vec<Event>)) {
+        self.events.extend(self.library_log.take());
         if !self.events.is_empty() {
             sink(std::mem::take(&mut self.events));
         }
@@ -279,6 +287,7 @@ impl Node {
         }
         match command {
             Command::Tick => self.tick(),
+            Command::Heartbeat => self.raw.ping(),
             Command::Propose { id, data } => self.answer(id, |node| node.propose(id, data)),
             Command::Change { id, change } => self.answer(id, |node| node.change(id, &change)),
             Command::ReadIndex { id } => {
@@ -364,6 +373,15 @@ impl Node {
         let known = message.from == from && message.to == self.options.id && !self.members.was_removed(from);
         let snapshot_broken =
             kind == MessageType::MsgSnapshot && open_envelope(message.get_snapshot()).is_none();
+        // A heartbeat names only entries that this node has acknowledged.
+        let (term, last) = (self.raw.raft.term, self.raw.raft.raft_log.last_index());
+        if known && kind == MessageType::MsgHeartbeat && message.term >= term && message.commit > last {
+            let text = format!(
+                "this manager's Raft log ends at entry {last}, but it had stored entry {}: its disk was restored from a snapshot, or has lost writes",
+                message.commit
+            );
+            return self.fail(Error::new(Code::LogLost, text));
+        }
         // Proposals are not forwarded between nodes: clients send them to the leader.
         if known && kind != MessageType::MsgPropose && !snapshot_broken {
             if self.members.address(from).is_some() {

@@ -1,5 +1,7 @@
 //! Processes raft-rs's output: messages, entries to store, entries to apply. Followers only respond after storing.
 
+use std::time::{Duration, Instant};
+
 use protobuf::Message as _;
 use raft::Ready;
 use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType};
@@ -10,6 +12,10 @@ use crate::members::decode_peers;
 use crate::node::Node;
 use crate::raft_storage::open_envelope;
 use crate::snapshot_file::SnapshotHead;
+
+/// As in src/pace.ts.
+const SLOW_WRITE: Duration = Duration::from_millis(250);
+const RECENT_WRITES: u8 = 4;
 
 impl Node {
     /// Stores, sends and applies until there is nothing left to do.
@@ -45,7 +51,13 @@ impl Node {
     }
 
     fn settle(&mut self, ready: Ready) {
-        match self.persist(&ready) {
+        let began = Instant::now();
+        let result = self.persist(&ready);
+        // A stepped node runs in virtual time.
+        if ready.must_sync() && self.mailbox.is_some() {
+            self.report_write(began.elapsed());
+        }
+        match result {
             Ok(()) => self.finish(ready),
             Err(error) if error.code == Code::DiskFull => {
                 self.disk_full = true;
@@ -53,6 +65,18 @@ impl Node {
                 self.pending.fail_all(&error, &mut self.events);
             }
             Err(error) => self.fail(error),
+        }
+    }
+
+    fn report_write(&mut self, took: Duration) {
+        if took >= SLOW_WRITE {
+            self.writes_to_report = RECENT_WRITES + 1;
+        }
+        if self.writes_to_report > 0 {
+            self.writes_to_report -= 1;
+            self.events.push(Event::Wrote {
+                ms: took.as_millis() as u32,
+            });
         }
     }
 
@@ -160,7 +184,7 @@ impl Node {
         self.delivery.pump(self.raw.store(), &mut self.events)
     }
 
-    fn fail(&mut self, error: Error) {
+    pub(crate) fn fail(&mut self, error: Error) {
         self.pending.fail_all(&error, &mut self.events);
         self.events.push(Event::Fatal(error.clone()));
         self.fatal = Some(error);
