@@ -50,6 +50,8 @@ import { UserPort } from "./users/port.ts";
 export interface Daemon {
   /** Resolves with an error after which the process has to exit. */
   readonly fatal: Promise<CreelError>;
+  /** To be called before `stop` if the machine shuts down. It may take a minute. */
+  handOver(): Promise<void>;
   /** Stops the daemon; containers and creel-engine keep running. */
   stop(): Promise<void>;
   /** Applies the settings that can change at runtime, and publishes a `reload` event. */
@@ -215,7 +217,13 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
           logger.warn({ error: messageOf(error) }, "could not change the log level of creel-engine"),
         );
     };
-    return { fatal, stop, reload, needRestart: (changed) => fixedChanges(config, changed) };
+    return {
+      fatal,
+      handOver: async () => cluster.member?.handOver(),
+      stop,
+      reload,
+      needRestart: (changed) => fixedChanges(config, changed),
+    };
   } catch (error) {
     await stop();
     throw error;

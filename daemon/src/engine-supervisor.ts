@@ -10,7 +10,16 @@ import {
   realpathSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { Backoff, type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import {
+  Backoff,
+  type Clock,
+  CreelError,
+  elapsed,
+  isCreelError,
+  type Logger,
+  messageOf,
+  sleep,
+} from "@creel/shared";
 import type { EngineClient } from "@creel/worker";
 import type { BridgeSettings } from "./bridge-settings.ts";
 import { livePid } from "./pidfile.ts";
@@ -147,19 +156,19 @@ export class EngineSupervisor {
 
   async #end(): Promise<void> {
     await this.#client.engine.shutdown({ stopContainers: false });
-    const end = this.#clock.now() + HEALTH_TIMEOUT_MS;
+    const end = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
     while (livePid(this.#pidfile, PROGRAM) !== undefined) {
-      if (this.#clock.now() > end) throw this.#unresponsive();
+      if (elapsed(this.#clock) > end) throw this.#unresponsive();
       await sleep(this.#clock, 20);
     }
   }
 
   /** Waits for an existing process, which may still be starting; otherwise starts one. */
   async #waitOrLaunch(): Promise<void> {
-    const end = this.#clock.now() + HEALTH_TIMEOUT_MS;
+    const end = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
     while (livePid(this.#pidfile, PROGRAM) !== undefined) {
       if (await this.#isResponding()) return;
-      if (this.#clock.now() > end) throw this.#unresponsive();
+      if (elapsed(this.#clock) > end) throw this.#unresponsive();
       await sleep(this.#clock, 100);
     }
     await this.#launch();
@@ -223,14 +232,14 @@ export class EngineSupervisor {
       this.#isChild = false;
       this.#onExit();
     });
-    const end = this.#clock.now() + START_TIMEOUT_MS;
+    const end = elapsed(this.#clock) + START_TIMEOUT_MS;
     while (!(await this.#isResponding())) {
       if (ended !== undefined) {
         throw new CreelError("internal", {
           message: `creel-engine did not start: ${exitReason(logFile, logOffset) ?? `${ended}; see ${logFile}`}`,
         });
       }
-      if (this.#clock.now() > end)
+      if (elapsed(this.#clock) > end)
         throw new CreelError("timeout", { what: `creel-engine (see ${logFile})`, ms: START_TIMEOUT_MS });
       await sleep(this.#clock, 10);
     }
@@ -265,7 +274,7 @@ export class EngineSupervisor {
   /** Suspends calls to an unresponsive engine. It is not killed, since it may be in the middle of an operation. */
   async #checkHealth(): Promise<void> {
     // with some slack, as a timer of HEALTH_CHECK_MS may fire early
-    if (!this.#suspended && this.#clock.now() - this.#lastHealthCheck < HEALTH_CHECK_MS - PROCESS_CHECK_MS)
+    if (!this.#suspended && elapsed(this.#clock) - this.#lastHealthCheck < HEALTH_CHECK_MS - PROCESS_CHECK_MS)
       return;
     try {
       await this.#client.ready(this.#suspended ? RECOVERY_TIMEOUT_MS : HEALTH_TIMEOUT_MS, this.#stop.signal);
@@ -273,7 +282,7 @@ export class EngineSupervisor {
     } catch (error) {
       if (isCreelError(error, "timeout") && !this.#stop.signal.aborted) this.#suspend(true);
     }
-    this.#lastHealthCheck = this.#clock.now();
+    this.#lastHealthCheck = elapsed(this.#clock);
   }
 
   #suspend(suspended: boolean): void {

@@ -4,6 +4,7 @@ import { createLogger, messageOf, messageWithHint, setLogLevel } from "@creel/sh
 import { type DaemonConfig, Exit, readConfig } from "./config.ts";
 import type { Daemon } from "./daemon.ts";
 import { creelVersion } from "./installation.ts";
+import { isMachineShuttingDown } from "./machine-shutdown.ts";
 
 /** After this time the process exits even if it has not stopped cleanly. */
 const STOP_TIMEOUT_MS = 20_000;
@@ -70,10 +71,14 @@ starting.then(
   () => {},
 );
 let stopping = false;
-for (const signal of ["SIGTERM", "SIGINT"] as const) {
-  process.on(signal, () => {
+for (const signal of ["SIGTERM", "SIGINT", "SIGPWR"] as const) {
+  process.on(signal, async () => {
     if (stopping) return;
     stopping = true;
+    if (signal === "SIGPWR" || (await isMachineShuttingDown())) {
+      logger.info({ signal }, "the machine shuts down; handing over its tasks");
+      await starting.then((daemon) => daemon.handOver(), fail);
+    }
     logger.info({ signal }, "stopping; containers keep running");
     setTimeout(() => process.exit(1), STOP_TIMEOUT_MS).unref();
     starting

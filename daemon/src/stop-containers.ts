@@ -1,7 +1,9 @@
 import { existsSync, globSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { CreelError, sleep, systemClock } from "@creel/shared";
-import { connectEngine } from "@creel/worker";
+import { CreelError, createLogger, messageOf, sleep, systemClock } from "@creel/shared";
+import { LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
+import { connectEngine, Shutdown } from "@creel/worker";
+import { MembershipFiles } from "./cluster/membership-files.ts";
 import type { DaemonConfig } from "./config.ts";
 import { livePid, runningDaemon } from "./pidfile.ts";
 import { killProxies } from "./proxy/supervisor.ts";
@@ -23,13 +25,35 @@ function hasRunningContainers(execRoot: string): boolean {
  * The next start of creeld starts those again whose restart policy says so.
  */
 export async function stopContainers(config: DaemonConfig): Promise<void> {
-  const { engineSocket, execRoot, pidfile } = config;
-  const pid = runningDaemon(pidfile);
+  const pid = runningDaemon(config.pidfile);
   if (pid !== undefined)
     throw new CreelError("conflict", {
       message: `creeld is running (PID ${pid}) and would start containers again: stop it first`,
     });
+  // creeld has not announced it if it was stopped earlier, or by another init system
+  const shutdown = existsSync(config.engineSocket) ? shutdownOf(config) : undefined;
+  await shutdown?.handOver();
   killProxies(config);
+  await stopEngine(config);
+  await shutdown?.stopped();
+}
+
+/** Undefined without another manager to tell, or without the keys for that. */
+function shutdownOf({ dataRoot, logLevel }: DaemonConfig): Shutdown | undefined {
+  const logger = createLogger(logLevel, { program: "creeld" });
+  try {
+    const stored = new MembershipFiles(dataRoot).read();
+    if (!stored || stored.sealed) return undefined;
+    const managers = stored.state.managers.filter((addr) => addr !== stored.state.addresses.advertise);
+    const peers = tlsNodeConnector(new LiveIdentity(stored.open("").identity));
+    return managers.length > 0 ? new Shutdown({ peers, managers, clock: systemClock, logger }) : undefined;
+  } catch (error) {
+    logger.warn({ error: messageOf(error) }, "cannot announce this node's shutdown");
+    return undefined;
+  }
+}
+
+async function stopEngine({ engineSocket, execRoot }: DaemonConfig): Promise<void> {
   if (!existsSync(engineSocket)) {
     if (!hasRunningContainers(execRoot)) return;
     // No engine is started here: it would lack the flags of creeld's unit, and kill the containers of another data root.

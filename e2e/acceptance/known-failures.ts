@@ -37,32 +37,10 @@ export const KNOWN_FAILURES: KnownFailure[] = [
     replay: { events: "ci-preview" },
   },
   {
-    subject: "a restart of creeld that takes over 15 s counts as a crash, and interrupts the node's tasks",
-    apps: ["notes", "board", "wordpress", "gitea"],
-    event: /^upgrade$/,
-    symptom: ["status", /^false alarm node-down: /],
-    consequences: [["visitors", /: status 50[0234]|^Command failed: git push/]],
-  },
-  {
-    subject: "restarts of creeld on two nodes in a row raise an alert about a closed port",
-    apps: ["notes", "board", "wordpress", "gitea"],
-    event: /^upgrade$/,
-    symptom: ["status", /^false alarm node-unreachable: .* 2377\/tcp/],
-  },
-  {
     subject: "Creel's own prune locks the repository, and raises an alert for the continuous backup",
     apps: ["notes"],
     event: /^backup$/,
     symptom: ["status", /^false alarm backup-stream: .* is locked: exclusively/],
-  },
-  {
-    subject: "managers with very slow disks keep no leader",
-    apps: ["notes", "board", "wordpress", "gitea"],
-    event: /^stalled-disk$/,
-    symptom: [
-      "exit codes",
-      /^creel node update .*(does not have a leader|leader changed|leader did not answer)/,
-    ],
   },
 ];
 

@@ -21,12 +21,16 @@ function daemonPid(lab: Lab, node: string): number {
   return found?.pid ?? assert.fail(`creeld is not running on ${node}`);
 }
 
-/** Powers a node off as systemd does with Creel's units: first creeld, then the containers. */
-export async function shutDown(lab: Lab, node: string): Promise<void> {
+/** Powers a node off as systemd does with Creel's units: first creeld, then the containers. SIGPWR tells creeld why, in place of systemd. */
+export async function shutDown(
+  lab: Lab,
+  node: string,
+  signal: "SIGPWR" | "SIGTERM" = "SIGPWR",
+): Promise<void> {
   const daemon = daemonPid(lab, node);
   // The host's init would restart creeld.
   process.kill(lab.node(node).pid, "SIGSTOP");
-  process.kill(daemon, "SIGTERM");
+  process.kill(daemon, signal);
   await until(`creeld exits on ${node}`, async () => startTimeOf(daemon) === undefined, 300_000);
   const [program = "", ...args] = lab.command(node, [
     join(root, "bin/creeld"),
@@ -41,10 +45,17 @@ export async function shutDown(lab: Lab, node: string): Promise<void> {
 }
 
 /** Delays every fsync of a node's creeld, and so of its Raft log. */
-export async function slowDisk(lab: Lab, node: string, ms: number): Promise<Repair> {
+export const slowDisk = (lab: Lab, node: string, ms: number): Promise<Repair> =>
+  injectIntoSyncs(lab, node, `delay_exit=${ms}ms`);
+
+/** Lets each of them fail with an I/O error. */
+export const failingDisk = (lab: Lab, node: string): Promise<Repair> =>
+  injectIntoSyncs(lab, node, "error=EIO");
+
+async function injectIntoSyncs(lab: Lab, node: string, fault: string): Promise<Repair> {
   const pid = daemonPid(lab, node);
   const calls = "fsync,fdatasync";
-  const options = ["-f", "--detach-on=execve", `--trace=${calls}`, `--inject=${calls}:delay_exit=${ms}ms`];
+  const options = ["-f", "--detach-on=execve", `--trace=${calls}`, `--inject=${calls}:${fault}`];
   const strace = spawn("strace", [...options, "-p", String(pid)], { stdio: "ignore" });
   await once(strace, "spawn");
   const exited = once(strace, "exit");

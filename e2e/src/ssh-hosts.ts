@@ -16,7 +16,7 @@ export class SshHosts extends SshClient {
     this.#lab = lab;
     for (const { name, address } of lab.nodes) {
       this.configure(`Host ${name}\n  HostName ${address}`);
-      this.#prepare(name);
+      this.prepare(name);
     }
   }
 
@@ -35,11 +35,12 @@ export class SshHosts extends SshClient {
     );
   }
 
-  #prepare(node: string): void {
+  /** To be called again after a restart of the host. */
+  prepare(node: string): void {
     const own = join(this.#lab.dir, node, "system");
     this.sh(
       node,
-      `mkdir ${own}; mount -t tmpfs tmpfs ${own}
+      `mkdir -p ${own}; mount -t tmpfs tmpfs ${own}
       for dir in etc usr var opt; do
         mkdir ${own}/$dir ${own}/$dir.work
         mount -t overlay overlay -o lowerdir=/$dir,upperdir=${own}/$dir,workdir=${own}/$dir.work /$dir

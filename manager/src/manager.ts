@@ -1,5 +1,5 @@
 import type { Duplex } from "node:stream";
-import { CreelError, messageOf, type Plan, Semaphore, type Why, withTimeout } from "@creel/shared";
+import { CreelError, messageOf, type Plan, Semaphore, sleep, type Why, withTimeout } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
@@ -8,6 +8,7 @@ import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { FEATURES, RoutingTable, type Served, serveFeatures } from "./all-features.ts";
 import { CertificateAuthority } from "./ca/service.ts";
 import { stuckText, verdictOf } from "./causes/verdict.ts";
+import { watchClock } from "./clock/clock-watch.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
 import type { ManagerParts } from "./feature.ts";
@@ -26,13 +27,14 @@ import { Replica } from "./replica/replica.ts";
 import { Control } from "./requests.ts";
 import { dependenciesOf, type ManagerDependencies } from "./startup/dependencies.ts";
 import type { ManagerOptions } from "./startup/options.ts";
-import { newMember, readMember } from "./startup/raft-member.ts";
+import { newMember, readMember, retireMember } from "./startup/raft-member.ts";
 import { openRaftServer } from "./startup/raft-server.ts";
 import { Startup } from "./startup/startup.ts";
 import { Monitor } from "./status/monitor.ts";
 import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./store/mod.ts";
 import { why } from "./why/why.ts";
 
+const RETIRE_RETRY_MS = 5_000;
 const TRANSFER_TIMEOUT_MS = 1_000;
 /** Every deployment begins with a plan, and CI may start those of all stacks at once. */
 const MAX_QUEUED_PLANS = 256;
@@ -88,6 +90,7 @@ export class Manager {
   readonly #stopped = new AbortController();
   #close: (error?: CreelError) => void = () => {};
   #unsubscribe: () => void = () => {};
+  #leadership: AbortController | undefined;
   #started = false;
   /** Whether the cluster has had a leader since the start of this manager. */
   #hadLeader = false;
@@ -107,7 +110,7 @@ export class Manager {
     const common = { replica, clock, random, logger, identityOf: server.identityOf.bind(server) };
     const membership = new Membership({ ...common, raft });
     this.#replica = replica;
-    this.monitor = new Monitor({ replica, peers, clock, sources: FEATURES });
+    this.monitor = new Monitor({ replica, stalls: () => raft.stalls(), peers, clock, sources: FEATURES });
     this.#control = new Control({ ...common, peers });
     const parts: ManagerParts & ManagerDependencies = {
       ...common,
@@ -161,8 +164,9 @@ export class Manager {
       if (status.removed) this.#close();
     });
     this.monitor.raftChanged(this.#raft.status());
-    void this.#raft.closed.then((error) => this.#close(error));
+    void this.#raft.closed.then((error) => this.#onRaftClosed(error));
     this.#replica.start((error) => {
+      if (this.#raft.failure) return;
       const message = messageOf(error);
       this.#options.logger.error(
         { error: message },
@@ -313,6 +317,25 @@ export class Manager {
     return this.#stopping;
   }
 
+  /** Whether its Raft server has failed, as after an I/O error. Another start may then succeed. */
+  get hasRaftFailed(): boolean {
+    return this.#raft.failure !== undefined;
+  }
+
+  async #onRaftClosed(error: CreelError | undefined): Promise<void> {
+    const { clock, logger } = this.#options;
+    while (error?.code === "raft_log_lost" && !this.#stopped.signal.aborted) {
+      try {
+        await retireMember(this.#options, this.#raft.status());
+        break;
+      } catch (thrown) {
+        logger.error({ error: messageOf(thrown) }, "cannot record the loss of the Raft log; retrying");
+        await sleep(clock, RETIRE_RETRY_MS, this.#stopped.signal);
+      }
+    }
+    this.#close(error);
+  }
+
   async #shutDown(): Promise<void> {
     this.#unsubscribe();
     this.#startup.cancel();
@@ -336,6 +359,7 @@ export class Manager {
   }
 
   #onChange(changes: ChangeSet, view: StoreView): void {
+    if (changes.cluster || changes.full) this.#raft.setElectionTicks(view.cluster().spec?.electionTick ?? 0);
     this.#dispatcher.changed(changes, view);
     this.#orchestrator.changed(changes);
     if (changes.nodes.size > 0 || changes.full) this.#membershipReconciler.wake();
@@ -346,7 +370,17 @@ export class Manager {
   }
 
   #setLeading(leading: boolean): void {
-    if (leading) {
+    this.#leadership?.abort();
+    this.#setWorking(leading);
+    if (!leading) return;
+    this.#leadership = new AbortController();
+    const { clock, logger } = this.#options;
+    const setWorking = this.#setWorking.bind(this);
+    void watchClock({ replica: this.#replica, clock, logger, setWorking, signal: this.#leadership.signal });
+  }
+
+  #setWorking(isWorking: boolean): void {
+    if (isWorking) {
       this.#dispatcher.start(this.view(), !this.#hadLeader);
       this.#hadLeader = true;
       this.#orchestrator.start();

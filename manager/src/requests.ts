@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import {
   type Clock,
   CreelError,
+  elapsed,
   isCreelError,
   type Logger,
   type Random,
@@ -81,7 +82,7 @@ export class Control {
   /** Carries out a request of this manager's user. When it resolves, this manager's own view contains the change. */
   async do(request: ControlRequest): Promise<ControlReply> {
     const { replica, clock } = this.#options;
-    const end = clock.now() + LEADER_WAIT_MS;
+    const end = elapsed(clock) + LEADER_WAIT_MS;
     for (;;) {
       try {
         if (replica.leading) return await this.#carryOut(request);
@@ -91,7 +92,7 @@ export class Control {
       } catch (error) {
         // Neither error leaves a change behind, so the request can be repeated.
         const noLeader = isCreelError(error, "no_leader") || leaderOf(error) !== undefined;
-        if (!noLeader || clock.now() >= end)
+        if (!noLeader || elapsed(clock) >= end)
           throw noLeader ? new CreelError("no_leader", {}, { cause: error }) : error;
         await sleep(clock, LEADER_RETRY_MS);
       }

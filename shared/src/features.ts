@@ -45,6 +45,12 @@ export const SCHEDULES: Feature = {
 /** Objects of the kinds that `defineKind` makes. */
 export const STORED_KINDS: Feature = { what: "this feature", level: 2 };
 
+/** The action that moves stored times back. */
+export const CLOCK_STEPS: Feature = { what: "adjusting to a corrected clock", level: 4 };
+
+/** `NodeStatus.shutting_down` */
+export const ANNOUNCED_SHUTDOWNS: Feature = { what: "announcing a shutdown", level: 4 };
+
 /** Deployments that the managers carry through. */
 export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
 

@@ -14,6 +14,8 @@ interface Fault {
 
 /** Injects random faults, and repairs each after a while. */
 export class Faults {
+  /** By how much clocks may be wrong, in either direction. */
+  clockSteps = [3_000, 45_000, 2 * 3_600_000];
   readonly #world: World;
   readonly #active = new Set<Fault>();
   #running = false;
@@ -65,6 +67,8 @@ export class Faults {
       () => this.#stopMachine(machine),
       () => this.#isolate(machine),
       () => this.#isolate(machine),
+      () => this.#reboot(machine),
+      () => this.#stepClock(machine),
       () => this.#partition(),
       () => this.#breakLinkOfLeader(machine),
       () => this.#closeOverlay(machine),
@@ -86,6 +90,31 @@ export class Faults {
       description: `${machine.name} ${power ? "has no power" : "has no running daemon"}`,
       begin: () => (power ? machine.powerOff() : machine.kill()),
       end: () => machine.start(),
+    };
+  }
+
+  #reboot(machine: Machine): Fault | undefined {
+    if (!machine.connected) return undefined;
+    return {
+      description: `${machine.name} reboots in order`,
+      begin: () => void machine.shutDown(),
+      end: () => {
+        machine.powerOff();
+        machine.start();
+      },
+    };
+  }
+
+  #stepClock(machine: Machine): Fault {
+    const ms = this.#world.pick([-1, 1]) * this.#world.pick(this.clockSteps);
+    return {
+      description: `${machine.name}'s clock is off by ${ms} ms`,
+      begin: () => {
+        machine.skew += ms;
+      },
+      end: () => {
+        machine.skew -= ms;
+      },
     };
   }
 

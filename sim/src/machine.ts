@@ -4,7 +4,7 @@ import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { type Identity, LiveIdentity } from "@creel/shared/tls";
-import { changeRole, type Engine, Reconciler, startWorker, type Worker } from "@creel/worker";
+import { changeRole, type Engine, Reconciler, Shutdown, startWorker, type Worker } from "@creel/worker";
 import { MemoryDisk, steppedOpener } from "node-raft-server/simulation";
 import { SimulatedEngine } from "./engine.ts";
 import type { Environment } from "./environment.ts";
@@ -79,6 +79,9 @@ export class Machine {
   /** Error of the machine's clock, in ms. */
   skew = 0;
 
+  /** Its disk has an earlier state, as from a VM snapshot. Otherwise, a lost Raft log is a failure. */
+  isRestored = false;
+
   /** Called when the worker stops or removes a container that runs. */
   onStop: (container: Container) => void = () => {};
 
@@ -122,6 +125,26 @@ export class Machine {
     this.disk.crash(completedWrites);
   }
 
+  /** An orderly shutdown. It never resolves if the daemon is killed meanwhile. */
+  async shutDown(): Promise<void> {
+    const process = this.#process;
+    if (!process?.alive) return;
+    const peers = this.#env.rpc.peers(process, () => this.#identity?.current());
+    const shutdown = new Shutdown({
+      peers,
+      managers: this.#managers,
+      clock: process.clock,
+      logger: this.#logger("daemon"),
+    });
+    await shutdown.handOver(this.#worker?.stop);
+    const manager = this.#manager;
+    this.#manager = undefined;
+    await manager?.stop();
+    this.engine.powerOff();
+    await shutdown.stopped();
+    this.powerOff(this.disk.pending);
+  }
+
   /** Gives a machine that is switched off another address, which its node follows. */
   changeAddress(): void {
     this.#formerAddrs.add(this.addr);
@@ -146,7 +169,7 @@ export class Machine {
   }
 
   #boot(): Process {
-    this.#process = new Process(this.name, this.#env.time, this.skew);
+    this.#process = new Process(this.name, this.#env.time, () => this.skew);
     return this.#process;
   }
 
@@ -234,6 +257,7 @@ export class Machine {
         files: {
           read: async (path) => this.#files.get(path),
           write: async (path, data) => void this.#files.set(path, data),
+          removeTree: async () => disk.wipe(),
         },
         callWebhook: async ({ body = "" }) => {
           this.#env.onWebhook(body);
@@ -246,7 +270,11 @@ export class Machine {
     this.#manager = manager;
     void manager.closed.then((error) => {
       if (this.#manager !== manager || !process.alive) return;
-      if (error) this.#env.fail(`${this.name}: the manager has failed: ${error.message}`);
+      if (error?.code === "raft_log_lost" && this.isRestored) {
+        // creeld restarts only its manager
+        this.kill();
+        this.#env.time.after(3_000, () => this.start());
+      } else if (error) this.#env.fail(`${this.name}: the manager has failed: ${error.message}`);
       else this.#requestRole(NodeRole.NODE_ROLE_WORKER);
     });
   }

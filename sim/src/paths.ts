@@ -31,7 +31,14 @@ export function servePaths(
         }));
       const hasFault = unreachable.length > 0 || overlay.some(({ passed }) => passed === 0);
       clock.after(hasFault ? TRY_MS : network.delay(), () =>
-        done(null, { unreachable, overlay, encrypted: [], proxyBlocked: [], behindNat: false }),
+        done(null, {
+          unreachable,
+          overlay,
+          encrypted: [],
+          proxyBlocked: [],
+          behindNat: false,
+          now: clock.now(),
+        }),
       );
     },
   };

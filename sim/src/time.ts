@@ -66,10 +66,11 @@ export class Process {
   #alive = true;
 
   /** `skew`: error of the machine's clock. */
-  constructor(machine: string, time: VirtualTime, skew: Millis) {
+  constructor(machine: string, time: VirtualTime, skew: () => Millis) {
     this.machine = machine;
     this.clock = {
-      now: () => Math.round(time.now + skew),
+      now: () => Math.round(time.now + skew()),
+      monotonic: () => Math.round(time.now),
       after: (ms, fn) => time.after(ms, () => this.#alive && fn()),
     };
   }

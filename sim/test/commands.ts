@@ -70,7 +70,7 @@ export async function runCommand(
     world.trace.log("creel", line);
   };
   const program = new Command("creel").exitOverride();
-  const client = new SimulatedClient(machine, new Process("client", world.time, 0).clock);
+  const client = new SimulatedClient(machine, new Process("client", world.time, () => 0).clock);
   const context: Context = { client, globalOptions: { context: "default" }, program, print, warn: print };
   define(
     program,

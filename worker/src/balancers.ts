@@ -22,6 +22,10 @@ export class AssignedBalancers {
     }
   }
 
+  onNetwork(networkId: string): Balancer[] {
+    return [...(this.#networks.get(networkId)?.values() ?? [])];
+  }
+
   /** The balancer with this id on each network that has one. */
   withId(id: string): Balancer[] {
     return [...this.#networks.values()].flatMap((balancers) => balancers.get(id) ?? []);

@@ -19,10 +19,11 @@ export { ClusterPeers } from "./images/peers.ts";
 export { nodeImagesService } from "./images/service.ts";
 export { TransferTracker } from "./images/transfer-tracker.ts";
 export { UsedTags } from "./images/used-tags.ts";
-
+export type { AssignmentStorage } from "./last-assignments.ts";
 export { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 export { changeRole, type RolePorts } from "./roles.ts";
 export { dispatcherConnector } from "./session/connector.ts";
+export { Shutdown } from "./shutdown.ts";
 export { stackResourcesService } from "./stacks/resources.ts";
 export { sentFileWriter } from "./stacks/sent-files.ts";
 export { nodeStacksService } from "./stacks/service.ts";

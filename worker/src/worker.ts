@@ -1,15 +1,15 @@
 import { isDeepStrictEqual } from "node:util";
-import { type Clock, type Logger, type Random, sleep } from "@creel/shared";
-import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { type Clock, type Logger, messageOf, type Random, sleep } from "@creel/shared";
+import { Assignments, LastAssignments, type ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_drivers.ts";
 import { applyAssignments, NO_ROUTES } from "./assignments.ts";
-
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
 import { AssignedBalancers } from "./balancers.ts";
 import type { DispatcherConnector, Engine, FileWriter, HostPaths, HttpProxy } from "./dependencies.ts";
 import { Fence } from "./fence.ts";
+import { AssignmentRecorder, type AssignmentStorage } from "./last-assignments.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import { Networks } from "./tasks/networks.ts";
@@ -25,6 +25,8 @@ export interface WorkerOptions {
   engine: Engine;
   /** Without it, tasks with sent files are rejected. */
   files?: FileWriter;
+  /** Without it, the node starts nothing after a boot until there is a leader. */
+  storage?: AssignmentStorage;
   hostPaths?: HostPaths;
   proxy?: HttpProxy;
   /** Has a manager ask a secret's plugin for the value of one task. */
@@ -73,10 +75,12 @@ export interface Worker {
 
 /** How often the node is checked for changed ports of other programs, and for volumes. */
 const DESCRIBE_MS = 5_000;
+/** How long a node that has booted waits for a leader before it resumes its last assignments. */
+const LEADERLESS_MS = 15_000;
 
 /** Starts a node's agent. Containers of existing tasks are adopted. */
 export function startWorker(options: WorkerOptions): Worker {
-  const { engine, proxy, logger, clock, random, nodeId } = options;
+  const { engine, proxy, logger, clock, random, nodeId, storage } = options;
   const stop = new AbortController();
   let description: NodeDescription | undefined;
   const reporter = new Reporter(() => session.scheduleReports());
@@ -107,7 +111,11 @@ export function startWorker(options: WorkerOptions): Worker {
   });
   const balancers = new AssignedBalancers();
   const targets = { networks, attachments, secretsAndConfigs, tasks, reporter, proxy };
+  const recorder = storage && new AssignmentRecorder({ storage, balancers, clock, logger });
   let adopted: Promise<void> | undefined;
+  let engineInstance = "";
+  let hasOrders = false;
+  let resuming: Promise<void> | undefined;
 
   const session: Session = new Session({
     managers: options.managers,
@@ -126,11 +134,21 @@ export function startWorker(options: WorkerOptions): Worker {
           throw error;
         });
         await adopted;
+        if (engineInstance === "")
+          clock.after(LEADERLESS_MS, () => {
+            resuming = resume().catch((error: unknown) =>
+              logger.warn({ error: messageOf(error) }, "cannot resume the last assignments"),
+            );
+          });
+        engineInstance = node.instance;
         return node;
       },
       taskStates: () => tasks.states(),
-      assign(assignments) {
+      async assign(assignments) {
+        hasOrders = true;
+        if (resuming) await resuming;
         balancers.complete(assignments);
+        recorder?.record(assignments, engineInstance);
         fence.assigned(assignments);
         return applyAssignments(targets, assignments);
       },
@@ -141,6 +159,8 @@ export function startWorker(options: WorkerOptions): Worker {
       onNeeds: (needs) => options.onNeeds?.(needs),
       onOpened: () => attachments.onSessionOpened(),
       onRemoved() {
+        hasOrders = true;
+        recorder?.record(Assignments.fromPartial({ full: true }), engineInstance);
         proxy?.update(NO_ROUTES);
         tasks.retain(new Set());
       },
@@ -169,6 +189,21 @@ export function startWorker(options: WorkerOptions): Worker {
     if (before && !isDeepStrictEqual(compared(before), compared(now))) await session.sendDescription();
   }
 
+  async function resume(): Promise<void> {
+    const isNeeded = (): boolean => !hasOrders && !session.connected && !stop.signal.aborted;
+    const saved = isNeeded() && (await storage?.read());
+    const last = saved && LastAssignments.decode(saved);
+    if (!last || last.engineInstance === engineInstance || !isNeeded()) return;
+    logger.warn(
+      { tasks: last.taskIds.length },
+      "no leader is reachable; resuming the last routes and stateless tasks",
+    );
+    proxy?.update(last.routing ?? NO_ROUTES);
+    await networks.set(last.networks);
+    for (const request of last.endpoints) await networks.applyEndpoints(request);
+    for (const id of last.taskIds) if (isNeeded()) await tasks.resume(id);
+  }
+
   async function watchDescription(): Promise<void> {
     while (!stop.signal.aborted) {
       await sleep(clock, DESCRIBE_MS, stop.signal);
@@ -182,6 +217,7 @@ export function startWorker(options: WorkerOptions): Worker {
     networks.stop();
     attachments.stop();
     await session();
+    await recorder?.flush();
   }
 
   engine.watchContainers(

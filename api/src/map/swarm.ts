@@ -8,7 +8,7 @@ const DEFAULT_TASK_HISTORY = 5;
 const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
 const DEFAULT_HEARTBEAT_MS = 5_000;
 const DEFAULT_CERT_EXPIRY_MS = 90 * 24 * 3_600_000;
-/** The values that the managers use, whatever the spec says. */
+/** Docker's defaults. */
 const RAFT = { LogEntriesForSlowFollowers: 500, ElectionTick: 10, HeartbeatTick: 1 };
 
 function toRaftTuning(spec: ClusterSpec | undefined): typeof RAFT {

@@ -19,6 +19,7 @@ import {
   dispatcherConnector,
   nodeStreams,
   Reconciler,
+  Shutdown,
   sentFileWriter,
   startWorker,
   type Worker,
@@ -30,6 +31,7 @@ import { UsageMeter } from "../usage/meter.ts";
 import { serveTaskLoads } from "../usage/task-loads.ts";
 import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
+import { assignmentFile } from "./assignment-file.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, OpenMembership } from "./membership-files.ts";
@@ -39,6 +41,7 @@ import { fetchDriverSecret, serveSecretDrivers } from "./secret-drivers.ts";
 import { serveVolumeSteps } from "./volume-steps.ts";
 
 const MAX_RETRY_MS = 30_000;
+const MANAGER_RESTART_MS = 3_000;
 const POLL_MS = 50;
 /** For the Raft log, so that a user can still remove what has filled the disk. */
 const RESERVE_BYTES = 32 << 20;
@@ -66,6 +69,7 @@ export class Member {
   readonly #server: ClusterServer;
   readonly #stopping = new AbortController();
   #manager: Manager | undefined;
+  #managerFailure: unknown;
   #worker: Worker | undefined;
   #plugins: ClusterPluginSync | undefined;
   #images: ImageExchange | undefined;
@@ -120,10 +124,15 @@ export class Member {
     return { state: this.state, identity, raftKey: this.#raftKey, unlockKey: this.#unlockKey };
   }
 
+  /** Why the manager is being restarted; empty if it is not. */
+  get managerFailure(): string {
+    return this.#managerFailure ? messageWithHint(this.#managerFailure) : "";
+  }
+
   /** The latest error; empty if there is none. */
   get error(): string {
     if (this.isHeldBack) return messageWithHint(managerMoved(this.state.addresses));
-    return this.#error || this.#renewal.error || (this.#worker?.sessionError() ?? "");
+    return this.managerFailure || this.#error || this.#renewal.error || (this.#worker?.sessionError() ?? "");
   }
 
   /** Faults that leave the rest of the node or the cluster working. */
@@ -202,6 +211,18 @@ export class Member {
     }
   }
 
+  /** Before the machine shuts down: has its replicas replaced, and other nodes stop sending it traffic. */
+  async handOver(): Promise<void> {
+    const { clock, logger } = this.#dependencies;
+    const shutdown = new Shutdown({
+      peers: tlsNodeConnector(this.identity),
+      managers: this.state.managers,
+      clock,
+      logger,
+    });
+    await shutdown.handOver(this.#worker?.stop);
+  }
+
   /** Stops the member; its stored data remains. */
   async stop(): Promise<void> {
     this.#stopping.abort();
@@ -261,6 +282,7 @@ export class Member {
       ),
       engine: workerPort,
       files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
+      storage: assignmentFile(this.#files.dir, this.#raftKey, () => this.#isManager()),
       hostPaths: this.#dependencies.hostPaths,
       proxy,
       driverSecret: (request) => fetchDriverSecret(this.identity, this.state.managers, request),
@@ -357,6 +379,7 @@ export class Member {
       onProposed: this.#dependencies.onProposed,
     });
     this.#manager = manager;
+    this.#managerFailure = undefined;
     this.onManagerChange(manager);
     manager.onChange((changes) => (changes.cluster || changes.full) && this.#updateUnlockKey());
     this.#updateUnlockKey();
@@ -365,7 +388,23 @@ export class Member {
       if (error) {
         this.#error = error.message;
         logger.error({ error: error.message }, "this node's manager has failed");
+        if (manager.hasRaftFailed) this.#restartManager(error);
       } else this.#setRole(NodeRole.NODE_ROLE_WORKER);
+    });
+  }
+
+  /** The worker keeps running meanwhile. */
+  #restartManager(failure: CreelError): void {
+    this.#managerFailure = failure;
+    this.#reconciler.request("manager", async () => {
+      if (!this.#managerFailure) return;
+      await this.#stopManager();
+      await sleep(this.#dependencies.clock, MANAGER_RESTART_MS, this.#stopping.signal);
+      if (this.#stopping.signal.aborted || !this.#isManager()) return;
+      await this.#startManager({}).catch((error: unknown) => {
+        this.#managerFailure = error;
+        throw error;
+      });
     });
   }
 
@@ -432,7 +471,8 @@ export class Member {
   }
 
   async #removeManager(): Promise<void> {
-    if (this.#manager) {
+    if (this.#manager || this.#managerFailure) {
+      this.#managerFailure = undefined;
       await this.#stopManager();
       this.#files.clearManager();
     }

@@ -35,6 +35,7 @@ export function serveNodePaths(
       ...overlays,
       unreachable: addrs.filter((_, i) => !reached[i]),
       proxyBlocked: addrs.filter((_, i) => reached[i] && proxies[i] === "blocked"),
+      now: clock.now(),
       behindNat: !isLocal(dataPath),
     };
   }

@@ -233,6 +233,8 @@ export class ClusterNode implements ClusterBackend {
     if (this.#state === "locked") throw new CreelError("swarm_locked");
     if (this.#member?.isHeldBack) throw managerMoved(this.#member.state.addresses);
     if (this.#state === "error") throw new CreelError("membership_failed", { message: this.#error });
+    if (this.#member?.managerFailure)
+      throw new CreelError("membership_failed", { message: this.#member.managerFailure });
     throw new CreelError(this.#state === "inactive" ? "not_a_manager" : "worker_not_manager");
   }
 

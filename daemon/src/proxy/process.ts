@@ -14,7 +14,7 @@ import {
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { type Clock, CreelError, sleep } from "@creel/shared";
+import { type Clock, CreelError, elapsed, sleep } from "@creel/shared";
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ActivityReport, Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
@@ -127,8 +127,8 @@ export class ProxyProcess {
     try {
       writeFileSync(`${base}.pid`, `${child.pid}\n`);
       for (
-        const end = clock.now() + START_TIMEOUT_MS;
-        ended === "" && clock.now() < end;
+        const end = elapsed(clock) + START_TIMEOUT_MS;
+        ended === "" && elapsed(clock) < end;
         await sleep(clock, 5)
       ) {
         // its socket may not be there yet

@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { basename, join } from "node:path";
-import { Backoff, type Clock, type Logger, messageOf, sleep, type Timer } from "@creel/shared";
+import { Backoff, type Clock, elapsed, type Logger, messageOf, sleep, type Timer } from "@creel/shared";
 import { NodeActivity } from "./activity.ts";
 import { basesIn, killProxy, type Ports, type ProxyPaths, ProxyProcess, removeFiles } from "./process.ts";
 
@@ -143,10 +143,10 @@ export class ProxyProcesses {
     const clock = this.#clock;
     this.#isStarting = true;
     // One that keeps ending is started ever more seldom.
-    const isSoon = clock.now() - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
+    const isSoon = elapsed(clock) - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
     if (isSoon) await sleep(clock, this.#backoff.next());
     else this.#backoff.reset();
-    this.#startedAt = clock.now();
+    this.#startedAt = elapsed(clock);
     this.#freeLooks = 0;
     try {
       if (this.#detached) return;

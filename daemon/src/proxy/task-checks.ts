@@ -1,4 +1,4 @@
-import { type Clock, type Logger, sleep } from "@creel/shared";
+import { type Clock, elapsed, type Logger, sleep } from "@creel/shared";
 import { answerText, checksOf } from "@creel/shared/checks";
 import { type Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -51,7 +51,7 @@ export class TaskChecks {
   async awaitAnswer(task: Task, signal: AbortSignal, tell: (obstacle: Obstacle) => void): Promise<boolean> {
     const { clock } = this.#tools;
     const { id, serviceId } = task;
-    const startedAt = clock.now();
+    const startedAt = elapsed(clock);
     let local: LocalTask | undefined;
     let timeoutMs = ANSWER_MS.first;
     try {
@@ -62,7 +62,7 @@ export class TaskChecks {
         local ??= await findTask(id, () => !signal.aborted, this.#tools);
         const tries = local ? await tryPorts(local, checks, timeoutMs) : [];
         const failed = tries.filter(({ answer }) => answer?.outcome !== Outcome.OUTCOME_ANSWERED);
-        const waited = clock.now() - startedAt;
+        const waited = elapsed(clock) - startedAt;
         if (local && (failed.length === 0 || (failed.length < tries.length && waited >= OTHER_PORTS_MS)))
           return true;
         if (failed.some(({ answer }) => answer?.outcome === Outcome.OUTCOME_TIMEOUT))
@@ -96,9 +96,9 @@ export class TaskChecks {
     const local = await this.#find(taskId);
     if (!local || !check || obstacleOf(local, check.port) !== "") return [];
     const answers: Answer[] = [];
-    const end = clock.now() + SERIES_MS;
+    const end = elapsed(clock) + SERIES_MS;
     do answers.push(await ask(local.address, { ...check, port: check.port || local.port }, ANSWER_MS.first));
-    while (answers.length < Math.min(count, MAX_SERIES) && clock.now() < end);
+    while (answers.length < Math.min(count, MAX_SERIES) && elapsed(clock) < end);
     return answers;
   }
 

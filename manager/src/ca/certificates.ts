@@ -6,6 +6,8 @@ import { exportKey, importKey, newKeys, SIGNING_ALGORITHM, x509 } from "./signin
 
 /** Certificates are backdated because the clocks of machines differ. */
 export const BACKDATE_MS: number = 60 * 60 * 1000;
+/** A root cannot be renewed, so it must stay valid if the clock was ahead at its creation. */
+export const ROOT_BACKDATE_MS: number = 30 * 24 * BACKDATE_MS;
 const ROOT_LIFE_MS = 20 * 365 * 24 * 60 * 60 * 1000;
 
 /** Default lifetime of a node's certificate. */
@@ -33,7 +35,7 @@ export async function newRoot(clusterId: string, now: Millis, random: Random): P
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serial,
     name: `CN=creel-ca-${serial.slice(0, 12)}, O=${clusterId}`,
-    notBefore: new Date(now - BACKDATE_MS),
+    notBefore: new Date(now - ROOT_BACKDATE_MS),
     notAfter: new Date(now + ROOT_LIFE_MS),
     signingAlgorithm: SIGNING_ALGORITHM,
     keys,

@@ -38,6 +38,7 @@ export function unavailableText(node: Node | undefined): string {
   if (state === NodeState.NODE_STATE_DOWN) return "is down";
   if (state === NodeState.NODE_STATE_DISCONNECTED) return "is disconnected";
   if (state !== NodeState.NODE_STATE_READY) return "has not connected yet";
+  if (node?.status?.shuttingDown) return "is shutting down";
   if (node?.spec?.availability === Availability.AVAILABILITY_DRAIN) return "is drained";
   return isPaused(node) ? "is paused" : "";
 }

@@ -19,7 +19,7 @@ import type { AuthenticatedCall, Caller } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
 import { trustedRoots } from "../ca/root-rotation.ts";
 import { peerHost } from "../grpc/addresses.ts";
-import { errorStatus } from "../grpc/unary-method.ts";
+import { errorStatus, unaryMethod } from "../grpc/unary-method.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import { Batcher } from "../replica/batcher.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -102,7 +102,20 @@ export class Dispatcher implements SessionHandler {
 
   /** The gRPC service. */
   service(): DispatcherServer {
-    return { session: (stream) => this.#accept(stream) };
+    return {
+      session: (stream) => this.#accept(stream),
+      announceShutdown: unaryMethod(
+        () => this.#replica.leaderAddr(),
+        async ({ stage }, call) => {
+          this.#requireServing();
+          const { nodeId } = this.#identityOf(call);
+          const addr = this.#sessions.get(nodeId)?.addr;
+          if (addr !== undefined && addr !== peerHost(call.getPeer()))
+            throw new CreelError("node_copied", { id: nodeId, addr });
+          return await this.#presence.shutsDown(nodeId, stage);
+        },
+      ),
+    };
   }
 
   /** The number of connected agents. */
@@ -267,7 +280,7 @@ export class Dispatcher implements SessionHandler {
 
   #accept(stream: AgentStream): void {
     try {
-      this.#replica.requireLeader();
+      this.#requireServing();
       const peer = this.#identityOf(stream);
       if (!this.#replica.view().node(peer.nodeId)) throw new CreelError("node_removed", { id: peer.nodeId });
       const addr = peerHost(stream.getPeer());
@@ -285,6 +298,11 @@ export class Dispatcher implements SessionHandler {
     } catch (error) {
       this.refuse(stream, error);
     }
+  }
+
+  #requireServing(): void {
+    this.#replica.requireLeader();
+    if (!this.#serving) throw new CreelError("no_leader");
   }
 
   #heartbeatPeriod(): number {

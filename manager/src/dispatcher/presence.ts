@@ -1,12 +1,13 @@
 import { type Clock, CreelError, type Logger, type Millis, messageOf } from "@creel/shared";
-import { nodesWithout, OUTLASTING } from "@creel/shared/features";
-import type { Hello } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { ANNOUNCED_SHUTDOWNS, nodesWithout, OUTLASTING } from "@creel/shared/features";
+import type { Hello, ShutdownNotice, ShutdownReply } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import {
   type NodeDescription,
   NodeState,
   type NodeStatus,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasExclusiveTask, tasksToHandOver } from "../loops/nodes/shutdown.ts";
 import type { Batcher } from "../replica/batcher.ts";
 import type { Replica } from "../replica/replica.ts";
 import {
@@ -15,6 +16,7 @@ import {
   isFinished,
   isJob,
   isReady,
+  isShuttingDown,
   LEFT,
   type StoreView,
   type TaskRecord,
@@ -25,6 +27,7 @@ import { GRACE_PERIODS, Liveness } from "./liveness.ts";
 const DOUBT_PERIODS = 12;
 /** A node that is silent for so many periods when another one times out was lost together with it. */
 const SILENT_PERIODS = 1.5;
+const SHUTDOWN = "orderly shutdown";
 
 export interface PresenceOptions {
   replica: Replica;
@@ -136,6 +139,33 @@ export class Presence {
     await this.#markDown(nodeId, LEFT);
   }
 
+  /** The node's machine has reached this stage of an orderly shutdown. */
+  async shutsDown(nodeId: string, stage: ShutdownNotice["stage"]): Promise<ShutdownReply> {
+    const { replica, clock, onSilent } = this.#options;
+    const view = replica.view();
+    const node = view.node(nodeId);
+    if (
+      !isReady(node) ||
+      view.nodes().filter(isReady).length === 1 ||
+      nodesWithout(ANNOUNCED_SHUTDOWNS, view.nodes()).length > 0
+    )
+      return { remainingTasks: 0, isIgnored: true };
+    this.heard(nodeId);
+    if (!isShuttingDown(node))
+      await this.#write(nodeId, {
+        ...this.#status(nodeId, NodeState.NODE_STATE_READY, SHUTDOWN),
+        shuttingDown: true,
+      });
+    if (stage === "stopped" || (stage === "stopping" && !hasExclusiveTask(view, nodeId))) {
+      this.#timedOut.add(nodeId);
+      this.#arrivals.delete(nodeId);
+      onSilent(nodeId);
+      await this.#markDown(nodeId, SHUTDOWN);
+      this.#liveness.forget(nodeId);
+    }
+    return { remainingTasks: tasksToHandOver(replica.view(), nodeId, clock.now()).length, isIgnored: false };
+  }
+
   removed(nodeId: string): void {
     this.#liveness.forget(nodeId);
     this.#unconfirmed.delete(nodeId);
@@ -185,9 +215,12 @@ export class Presence {
 
   async #markDown(nodeId: string, message: string, lostWithMost = false): Promise<void> {
     this.#unconfirmed.delete(nodeId);
-    if (isDown(this.#options.replica.view().node(nodeId))) return;
+    const node = this.#options.replica.view().node(nodeId);
+    if (isDown(node)) return;
     this.#options.logger.info({ node: nodeId, message }, "node is down");
     const status = this.#status(nodeId, NodeState.NODE_STATE_DOWN, message);
+    if (isShuttingDown(node) && message !== LEFT)
+      Object.assign(status, { message: SHUTDOWN, shuttingDown: true });
     await this.#write(nodeId, lostWithMost ? { ...status, lostWithMost } : status);
   }
 

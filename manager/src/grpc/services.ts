@@ -32,7 +32,7 @@ export function addServices(server: NodeServer, services: ManagerServices): () =
   const membership = { join: MANAGERS, leave: MANAGERS, standing: MEMBERS };
   server.add(MembershipService, services.membership, membership);
   server.add(ControlService, services.control, { do: MANAGERS });
-  server.add(DispatcherService, services.dispatcher, { session: MEMBERS });
+  server.add(DispatcherService, services.dispatcher, { session: MEMBERS, announceShutdown: MEMBERS });
   server.add(ImageNodesService, services.imageNodes, { list: MEMBERS });
   const added = [
     RaftService,

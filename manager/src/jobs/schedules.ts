@@ -1,8 +1,8 @@
-import type { Millis } from "@creel/shared";
+import { type Millis, maxOf } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
 import { type Feature, nodesWithout, SCHEDULES } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { JobSchedule, JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { hasSchedule, isResting, type Schedule } from "@creel/shared/schedule";
 import { changedServices } from "../loops/changed-services.ts";
@@ -14,8 +14,11 @@ import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, without
 /** Managers that know which jobs are paused or resting. */
 export const JOB_PAUSES: Feature = { what: "pausing a job", level: 3 };
 
-/** Times that were handled this far in the future were handled by a wrong clock. */
-const MAX_CLOCK_STEP_MS = 24 * 3_600_000;
+/** After the clock was set back by less, a job waits for the time that it had reached. */
+const MAX_WAIT_MS = 5 * 60_000;
+/** After a larger step, jobs with at most this interval continue at once. Others do not repeat a run of the next day. */
+const FREQUENT_MS = 3_600_000;
+const DAY_MS = 24 * 3_600_000;
 
 /**
  * Begins the runs of jobs at the times of their schedules, and records how they end. One action marks a time as handled and begins
@@ -46,15 +49,28 @@ export function schedules(): Loop {
 }
 
 /** The status with the record of this schedule. The times of a new or changed one count from now on. */
-export function withSchedule(status: JobStatus, { pattern, timeZone }: Schedule, now: Millis): JobStatus {
-  const times = `${pattern} ${timeZone}`;
+export function withSchedule(status: JobStatus, schedule: Schedule, now: Millis): JobStatus {
+  const times = `${schedule.pattern} ${schedule.timeZone}`;
   const known = status.schedule;
-  if (known?.times === times && known.handledUntil < now + MAX_CLOCK_STEP_MS) return status;
+  const handledUntil = known?.times === times ? afterClockStep(known, schedule, now) : now;
+  if (known?.times === times && known.handledUntil === handledUntil) return status;
   return {
     ...status,
     restingIteration: undefined,
-    schedule: { ...known, times, handledUntil: now, runs: known?.runs ?? [] },
+    schedule: { ...known, times, handledUntil, runs: known?.runs ?? [] },
   };
+}
+
+/** Until when the times count as handled, if a clock that was ahead may have handled them. */
+function afterClockStep({ handledUntil, runs }: JobSchedule, schedule: Schedule, now: Millis): Millis {
+  if (handledUntil <= now + MAX_WAIT_MS) return handledUntil;
+  const next = nextTime(schedule, now) ?? now;
+  if ((nextTime(schedule, next) ?? Infinity) - next <= FREQUENT_MS) return now;
+  const early = runs.filter(({ iteration, scheduledAt }) => iteration > 0 && scheduledAt < now + DAY_MS);
+  return maxOf(
+    early.map(({ scheduledAt }) => scheduledAt),
+    now,
+  );
 }
 
 /** Whether the times of the job's schedule begin no runs: it is paused, or the cluster is a rehearsal. */

@@ -1,4 +1,4 @@
-import { type Clock, CreelError, isCreelError, sleep } from "@creel/shared";
+import { type Clock, CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
 import { type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
@@ -30,7 +30,7 @@ export async function leaveRaftGroup(
   peers: NodeConnector,
   clock: Clock,
 ): Promise<void> {
-  const end = clock.now() + LEAVE_TIMEOUT_MS;
+  const end = elapsed(clock) + LEAVE_TIMEOUT_MS;
   for (let attempt = 0; ; attempt++) {
     const { id, voters, role, peers: members } = raft.status();
     if (voters.length === 1 && voters[0] === id) return;
@@ -41,7 +41,7 @@ export async function leaveRaftGroup(
       return await requestLeave(replica.leaderAddr() || others[attempt % others.length]?.address, peers);
     } catch (error) {
       if (raft.status().removed || isCreelError(error, "node_removed")) return;
-      if (clock.now() >= end) throw error;
+      if (elapsed(clock) >= end) throw error;
       await sleep(clock, RETRY_MS);
     }
   }

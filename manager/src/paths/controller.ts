@@ -8,8 +8,8 @@ import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftServer } from "node-raft-server";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
-import { type ChangeSet, isDown, isDrained, type StoreView } from "../store/mod.ts";
-import { betterLeader, cutOffNodes, pathFaults, raftFaults } from "./faults.ts";
+import { type ChangeSet, isDown, isDrained, isShuttingDown, type StoreView } from "../store/mod.ts";
+import { betterLeader, cutOffNodes, healthierLeader, pathFaults, raftFaults, stallFaults } from "./faults.ts";
 import { type Report, Surveyor } from "./survey.ts";
 import { FaultHistory } from "./troubles.ts";
 
@@ -20,7 +20,7 @@ const INTERVAL_PER_NODE_MS = 250;
 const MIN_TERM_MS = 15_000;
 
 /** What the controller needs of the Raft group. */
-export type Leadership = Pick<RaftServer, "status" | "transferLeader">;
+export type Leadership = Pick<RaftServer, "status" | "stalls" | "transferLeader">;
 
 /**
  * Finds the nodes that are only half there, by having all try their paths every few seconds. If a broken path ends at the leader, and
@@ -42,19 +42,19 @@ export class PathController implements Controller {
   /** Rounds go by the clock. But a node may be down too briefly for any of them to see it. */
   concerns({ nodes }: ChangeSet): boolean {
     for (const [id, { before, after }] of nodes) {
-      const hasGoneDown = after?.status && isDown(after) && !isDown(before) && !isDrained(after);
+      const hasGoneDown =
+        after?.status && isDown(after) && !isDown(before) && !isDrained(after) && !isShuttingDown(after);
       if (hasGoneDown) this.#history.wentDown(id, after.status?.since ?? 0);
     }
     return false;
   }
 
   async run(context: ControllerContext): Promise<Millis> {
-    const { clock, random, signal } = context;
+    const { clock, random } = context;
     const startedAt = clock.now();
     if (this.#leadingSince === undefined) {
       // the nodes are only just connecting to this leader
       this.#leadingSince = startedAt;
-      signal.addEventListener("abort", () => this.#surveyor.close());
     } else if (nodesWithout(STORED_KINDS, context.view().nodes()).length === 0) {
       await this.#round(context, startedAt);
     }
@@ -70,27 +70,34 @@ export class PathController implements Controller {
     const onReport = (reports: Report[]) => void this.#passOnIfBetter(context, reports, leaderId);
     const survey =
       asked.nodes().length > 1
-        ? await this.#surveyor.survey(asked, context.logger, onReport)
+        ? await this.#surveyor.survey(asked, context, onReport)
         : { reports: [], silent: [] };
-    const [view, raft] = [context.view(), this.#raft.status()];
+    const [view, raft, stalls] = [context.view(), this.#raft.status(), this.#raft.stalls()];
     if (context.signal.aborted) return;
     // what was tried while a node was away says nothing about it now that it is back
     const wasThere = (nodeId = leaderId) =>
       asked.node(nodeId)?.status?.state === view.node(nodeId)?.status?.state;
-    const faults = [...pathFaults(view, survey, leaderId), ...raftFaults(view, raft, this.#earlierCommit)];
+    const faults = [
+      ...pathFaults(view, survey, leaderId),
+      ...raftFaults(view, raft, this.#earlierCommit),
+      ...stallFaults(view, stalls),
+    ];
+    // only a write shows that a disk has recovered
+    const needsWrite = raft.commit === this.#earlierCommit && stalls.some(({ diskMs }) => diskMs > 0);
     this.#earlierCommit = raft.commit;
     const valid = faults.filter(({ nodeId, peerId }) => wasThere(nodeId) && wasThere(peerId));
     const writes = changesTo(view, this.#history.judge(view, valid, cutOffNodes(view, survey), at, leaderId));
-    if (writes.length > 0) await context.propose([write(writes)]);
+    if (writes.length > 0 || needsWrite) await context.propose([write(writes)]);
   }
 
   async #passOnIfBetter(context: ControllerContext, reports: Report[], leaderId: string): Promise<void> {
     const { clock, logger, signal } = context;
     if (this.#isPassingOn || signal.aborted || clock.now() - (this.#leadingSince ?? 0) < MIN_TERM_MS) return;
-    const to = betterLeader(context.view(), reports, this.#raft.status(), leaderId);
+    const [view, raft] = [context.view(), this.#raft.status()];
+    const to = betterLeader(view, reports, raft, leaderId) ?? healthierLeader(view, raft, leaderId);
     if (to === undefined) return;
     this.#isPassingOn = true;
-    logger.info({ to }, "another manager reaches nodes that the leader does not; passing the leadership on");
+    logger.info({ to }, "another manager reaches more nodes, or is healthier; passing the leadership on");
     await this.#raft
       .transferLeader(to)
       .catch((error: unknown) => logger.warn({ error: messageOf(error) }, "cannot pass the leadership on"));
@@ -100,8 +107,12 @@ export class PathController implements Controller {
 
 function changesTo(view: StoreView, wanted: NodeTrouble[]): ObjectWrite[] {
   const stored = view.of(NODE_TROUBLES);
-  const isStored = ({ id, confirmed, symptoms }: NodeTrouble) =>
-    stored.get(id)?.confirmed === confirmed && isDeepStrictEqual(stored.get(id)?.symptoms, symptoms);
+  const essence = (trouble: NodeTrouble | undefined): unknown => [
+    trouble?.confirmed,
+    trouble?.symptoms.map(({ kind, peerIds, seconds }) => [kind, peerIds, seconds]),
+  ];
+  const isStored = (trouble: NodeTrouble): boolean =>
+    isDeepStrictEqual(essence(stored.get(trouble.id)), essence(trouble));
   const over = stored.list().filter(({ id }) => !wanted.some((trouble) => trouble.id === id));
   return [
     ...wanted.filter((trouble) => !isStored(trouble)).map((trouble) => NODE_TROUBLES.put(trouble)),

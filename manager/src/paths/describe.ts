@@ -24,7 +24,7 @@ export function troubleCauses(view: StoreView, node: Node): WhyCause[] {
     .map((symptom) => newCause("half-there", trouble.since, symptomText(view, node, symptom)));
 }
 
-function symptomText(view: StoreView, node: Node, { kind, peerIds }: Symptom): string {
+function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }: Symptom): string {
   const name = hostnameOf(node);
   const peers = shortList(peerIds.map((id) => nodeName(view, id)).sort());
   const [firstPeer = node] = peerIds.flatMap((id) => view.node(id) ?? []);
@@ -58,7 +58,34 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds }: Symptom): s
       return `${name} goes down and comes back again and again: check its network, its power and its load`;
     case SymptomKind.SYMPTOM_CUT_OFF:
       return `${name} runs, as ${peers} can connect to it: check its network path to the leader, and run creel info there`;
+    case SymptomKind.SYMPTOM_SLOW_DISK:
+      return `the disk of ${name} takes ${seconds} s for an fsync, which delays changes and elections: check its I/O load and its provider's IOPS limit`;
+    case SymptomKind.SYMPTOM_STARVED:
+      return `creeld runs on ${name}, but responds too slowly: check the CPU usage, steal time and swapping there; if it is idle, run creel doctor --cluster`;
+    case SymptomKind.SYMPTOM_CLOCK:
+      return `the clock of ${name} is ${offsetText(seconds)} that of ${peers}: run chrony or systemd-timesyncd on every node`;
     default:
       return "has a fault that only a newer release of Creel can name";
   }
+}
+
+function offsetText(seconds: number): string {
+  const amount = Math.abs(seconds);
+  return `${amount < 120 ? `${amount} s` : `${Math.round(amount / 60)} minutes`} ${seconds > 0 ? "ahead of" : "behind"}`;
+}
+
+/** Raft may not miss a manager with a closed port while its old connections last, but it could not take part in an election. */
+export function quorumWarning(view: StoreView, node: Node): string[] {
+  const { SYMPTOM_CLUSTER_PORT_IN, SYMPTOM_CLUSTER_PORT_OUT, SYMPTOM_RAFT } = SymptomKind;
+  const kinds: SymptomKind[] = [SYMPTOM_CLUSTER_PORT_IN, SYMPTOM_CLUSTER_PORT_OUT, SYMPTOM_RAFT];
+  const isCutOff = ({ id }: Node): boolean =>
+    view
+      .of(NODE_TROUBLES)
+      .get(id)
+      ?.symptoms.some(({ kind }) => kinds.includes(kind)) ?? false;
+  const managers = view.nodes().filter(({ manager }) => manager);
+  const working = managers.filter((each) => isReady(each) && !isCutOff(each)).length;
+  return node.manager && isCutOff(node) && working > 0 && working - 1 <= managers.length / 2
+    ? [`only ${working} of ${managers.length} managers work: one more lost manager would stop the cluster`]
+    : [];
 }

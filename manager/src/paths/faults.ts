@@ -1,7 +1,10 @@
 // From the nodes' reports to faults, and from faults to the nodes that are to blame.
+
 import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { RaftStatus } from "node-raft-server";
+import { isOfMachine, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import type { RaftServer, RaftStatus } from "node-raft-server";
+import { successors } from "../membership/leave.ts";
 import { claimsOf } from "../sites/claims.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
 import type { Report, Survey } from "./survey.ts";
@@ -11,7 +14,14 @@ export interface Fault {
   kind: SymptomKind;
   nodeId: string;
   peerId?: string;
+  /** As in `Symptom`. */
+  seconds?: number | undefined;
 }
+
+/** More than a report can be under way. */
+const MAX_CLOCK_OFFSET_MS = 30_000;
+/** Managers adapt to shorter stalls without a word. */
+const REPORTED_STALL_MS = 1_500;
 
 /** The same fault as the node at the other end of the path has it. */
 const REVERSED: Partial<Record<SymptomKind, SymptomKind>> = {
@@ -25,11 +35,34 @@ export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderI
     nodeIds.map((nodeId): Fault => ({ kind, nodeId, peerId }));
   // behind NAT, a node need not reach its own address
   const unanswered = silent.filter((id) => id !== leaderId);
+  // the kernel accepts connections for a process that does not get to run
+  const isOpen = (id: string): boolean =>
+    reports.some(({ connected }) => connected.includes(id)) &&
+    !reports.some(({ unconnected }) => unconnected.includes(id));
+  const isLeaderStarved = unanswered.length > 0 && reports.length === 0 && silent.includes(leaderId);
   const tunnels = new Map(reports.map(({ nodeId, encrypted }) => [nodeId, encrypted]));
   // a node accepts nothing from one that has no container on its encrypted networks
   const knowing = (nodeId: string, ids: string[]) => ids.filter((id) => tunnels.get(id)?.includes(nodeId));
   return [
-    ...from(leaderId, SymptomKind.SYMPTOM_CLUSTER_PORT_IN, unanswered),
+    ...(isLeaderStarved ? [leaderId] : unanswered.filter(isOpen)).map((nodeId) => ({
+      kind: SymptomKind.SYMPTOM_STARVED,
+      nodeId,
+    })),
+    ...from(
+      leaderId,
+      SymptomKind.SYMPTOM_CLUSTER_PORT_IN,
+      isLeaderStarved ? [] : unanswered.filter((id) => !isOpen(id)),
+    ),
+    ...reports.flatMap(({ nodeId, clockOffsetMs = 0 }) =>
+      nodeId !== leaderId && Math.abs(clockOffsetMs) >= MAX_CLOCK_OFFSET_MS
+        ? {
+            kind: SymptomKind.SYMPTOM_CLOCK,
+            nodeId,
+            peerId: leaderId,
+            seconds: Math.round(clockOffsetMs / 10_000) * 10,
+          }
+        : [],
+    ),
     ...reports.flatMap(({ nodeId, ...report }) => [
       ...from(nodeId, SymptomKind.SYMPTOM_OVERLAY, report.overlayBlocked),
       ...from(nodeId, SymptomKind.SYMPTOM_LARGE_PACKETS, report.largeLost),
@@ -55,6 +88,29 @@ export function raftFaults(view: StoreView, raft: RaftStatus, earlierCommit: num
         : manager !== undefined,
     )
     .map(({ id }) => ({ kind: SymptomKind.SYMPTOM_RAFT, nodeId: id }));
+}
+
+/** Managers that report a slow disk or a lack of CPU. */
+export function stallFaults(view: StoreView, stalls: ReturnType<RaftServer["stalls"]>): Fault[] {
+  return stalls.flatMap(({ id, diskMs, cpuMs }): Fault[] => {
+    const nodeId = view.nodeOfMember(id)?.id;
+    if (!nodeId || Math.max(diskMs, cpuMs) < REPORTED_STALL_MS) return [];
+    // Each delays the other too. A starved process measures long writes, and a few small files are synced on the main thread.
+    return 2 * diskMs >= cpuMs && diskMs >= REPORTED_STALL_MS
+      ? [{ kind: SymptomKind.SYMPTOM_SLOW_DISK, nodeId, seconds: Math.round(diskMs / 1000) }]
+      : [{ kind: SymptomKind.SYMPTOM_STARVED, nodeId }];
+  });
+}
+
+/** A manager without any trouble, by its Raft id, if the leader is slow or has a wrong clock. */
+export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: string): number | undefined {
+  const troubles = view.of(NODE_TROUBLES);
+  const own = troubles.get(leaderId);
+  if (!own?.confirmed || !own.symptoms.some(isOfMachine)) return undefined;
+  return successors(raft).find((id) => {
+    const node = view.nodeOfMember(id);
+    return node?.spec.role === NodeRole.NODE_ROLE_MANAGER && isReady(node) && !troubles.get(node.id);
+  });
 }
 
 /** Nodes that the leader has lost, with each node that still connects to them; and those that it loses for their engine. */
@@ -85,7 +141,13 @@ export function blame<F extends Fault>(
     const turned = (fault: F): F =>
       fault.nodeId === culprit
         ? fault
-        : { ...fault, kind: REVERSED[fault.kind] ?? fault.kind, nodeId: culprit, peerId: fault.nodeId };
+        : {
+            ...fault,
+            kind: REVERSED[fault.kind] ?? fault.kind,
+            nodeId: culprit,
+            peerId: fault.nodeId,
+            ...(fault.seconds && { seconds: -fault.seconds }),
+          };
     blamed.set(culprit, rest.filter(isOwn).map(turned));
     rest = rest.filter((fault) => !isOwn(fault));
   }

@@ -1,4 +1,5 @@
-import { isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { isOfMachine, isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { Facts, Finding } from "../causes/finding.ts";
 import type { ManagerFeature } from "../feature.ts";
@@ -6,7 +7,7 @@ import { lostAddressId } from "../status/addresses.ts";
 import { nodeDownId, nodeSubject } from "../status/nodes.ts";
 import { isReady } from "../store/mod.ts";
 import { PathController } from "./controller.ts";
-import { troubleCauses } from "./describe.ts";
+import { quorumWarning, troubleCauses } from "./describe.ts";
 import { tryPaths } from "./try.ts";
 
 /** The network paths between the nodes. */
@@ -33,11 +34,19 @@ function halfThereFindings({ view }: Facts): Finding[] {
           Severity: confirmed ? severity : "pending",
           Subject: nodeSubject(node),
           Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
+          ...(confirmed && symptoms.every(isOfMachine) && machineProblem(hostnameOf(node), symptoms)),
           since,
           alertDelay: 0,
           ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
-          causes: () => troubleCauses(view, node).map(({ text }) => text),
+          causes: () => [...troubleCauses(view, node).map(({ text }) => text), ...quorumWarning(view, node)],
         },
       ];
     });
+}
+
+function machineProblem(name: string, [first]: Symptom[]): Pick<Finding, "Kind" | "Summary"> {
+  if (first?.kind === SymptomKind.SYMPTOM_CLOCK)
+    return { Kind: "wrong-clock", Summary: `the clock of ${name} differs from the others` };
+  const isDisk = first?.kind === SymptomKind.SYMPTOM_SLOW_DISK;
+  return { Kind: "node-slow", Summary: isDisk ? `the disk of ${name} is slow` : `${name} is short of CPU` };
 }

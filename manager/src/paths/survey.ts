@@ -1,13 +1,13 @@
-import { type Logger, messageOf } from "@creel/shared";
+import { type Clock, type Logger, messageOf } from "@creel/shared";
 import {
   type NodePathsServer,
   NodePathsService,
   type TryPathsReply,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
+import type { NodeConnector } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { hasLeft, isReady, type StoreView } from "../store/mod.ts";
 
 /** A node takes up to three seconds for its paths. */
@@ -32,6 +32,8 @@ export interface Report {
   encryptedBlocked: string[];
   /** Its engine has not answered, so that nothing is known of overlay networks. */
   lacksEngine: boolean;
+  /** By how much its clock is ahead of the leader's; absent for an older node. */
+  clockOffsetMs?: number | undefined;
 }
 
 /** The answers of one round. */
@@ -41,10 +43,9 @@ export interface Survey {
   silent: string[];
 }
 
-/** Has the nodes try their paths, again and again. It keeps a connection to each for as long as that works. */
+/** Has the nodes try their paths, again and again. */
 export class Surveyor {
   readonly #peers: NodeConnector;
-  readonly #connections = new Map<string, { addr: string; peer: NodeConnection<NodePathsServer> }>();
   /** These are still asked when they are down, as their answer tells why. */
   #lackingEngine = new Set<string>();
 
@@ -53,10 +54,13 @@ export class Surveyor {
   }
 
   /** Asks all ready nodes. `onReport` gets the reports so far, which need not wait for nodes that do not answer. */
-  async survey(view: StoreView, logger: Logger, onReport: (reports: Report[]) => void): Promise<Survey> {
+  async survey(
+    view: StoreView,
+    { clock, logger }: { clock: Clock; logger: Logger },
+    onReport: (reports: Report[]) => void,
+  ): Promise<Survey> {
     const nodes = view.nodes().filter((node) => !hasLeft(node) && nodeAddress(node) !== "");
     const isAsked = (id: string) => isReady(view.node(id)) || this.#lackingEngine.has(id);
-    for (const id of this.#connections.keys()) if (!isAsked(id)) this.#close(id);
     const survey: Survey = { reports: [], silent: [] };
     const ask = async (node: Node, index: number) => {
       if (!isAsked(node.id)) return;
@@ -64,9 +68,9 @@ export class Surveyor {
       const targets = others.filter((other, i) => i < MAX_TARGETS || other.manager);
       let reply: TryPathsReply;
       try {
-        reply = await this.#open(node).calls.try({ addrs: targets.map(nodeAddress) });
+        using peer = openNode<NodePathsServer>(this.#peers, NodePathsService, node, TIMEOUT_MS);
+        reply = await peer.calls.try({ addrs: targets.map(nodeAddress) });
       } catch (error) {
-        this.#close(node.id);
         const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
         // an older release cannot try paths
         if (code === status.UNIMPLEMENTED) return;
@@ -74,31 +78,15 @@ export class Surveyor {
         survey.silent.push(node.id);
         return;
       }
-      survey.reports.push(reportOf(node, targets, reply));
+      survey.reports.push({
+        ...reportOf(node, targets, reply),
+        clockOffsetMs: reply.now && reply.now - clock.now(),
+      });
       onReport(survey.reports);
     };
     await Promise.all(nodes.map(ask));
     this.#lackingEngine = new Set(survey.reports.flatMap((each) => (each.lacksEngine ? each.nodeId : [])));
     return survey;
-  }
-
-  close(): void {
-    for (const id of this.#connections.keys()) this.#close(id);
-  }
-
-  #open(node: Node): NodeConnection<NodePathsServer> {
-    const addr = nodeAddress(node);
-    const known = this.#connections.get(node.id);
-    if (known?.addr === addr) return known.peer;
-    known?.peer.close();
-    const peer = this.#peers.open<NodePathsServer>(NodePathsService, addr, { nodeId: node.id }, TIMEOUT_MS);
-    this.#connections.set(node.id, { addr, peer });
-    return peer;
-  }
-
-  #close(nodeId: string): void {
-    this.#connections.get(nodeId)?.peer.close();
-    this.#connections.delete(nodeId);
   }
 }
 

@@ -1,7 +1,7 @@
 import { type Millis, maxOf, minOf } from "@creel/shared";
 import { type NodeTrouble, type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
-import { isReady, type StoreView } from "../store/mod.ts";
+import { isReady, isShuttingDown, type StoreView } from "../store/mod.ts";
 import { blame, type Fault } from "./faults.ts";
 
 /** A node is in trouble after faults in so many rounds of the window, with this time between the first and the last. */
@@ -39,7 +39,7 @@ export class FaultHistory {
     const counts = (fault: TimedFault) =>
       Math.abs(at - fault.at) <= WINDOW_MS &&
       [fault.nodeId, fault.peerId ?? fault.nodeId].every(
-        (id) => isReady(view.node(id)) && !hasLostAddress(id),
+        (id) => isReady(view.node(id)) && !isShuttingDown(view.node(id)) && !hasLostAddress(id),
       );
     this.#faults = [...this.#faults, ...found.map((fault) => ({ ...fault, at }))].filter(counts);
     const blamed = blame(this.#faults, (id) => (stored.get(id)?.confirmed ? 1 : id === leaderId ? -1 : 0));
@@ -84,16 +84,28 @@ export class FaultHistory {
   }
 }
 
+/** Restarts of different nodes, as in an upgrade, do not add up to a fault of the one that could not connect to them. */
 function lasts(faults: TimedFault[]): boolean {
-  const times = [...new Set(faults.map(({ at }) => at))];
-  return times.length >= BAD_ROUNDS && maxOf(times) - minOf(times) >= MIN_SPAN_MS;
+  const byTarget = Map.groupBy(faults, ({ kind, peerId }) =>
+    kind === SymptomKind.SYMPTOM_CLUSTER_PORT_OUT ? peerId : "",
+  );
+  return byTarget.values().some((same) => {
+    const times = [...new Set(same.map(({ at }) => at))];
+    return times.length >= BAD_ROUNDS && maxOf(times) - minOf(times) >= MIN_SPAN_MS;
+  });
 }
 
 function symptomsOf(faults: Fault[]): Symptom[] {
   const byKind = Map.groupBy(faults, ({ kind }) => kind);
   // a path that is broken one way loses pings too
   if (byKind.has(SymptomKind.SYMPTOM_OVERLAY)) byKind.delete(SymptomKind.SYMPTOM_PINGS);
+  if (byKind.has(SymptomKind.SYMPTOM_SLOW_DISK) || byKind.has(SymptomKind.SYMPTOM_STARVED))
+    byKind.delete(SymptomKind.SYMPTOM_RAFT);
   return [...byKind]
-    .map(([kind, all]) => ({ kind, peerIds: [...new Set(all.flatMap(({ peerId }) => peerId ?? []))].sort() }))
+    .map(([kind, all]) => ({
+      kind,
+      peerIds: [...new Set(all.flatMap(({ peerId }) => peerId ?? []))].sort(),
+      seconds: all.at(-1)?.seconds,
+    }))
     .sort((a, b) => a.kind - b.kind);
 }

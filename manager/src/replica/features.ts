@@ -1,4 +1,5 @@
 import {
+  CLOCK_STEPS,
   type Feature,
   featuresOfCluster,
   featuresOfNetwork,
@@ -18,6 +19,7 @@ export function featuresOfActions(actions: Action[]): Feature[] {
     ...(has("writeObjects") ? [STORED_KINDS] : []),
     ...(has("setJobStatus") ? [SCHEDULES] : []),
     ...(has("scaleService") ? [SCALING] : []),
+    ...(has("rewindTime") ? [CLOCK_STEPS] : []),
     ...(has("resumeTasks") ? [OUTLASTING] : []),
   ];
 }

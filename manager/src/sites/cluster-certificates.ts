@@ -4,7 +4,7 @@ import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster
 import { ABSENT, write } from "@creel/shared/kind";
 import { CLUSTER_CERTIFICATES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
 import { ANY_HOST } from "@creel/shared/route-labels";
-import { BACKDATE_MS, serialNumber, signLeaf } from "../ca/certificates.ts";
+import { ROOT_BACKDATE_MS, serialNumber, signLeaf } from "../ca/certificates.ts";
 import { exportKey, newKeys, SIGNING_ALGORITHM, x509 } from "../ca/signing-keys.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { hostsWithHttps } from "./certificates.ts";
@@ -28,7 +28,11 @@ export function clusterCertificates(): Controller {
       const hosts = new Set(hostsWithHttps(context.view()));
       if (hosts.size > 0) hosts.add(ANY_HOST);
       const stored = context.view().of(CLUSTER_CERTIFICATES);
-      const due = [...hosts].filter((host) => (stored.get(host)?.signed?.renewAt ?? 0) <= clock.now());
+      const due = [...hosts].filter((host) => {
+        // one that is not valid yet was signed while the clock was ahead
+        const { renewAt = 0, notBefore = 0 } = stored.get(host)?.signed ?? {};
+        return renewAt <= clock.now() || notBefore > clock.now();
+      });
       const unused = stored.list().filter(({ id }) => !hosts.has(id));
       const writes = unused.map(({ id }) => CLUSTER_CERTIFICATES.remove(id));
       for (const id of due.slice(0, BATCH)) {
@@ -51,7 +55,7 @@ async function authorityOf({ view, propose, clock, random }: ControllerContext):
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serialNumber(random),
     name: `CN=Creel sites ${view().cluster().id.slice(0, 12)}`,
-    notBefore: new Date(clock.now() - BACKDATE_MS),
+    notBefore: new Date(clock.now() - ROOT_BACKDATE_MS),
     notAfter: new Date(clock.now() + AUTHORITY_LIFE_MS),
     signingAlgorithm: SIGNING_ALGORITHM,
     keys,

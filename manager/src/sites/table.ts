@@ -20,6 +20,8 @@ import {
   addressedTasks,
   type ChangeSet,
   hasMembers,
+  isReady,
+  isShuttingDown,
   isWanted,
   replannedServices,
   type StoreView,
@@ -178,6 +180,7 @@ function earlierPorts(service: Service): Record<string, number> {
 function peerOf(node: Node, pausedUntil: number): Kind {
   const addr = proxyAddress(nodeAddress(node));
   const key = node.description?.proxyKey ?? "";
-  const isDrained = node.spec?.availability === Availability.AVAILABILITY_DRAIN;
+  const isDrained =
+    node.spec?.availability === Availability.AVAILABILITY_DRAIN || (isReady(node) && isShuttingDown(node));
   return { $case: "peer", value: { nodeId: node.id, addr, key, isDrained, pausedUntil } };
 }

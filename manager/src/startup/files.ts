@@ -1,6 +1,7 @@
 import { mkdir, open, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { unless } from "@creel/shared";
+import { removeTree } from "@creel/shared/remove-tree";
 
 /** Access to a manager's small files; a simulation brings its own. */
 export interface Files {
@@ -8,12 +9,14 @@ export interface Files {
   read(path: string): Promise<string | undefined>;
   /** Replaces the file atomically and syncs it to the disk. */
   write(path: string, data: string): Promise<void>;
+  removeTree(path: string): Promise<void>;
 }
 
 /** Files on the disk, readable only by their owner. */
 export const diskFiles: Files = {
   read: (path) => readFile(path, "utf8").catch(unless("ENOENT")),
   write: writeDurably,
+  removeTree,
 };
 
 async function writeDurably(path: string, data: string): Promise<void> {

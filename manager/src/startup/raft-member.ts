@@ -4,7 +4,7 @@ import { FEATURE_LEVEL } from "@creel/shared/features";
 import { type JoinReply, type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { callLeader } from "@creel/shared/tls";
-import type { Peer } from "node-raft-server";
+import type { Peer, RaftStatus } from "node-raft-server";
 import { newRaftId } from "../membership/service.ts";
 import { dependenciesOf } from "./dependencies.ts";
 import type { ManagerOptions } from "./options.ts";
@@ -12,6 +12,8 @@ import { stateOfOnlyManager } from "./restored-cluster.ts";
 
 const CALL_TIMEOUT_MS = 20_000;
 const JOIN_TIMEOUT_MS = 60_000;
+/** Short, since the caller repeats it, and shows the error meanwhile. */
+const REJOIN_TIMEOUT_MS = 10_000;
 const FORMAT = 1;
 
 /** This manager as a member of the Raft group, and the members that its log starts with if it has none yet. */
@@ -30,6 +32,8 @@ interface MemberFile {
   raftId: number;
   clusterId: string;
   peers: Peer[];
+  /** See {@link retireMember}. */
+  isRetired?: boolean;
 }
 
 /** Reads the membership that an earlier start of this manager wrote; undefined if there is none. */
@@ -48,8 +52,33 @@ export async function readMember(options: ManagerOptions): Promise<RaftMember | 
   if (file.clusterId !== options.identity.current().clusterId) {
     throw new CreelError("storage_damaged", { path, message: `it belongs to cluster ${file.clusterId}` });
   }
+  if (file.isRetired && !options.forceNewCluster) return await replaceMember(options, file);
+  if (file.isRetired) await writeMember(options, file.raftId, file.peers);
   const only = file.peers.length === 1 && file.peers[0]?.id === file.raftId;
   return only ? { id: file.raftId, bootstrap: file.peers } : { id: file.raftId, join: file.peers };
+}
+
+/**
+ * Records that the log has lost entries which this member had acknowledged. Its vote could elect a leader without them, so it must never
+ * vote again. With two voters there is no such risk: each leader needs the other's vote.
+ */
+export async function retireMember(
+  options: ManagerOptions,
+  { id, peers, voters }: RaftStatus,
+): Promise<void> {
+  if (voters.length !== 2 || !voters.includes(id)) await writeMember(options, id, peers, true);
+}
+
+/** The log is deleted only once a majority has accepted the new member, and so has the cluster's state. */
+async function replaceMember(options: ManagerOptions, file: MemberFile): Promise<RaftMember> {
+  const known = file.peers.filter(({ id }) => id !== file.raftId).map(({ address }) => address);
+  const reply = await requestJoin(options, [...(options.join ?? []), ...known], 0, REJOIN_TIMEOUT_MS).catch(
+    (cause: unknown) => {
+      throw new CreelError("raft_log_lost", { message: messageOf(cause) }, { cause });
+    },
+  );
+  await dependenciesOf(options).files.removeTree(join(options.dataDir, "raft"));
+  return await recordJoin(options, reply);
 }
 
 /** Makes this manager a member of a new Raft group or of an existing one, as `options` say. */
@@ -60,7 +89,7 @@ export async function newMember(options: ManagerOptions): Promise<RaftMember> {
     const manager = { raftId: member.id, addr: options.addr };
     return { ...member, state: stateOfOnlyManager(options.restore, manager) };
   }
-  if (options.join?.length) return await joinRaftGroup(options, options.join);
+  if (options.join?.length) return await recordJoin(options, await requestJoin(options, options.join, 0));
   throw invalid(`${options.dataDir} holds no manager, and there is no cluster to create or join`);
 }
 
@@ -71,8 +100,7 @@ async function createFirstMember(options: ManagerOptions): Promise<RaftMember> {
   return { id, bootstrap: peers };
 }
 
-async function joinRaftGroup(options: ManagerOptions, managers: string[]): Promise<RaftMember> {
-  const reply = await requestJoin(options, managers, 0);
+async function recordJoin(options: ManagerOptions, reply: JoinReply): Promise<RaftMember> {
   const peers = reply.peers.map((peer) => ({ id: peer.raftId, address: peer.addr }));
   await writeMember(options, reply.raftId, peers);
   return { id: reply.raftId, join: peers };
@@ -87,11 +115,16 @@ export async function reportAddress(
   await requestJoin(options, managers, raftId);
 }
 
-async function requestJoin(options: ManagerOptions, managers: string[], raftId: number): Promise<JoinReply> {
+async function requestJoin(
+  options: ManagerOptions,
+  managers: string[],
+  raftId: number,
+  retryForMs = JOIN_TIMEOUT_MS,
+): Promise<JoinReply> {
   const { addr, clock } = options;
   const { peers } = dependenciesOf(options);
   const role = NodeRole.NODE_ROLE_MANAGER;
-  const retry = { managers, clock, retryForMs: JOIN_TIMEOUT_MS, retryUnreachable: true };
+  const retry = { managers, clock, retryForMs, retryUnreachable: true };
   return await callLeader(retry, async (manager) => {
     using peer = peers.open<MembershipServer>(MembershipService, manager, { role }, CALL_TIMEOUT_MS);
     return await peer.calls.join({ addr, raftId, featureLevel: FEATURE_LEVEL });
@@ -102,8 +135,13 @@ function memberPath(dataDir: string): string {
   return join(dataDir, "raft-member.json");
 }
 
-async function writeMember(options: ManagerOptions, raftId: number, peers: Peer[]): Promise<void> {
+async function writeMember(
+  options: ManagerOptions,
+  raftId: number,
+  peers: Peer[],
+  isRetired?: true,
+): Promise<void> {
   const { clusterId } = options.identity.current();
-  const file: MemberFile = { format: FORMAT, raftId, clusterId, peers };
+  const file: MemberFile = { format: FORMAT, raftId, clusterId, peers, isRetired };
   await dependenciesOf(options).files.write(memberPath(options.dataDir), JSON.stringify(file));
 }

@@ -44,6 +44,7 @@ export async function openRaftServer(
     ...(forceNewCluster && { forceNewClusterAddress: addr }),
     transport: dependenciesOf(options).raftTransport?.(member.id) ?? transport.transport,
     clock,
+    logger: options.logger.child({ part: "raft" }),
   });
   return { raft, transport };
 }

@@ -1,4 +1,4 @@
-import { CreelError, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import { CreelError, elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
 import type { RaftServer } from "node-raft-server";
 import type { Dispatcher } from "../dispatcher/dispatcher.ts";
 import type { Membership } from "../membership/service.ts";
@@ -56,13 +56,13 @@ export class Startup {
   /** Receiving and applying the whole log can take longer than one read may. */
   async #catchUp(): Promise<void> {
     const { clock } = this.#options;
-    const end = clock.now() + JOIN_TIMEOUT_MS;
+    const end = elapsed(clock) + JOIN_TIMEOUT_MS;
     for (;;) {
       try {
         await this.#replica.linearizableView();
         return;
       } catch (error) {
-        if (!isCreelError(error, "timeout") || this.#cancelled || clock.now() >= end) throw error;
+        if (!isCreelError(error, "timeout") || this.#cancelled || elapsed(clock) >= end) throw error;
       }
     }
   }
@@ -148,9 +148,9 @@ export class Startup {
   /** Polls until `condition` is true; returns false after `timeoutMs`. */
   async #waitFor(condition: () => boolean, timeoutMs: Millis): Promise<boolean> {
     const { clock } = this.#options;
-    const end = clock.now() + timeoutMs;
+    const end = elapsed(clock) + timeoutMs;
     while (!condition()) {
-      if (clock.now() >= end) return false;
+      if (elapsed(clock) >= end) return false;
       if (this.#cancelled) throw new CreelError("stopped", { what: "this manager" });
       await sleep(clock, POLL_MS);
     }

@@ -1,7 +1,7 @@
 import type { ClusterStatus, Severity } from "@creel/shared/api/status";
 import { type Finding, toProblem } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import { hasLeft, isJob, isReady } from "../store/mod.ts";
+import { hasLeft, isJob, isReady, isShuttingDown } from "../store/mod.ts";
 import { addressFindings } from "./addresses.ts";
 import { clusterName } from "./cluster-name.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
@@ -11,6 +11,7 @@ import { type ServiceHealth, type StatusFacts, serviceHealth } from "./services.
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;
+const SITE_OUTAGE_MS = 75_000;
 const RANKS: Record<Severity, number> = { critical: 0, warning: 1, pending: 2 };
 
 /** How the cluster is at one moment. */
@@ -37,6 +38,17 @@ export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
   // a node that was drained before it went down is no problem itself
   const ids = new Set(findings.map(({ ID }) => ID));
   for (const finding of findings) if (finding.CausedBy && !ids.has(finding.CausedBy)) delete finding.CausedBy;
+  // a reboot raises no alert, but a site that it keeps down does
+  const rebooting = findings.filter(
+    ({ Kind, Severity, Subject }) =>
+      Kind === "node-down" && Severity === "pending" && isShuttingDown(view.node(Subject.ID)),
+  );
+  for (const node of rebooting)
+    if (findings.some(({ Kind, CausedBy }) => Kind === "site-failing" && CausedBy === node.ID))
+      Object.assign(node, {
+        Severity: "critical",
+        alertDelay: Math.max(0, node.since + SITE_OUTAGE_MS - now),
+      });
   const rank = ({ Severity, CausedBy }: Finding) =>
     CausedBy && Severity !== "pending" ? RANKS.warning + 0.5 : RANKS[Severity];
   return { ...facts, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };

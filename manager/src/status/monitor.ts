@@ -5,7 +5,7 @@ import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import type { RaftStatus } from "node-raft-server";
+import type { RaftServer, RaftStatus } from "node-raft-server";
 import type { Replica } from "../replica/replica.ts";
 import { isReady } from "../store/mod.ts";
 import { ClusterUsage, type HistoryQuery } from "../usage/cluster-usage.ts";
@@ -34,6 +34,7 @@ interface Answers {
 
 export interface MonitorOptions {
   replica: Replica;
+  stalls: RaftServer["stalls"];
   sources: readonly StatusSource[];
   peers: NodeConnector;
   clock: Clock;
@@ -90,6 +91,7 @@ export class Monitor {
       selfId: nodeIdOf(id),
       leaderId: nodeIdOf(leader),
       leaderlessSince: this.#leaderlessSince,
+      stalls: this.#options.stalls().map((stall) => ({ ...stall, nodeId: nodeIdOf(stall.id) })),
       isReachable: (nodeId) => {
         const node = view.node(nodeId);
         const raftId = node?.manager?.raftId;
@@ -140,7 +142,6 @@ export class Monitor {
 
   stop(): void {
     this.#stopped.abort();
-    this.#usage.stop();
   }
 
   #onChange(listener: () => void): () => void {

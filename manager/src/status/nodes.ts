@@ -5,7 +5,7 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import { hasLeft, isDown, isDrained, isReady, type StoreView } from "../store/mod.ts";
+import { hasLeft, isDown, isDrained, isReady, isShuttingDown, type StoreView } from "../store/mod.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
 import { clusterName } from "./cluster-name.ts";
 
@@ -13,6 +13,9 @@ import { clusterName } from "./cluster-name.ts";
 const ALERT_DELAY_MS = 5_000;
 /** For a manager that Raft misses while its node is not down: it may be restarting. */
 const MANAGER_ALERT_DELAY_MS = 60_000;
+
+/** After an announced shutdown, a node has this long to come back before it is a problem. */
+const REBOOT_MS = 5 * 60_000;
 
 /** What a manager knows of the Raft group besides the store. */
 export interface RaftFacts {
@@ -23,6 +26,8 @@ export interface RaftFacts {
   /** Since when there is none. */
   leaderlessSince: Millis;
   isReachable(nodeId: string): boolean;
+  /** The managers that are slow. */
+  stalls?: { nodeId: string; diskMs: number; cpuMs: number }[];
 }
 
 export function nodeDownId(nodeId: string): string {
@@ -45,12 +50,13 @@ export function nodeFindings(facts: Facts): Finding[] {
     const Subject = nodeSubject(node);
     const findings: Finding[] = [];
     if (!isReady(node)) {
+      const isExpected = isShuttingDown(node) && now < (node.status?.since ?? 0) + REBOOT_MS;
       findings.push({
         ID: nodeDownId(node.id),
         Kind: "node-down",
-        Severity: isDown(node) ? "critical" : "pending",
+        Severity: isDown(node) && !isExpected ? "critical" : "pending",
         Subject,
-        Summary: `${Subject.Name} ${isDown(node) ? "is down" : "has not connected yet"}`,
+        Summary: `${Subject.Name} ${isExpected ? "has shut down" : isDown(node) ? "is down" : "has not connected yet"}`,
         since: node.status?.since || (node.meta?.createdAt ?? now),
         alertDelay: ALERT_DELAY_MS,
         causes() {
@@ -126,7 +132,10 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
   return findings;
 }
 
-export function noLeaderFinding(view: StoreView, { selfId, leaderlessSince }: RaftFacts): Finding {
+export function noLeaderFinding(
+  view: StoreView,
+  { selfId, leaderlessSince, stalls = [] }: RaftFacts,
+): Finding {
   const total = view.nodes().filter((node) => node.manager).length;
   return {
     ID: "no-leader",
@@ -139,6 +148,12 @@ export function noLeaderFinding(view: StoreView, { selfId, leaderlessSince }: Ra
     causes: () => [
       `${quorumOf(total)} of its ${plural(total, "manager")} must run and reach each other`,
       "tasks go on running, but none is replaced and nothing can be changed",
+      ...stalls
+        .filter(({ diskMs, cpuMs }) => diskMs + cpuMs >= 1_000)
+        .map(
+          ({ nodeId, diskMs, cpuMs }) =>
+            `elections take longer, since ${nodeName(view, nodeId)} waits ${Math.max(diskMs, cpuMs)} ms for its ${diskMs >= cpuMs ? "disk" : "CPU"}`,
+        ),
     ],
   };
 }

@@ -1,4 +1,5 @@
 export { findAttachment } from "./apply-attachments.ts";
+export { mapCoreTimes, mapTimes } from "./apply-rewind.ts";
 export { inBatches } from "./batches.ts";
 export {
   type Change,
@@ -22,6 +23,7 @@ export {
   isDrained,
   isPaused,
   isReady,
+  isShuttingDown,
   isUnavailable,
   LEFT,
 } from "./node-state.ts";

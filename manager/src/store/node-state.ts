@@ -1,9 +1,9 @@
 import { levelOf, PROBATION } from "@creel/shared/features";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 
-/** Whether the node's tasks have to run elsewhere: it is removed, down or drained. */
+/** Whether the node's tasks have to run elsewhere: it is removed, down, drained or shutting down. */
 export function isUnavailable(node: Node | undefined): boolean {
-  return isDown(node) || isDrained(node);
+  return isDown(node) || isDrained(node) || isShuttingDown(node);
 }
 
 /** Whether the node is removed or down. */
@@ -26,13 +26,20 @@ export function isDrained(node: Node | undefined): boolean {
   return node?.spec?.availability === Availability.AVAILABILITY_DRAIN;
 }
 
+/** Also true once it is down, until it is back. */
+export function isShuttingDown(node: Node | undefined): boolean {
+  return node?.status?.shuttingDown === true;
+}
+
 export function isPaused(node: Node | undefined): boolean {
   return node?.spec?.availability === Availability.AVAILABILITY_PAUSE;
 }
 
 /** Whether the node is ready and active. */
 export function acceptsTasks(node: Node): boolean {
-  return isReady(node) && node.spec?.availability === Availability.AVAILABILITY_ACTIVE;
+  return (
+    isReady(node) && !isShuttingDown(node) && node.spec?.availability === Availability.AVAILABILITY_ACTIVE
+  );
 }
 
 /** The status message of a node that has said that it leaves. */

@@ -4,6 +4,7 @@ import type { Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import * as attachments from "./apply-attachments.ts";
 import { writeObjects } from "./apply-kinds.ts";
 import * as objects from "./apply-objects.ts";
+import { rewindTime } from "./apply-rewind.ts";
 import * as data from "./apply-secrets.ts";
 import * as tasks from "./apply-tasks.ts";
 import { putVolume } from "./apply-volumes.ts";
@@ -30,7 +31,9 @@ export class Store {
   apply(entry: Entry, index: number): ChangeSet {
     if ((entry.featureLevel ?? 0) > FEATURE_LEVEL || entry.actions.some(({ kind }) => !kind))
       throw new CreelError("entry_too_new", { index });
-    const tx = new Transaction(this.tables, this.index, index, Math.max(entry.time, this.time));
+    const time =
+      entry.actions[0]?.kind?.$case === "rewindTime" ? entry.time : Math.max(entry.time, this.time);
+    const tx = new Transaction(this.tables, this.index, index, time);
     entry.actions.forEach(({ kind }, position) => {
       tx.action = position;
       tx.record(applyAction(tx, kind!));
@@ -117,6 +120,8 @@ function applyAction(tx: Transaction, kind: NonNullable<Action["kind"]>): Outcom
       return putVolume(tx, kind.value);
     case "writeObjects":
       return writeObjects(tx, kind.value);
+    case "rewindTime":
+      return rewindTime(tx, kind.value);
     case "createTasks":
       return tasks.createTasks(tx, kind.value);
     case "allocateTasks":

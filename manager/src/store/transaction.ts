@@ -129,6 +129,10 @@ export class Transaction {
   putTask(row: TaskRow): void {
     row.version = this.index;
     row.updatedAt = this.time;
+    this.replaceTask(row);
+  }
+  /** Likewise, but it does not count as an update of the task. */
+  replaceTask(row: TaskRow): void {
     const before = this.tables.putTask(row);
     noteChange(this.tasks, row.id, before, row);
   }

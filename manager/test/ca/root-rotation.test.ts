@@ -7,6 +7,7 @@ import {
   issueCertificate,
   newCertificateRequest,
   newRoot,
+  ROOT_BACKDATE_MS,
   type RootKeys,
 } from "../../src/ca/certificates.ts";
 import { newRotation, signerOf, trustedRoots } from "../../src/ca/root-rotation.ts";
@@ -75,7 +76,7 @@ describe("ca/root-rotation", () => {
     await refused({ ...mine, key: other.key }, /does not belong to the CA certificate/);
     await refused({ ...mine, certificate: mine.certificate + other.certificate }, /exactly one/);
     await refused({ ...mine, key: "nonsense" }, /cannot parse/);
-    await refused(await newRoot("late", NOW + 48 * LIFE, systemRandom), /not now/);
+    await refused(await newRoot("late", NOW + ROOT_BACKDATE_MS + LIFE, systemRandom), /not now/);
     const [leaf] = await leafOf(current);
     await refused({ ...mine, certificate: leaf!.toString() }, /not a CA certificate/);
     const { privateKey } = generateKeyPairSync("ed25519");

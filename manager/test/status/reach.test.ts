@@ -54,6 +54,29 @@ describe("nodes that are half there", () => {
     rounds(7, pathFaults(cluster.view, survey, "m1"), cutOffNodes(cluster.view, survey));
   }
 
+  it("are not those that could not connect to two others during their restarts", () => {
+    for (const restarting of ["m2", "m3"])
+      rounds(3, paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["m1"], [restarting]));
+    assert.deepEqual(causes(), []);
+  });
+
+  it("are short of CPU, and not behind a closed port, if they accept connections but do not respond", () => {
+    const reports = [
+      reportOf(cluster.view.node("m1")!, [cluster.view.node("w")!], TryPathsReply.fromPartial({})),
+    ];
+    rounds(7, pathFaults(cluster.view, { reports, silent: ["w"] }, "m1"));
+    assert.deepEqual(
+      cluster.status().Problems.map(({ Kind }) => Kind),
+      ["node-slow"],
+    );
+    assert.match(causes().join(), /CPU usage/);
+  });
+
+  it("put the quorum at risk if they are managers with a closed port", () => {
+    rounds(7, paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["m1", "m2"], ["m3"]));
+    assert.match(causes().join(), /2377\/tcp.*one more lost manager would stop the cluster/);
+  });
+
   it("are not those whose firewalls drop pings, unless load balancing avoids them for it", () => {
     const heard = { isHeard: true };
     replies({ overlay: [path("w", 0, heard)] }, { overlay: [path("m2", 0, heard)] });

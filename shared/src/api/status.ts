@@ -6,6 +6,8 @@ export type ProblemKind =
   | "leader-cut-off"
   | "node-down"
   | "node-unreachable"
+  | "node-slow"
+  | "wrong-clock"
   | "disk-full"
   | "address-lost"
   | "replicas-missing"

@@ -9,6 +9,12 @@ export function isOnOverlay({ kind }: Pick<Symptom, "kind">): boolean {
   return kind === SYMPTOM_OVERLAY || kind === SYMPTOM_LARGE_PACKETS || kind === SYMPTOM_ENCRYPTED;
 }
 
+/** Whether it is about the machine's disk, CPU or clock, rather than the network. */
+export function isOfMachine({ kind }: Pick<Symptom, "kind">): boolean {
+  const { SYMPTOM_SLOW_DISK, SYMPTOM_STARVED, SYMPTOM_CLOCK } = SymptomKind;
+  return kind === SYMPTOM_SLOW_DISK || kind === SYMPTOM_STARVED || kind === SYMPTOM_CLOCK;
+}
+
 /** The UDP port of encrypted networks, as the engine derives it from that of VXLAN. */
 export function tunnelPort(dataPathPort: number): number {
   return dataPathPort === 65535 ? dataPathPort - 1 : dataPathPort + 1;

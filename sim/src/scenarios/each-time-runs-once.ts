@@ -43,6 +43,8 @@ export const eachTimeRunsOnce: Scenario = {
         world.time.after(1_000, () => engine.exit(container.id, 0));
       };
     const faults = new Faults(world);
+    // after a step of over five minutes, a frequent job follows the new time
+    faults.clockSteps = [3_000, 45_000];
     faults.start();
     await world.advance(3 * 60_000);
     faults.stop();

@@ -1,4 +1,5 @@
 import { backendsFollowTasks } from "./backends-follow-tasks.ts";
+import { cheapMachines } from "./cheap-machines.ts";
 import { demotedWhilePartitioned } from "./demoted-while-partitioned.ts";
 import { eachTimeRunsOnce } from "./each-time-runs-once.ts";
 import { endedTasksDoNotCount } from "./ended-tasks-do-not-count.ts";
@@ -25,4 +26,5 @@ export const scenarios: Scenario[] = [
   followsItsLoad,
   backendsFollowTasks,
   ...partialFaults,
+  ...cheapMachines,
 ];

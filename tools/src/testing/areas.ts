@@ -87,7 +87,7 @@ export const AREAS: Record<string, Area> = {
   faults: {
     paths: ["faults", "isolation"],
     needs: ["rsync"],
-    longNeeds: [...DATABASE, ...BACKUPS, "conntrack"],
+    longNeeds: [...DATABASE, ...BACKUPS, ...SSH, "conntrack", "strace", "sudo"],
   },
   network: {
     paths: ["addresses", "clouds", "firewall", "ipv6", "overlay"],

@@ -1,6 +1,7 @@
 import {
   Backoff,
   type Clock,
+  elapsed,
   isCreelError,
   type Logger,
   messageOf,
@@ -142,7 +143,7 @@ export class Session {
         leader: undefined,
       }));
       if (this.#stop.signal.aborted) return;
-      if (removal.isCertain({ established, error }, clock.now())) this.#options.handlers.onRemoved();
+      if (removal.isCertain({ established, error }, elapsed(clock))) this.#options.handlers.onRemoved();
       const unreachable = isCreelError(error, "remote_unreachable") && !established;
       if (established) backoff.reset();
       if (!unreachable) unreachableBackoff.reset();

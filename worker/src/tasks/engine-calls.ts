@@ -1,4 +1,4 @@
-import { backoff, type Clock, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import { backoff, type Clock, elapsed, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
 
 /** Errors of calls while the engine restarts or hangs. */
 const TRANSIENT_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable"] as const;
@@ -24,15 +24,15 @@ export class EngineCalls {
   /** Repeats a call while the engine is unavailable, for example during its restart, for at most a minute. */
   async retry<T>(call: () => Promise<T>): Promise<T> {
     const clock = this.#clock;
-    let since = clock.now();
+    let since = elapsed(clock);
     for (;;) {
-      const start = clock.now();
+      const start = elapsed(clock);
       try {
         return await this.#call(call);
       } catch (error) {
         // a call that took this long shows that the engine was available until now
-        if (clock.now() - start > RETRY_LIMIT_MS) since = clock.now();
-        if (!isTransient(error) || clock.now() - since > RETRY_LIMIT_MS) throw error;
+        if (elapsed(clock) - start > RETRY_LIMIT_MS) since = elapsed(clock);
+        if (!isTransient(error) || elapsed(clock) - since > RETRY_LIMIT_MS) throw error;
         await sleep(clock, RETRY_MS);
       }
     }

@@ -1,6 +1,7 @@
 import {
   type Clock,
   CreelError,
+  elapsed,
   isCreelError,
   type Logger,
   type Millis,
@@ -115,7 +116,7 @@ export class Networks implements NetworkKinds {
   async ready(ids: string[]): Promise<void> {
     for (const id of ids) {
       for (let failure = this.#failures.get(id); failure; failure = this.#failures.get(id)) {
-        if (this.#stopped || this.#clock.now() >= failure.waitUntil) throw this.#errorOf(id, failure);
+        if (this.#stopped || elapsed(this.#clock) >= failure.waitUntil) throw this.#errorOf(id, failure);
         await sleep(this.#clock, POLL_MS);
       }
     }
@@ -143,7 +144,7 @@ export class Networks implements NetworkKinds {
         (other.name === name || other.vni === vni),
     );
     if (!this.#assigned.has(id)) return;
-    const { since = this.#clock.now(), waitUntil = 0 } = this.#failures.get(id) ?? {};
+    const { since = elapsed(this.#clock), waitUntil = 0 } = this.#failures.get(id) ?? {};
     const error = removed
       ? `the removed network ${removed.name} keeps the same ${removed.name === name ? "name" : "VXLAN ID"} until its last container has stopped: wait for that, or end the container with creel kill (${messageOf(thrown)})`
       : messageOf(thrown);
@@ -154,7 +155,7 @@ export class Networks implements NetworkKinds {
 
   #scheduleRepair(resynced = false): void {
     if (this.#stopped || this.#failures.size === 0 || this.#repair) return;
-    const isAwaited = [...this.#failures.values()].some(({ waitUntil }) => waitUntil > this.#clock.now());
+    const isAwaited = [...this.#failures.values()].some(({ waitUntil }) => waitUntil > elapsed(this.#clock));
     this.#repairMs = isAwaited && !resynced ? RETRY_MS : Math.min(2 * this.#repairMs, MAX_RETRY_MS);
     this.#repair = this.#clock.after(this.#repairMs, async () => {
       const resynced = await this.#repairAll();

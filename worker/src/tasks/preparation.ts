@@ -1,4 +1,4 @@
-import { CreelError, inOneSlice, invalid, isCreelError, messageOf, sleep } from "@creel/shared";
+import { CreelError, elapsed, inOneSlice, invalid, isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { credentialsFor, joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
@@ -119,10 +119,14 @@ export class Preparation {
   /** Repeats `find` until it has a result; undefined if the task was stopped in the meantime. */
   async poll<T>(what: string, find: () => Promise<T | undefined>): Promise<T | undefined> {
     const { clock } = this.#env;
-    for (const end = clock.now() + OTHERS_TIMEOUT_MS; !this.#run.isUnwanted(); await sleep(clock, POLL_MS)) {
+    for (
+      const end = elapsed(clock) + OTHERS_TIMEOUT_MS;
+      !this.#run.isUnwanted();
+      await sleep(clock, POLL_MS)
+    ) {
       const found = await find();
       if (found !== undefined) return found;
-      if (clock.now() >= end) throw new CreelError("timeout", { what, ms: OTHERS_TIMEOUT_MS });
+      if (elapsed(clock) >= end) throw new CreelError("timeout", { what, ms: OTHERS_TIMEOUT_MS });
     }
     return undefined;
   }
@@ -150,10 +154,10 @@ export class Preparation {
   /** Waits for the task's secrets and configs, which may arrive after it; false if the task was stopped in the meantime. */
   async #waitForSecrets(container: ContainerSpec): Promise<boolean> {
     const { clock, secretsAndConfigs: values } = this.#env;
-    const end = clock.now() + SECRETS_TIMEOUT_MS;
+    const end = elapsed(clock) + SECRETS_TIMEOUT_MS;
     while (valueKeys(container).some((key) => !values.get(key))) {
       if (this.#run.isUnwanted()) return false;
-      const remaining = end - clock.now();
+      const remaining = end - elapsed(clock);
       if (remaining <= 0)
         throw new CreelError("timeout", {
           what: "the leader (secrets and configs of the task)",

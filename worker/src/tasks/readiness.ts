@@ -1,3 +1,4 @@
+import { elapsed } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { routeLabels } from "@creel/shared/route-labels";
@@ -74,8 +75,8 @@ export class Readiness {
     const ports = task.ports.filter(({ protocol }) => protocol === "tcp").map(({ targetPort }) => targetPort);
     const mayListen = task.ports.length === 0 && task.attachments.length > 0 && task.jobIteration === 0;
     if (ports.length === 0 && !mayListen) return true;
-    this.#startedAt ??= clock.now();
-    const waited = clock.now() - this.#startedAt;
+    this.#startedAt ??= elapsed(clock);
+    const waited = elapsed(clock) - this.#startedAt;
     if (waited >= UNDECLARED_TIMEOUT_MS) this.#isServer ??= servers.isServer(task.serviceId);
     const isServer = await this.#isServer;
     const isDeclared = ports.length > 0 || (isServer ?? runsExposedServer(task, container));

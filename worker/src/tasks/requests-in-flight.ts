@@ -1,5 +1,5 @@
 // Some servers, such as php-fpm, abandon their requests at the stop signal. The kernel's TCP statistics show whether there are any.
-import { type Millis, sleep } from "@creel/shared";
+import { elapsed, type Millis, sleep } from "@creel/shared";
 import type { ClientActivity } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
@@ -22,12 +22,12 @@ export async function awaitRequests(
   containerId: string,
   limit: Millis,
 ): Promise<void> {
-  const start = clock.now();
+  const start = elapsed(clock);
   // counting the pauses bounds the wait also if the clock is set back
   for (
     let waited = 0;
     waited < Math.min(limit, ANSWER_MS);
-    waited = Math.max(waited + POLL_MS, clock.now() - start)
+    waited = Math.max(waited + POLL_MS, elapsed(clock) - start)
   ) {
     // an error must not keep the task from stopping
     const activity = await engine.clientActivity?.(containerId).catch(() => undefined);

@@ -51,6 +51,19 @@ export class Tasks {
       if (!this.#adopted.has(id)) await this.#env.files!.remove(id);
   }
 
+  /** Starts the task's container again if a shutdown has ended it. Only before the first assignment, which then adopts or removes it. */
+  async resume(taskId: string): Promise<void> {
+    const container = this.#adopted.get(taskId);
+    if (!container?.state?.interrupted || container.state.status !== "exited") return;
+    try {
+      await this.#engine.startContainer(container.id);
+      this.#adopted.set(taskId, await this.#engine.inspectContainer(container.id));
+      this.#listed = undefined;
+    } catch (error) {
+      this.#logger.warn({ task: taskId, error: messageOf(error) }, "cannot resume a task without a leader");
+    }
+  }
+
   /** What has become of the tasks that are not being stopped. Attempts to connect follow each other quickly, so they share an answer. */
   async states(): Promise<OwnTasks> {
     const at = this.#env.clock.now();

@@ -8,6 +8,7 @@ import {
   isDrained,
   isFinished,
   isLive,
+  isShuttingDown,
   isWanted,
   type StoreView,
   type TaskRecord,
@@ -19,6 +20,7 @@ import { memberWait } from "../member-turns.ts";
 import { SlotFinder } from "../slots.ts";
 import { awaitedUntil } from "./awaited-runs.ts";
 import { MisplacedTasks } from "./misplaced-tasks.ts";
+import { tasksToHandOver } from "./shutdown.ts";
 
 /** After this time the tasks of a node that is down are orphaned. */
 const ORPHAN_AFTER = 24 * 3_600_000;
@@ -59,6 +61,11 @@ function stopTasks(
     } else if (isDrained(node)) {
       const cause = newCause(CauseKind.CAUSE_NODE_DRAINED, { subject: node.id });
       append(actions, moveTasks(view, finder, view.recordsOnNode(node.id), cause, context, wake));
+    } else if (isShuttingDown(node)) {
+      append(
+        actions,
+        moveTasks(view, finder, tasksToHandOver(view, node.id, context.now), downCause(node), context, wake),
+      );
     }
   }
   for (const task of misplaced) {

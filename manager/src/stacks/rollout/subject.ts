@@ -43,7 +43,7 @@ export function subjectOf(round: Round, step: DeploymentStep, service: Service, 
   // In a plan, nothing can prove itself.
   const phase = !rollout?.phase || rollout.phase === "keeping" || planning ? "finishing" : rollout.phase;
   const verdict = verdictOf(view, service, now, {
-    since: Math.max(step.appliedAt, rollout?.passed ? deployment.probationUntil : 0),
+    since: Math.max(step.appliedAt, round.leadsSince, rollout?.passed ? deployment.probationUntil : 0),
     timeoutMs: deployment.timeout,
     goal: dependentsOf(round, step.service).includes("completed")
       ? "completed"

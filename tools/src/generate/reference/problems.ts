@@ -69,6 +69,14 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "the leader has [lost most nodes at once](../outages.md#the-leader-loses-most-nodes)",
     "3 s",
   ],
+  "node-slow": [
+    "a manager's disk takes 1.5 s or more for an fsync, or a node is short of CPU ([slow machines](../reboots.md#slow-disks-and-cpus))",
+    "about 30 s",
+  ],
+  "wrong-clock": [
+    "a node's clock differs from the others by 30 s or more ([clocks](../reboots.md#clocks))",
+    "about 30 s",
+  ],
   "disk-full": [
     "90 % of the bytes or inodes of a node's data root are used; until it is below 85 %",
     "at once",

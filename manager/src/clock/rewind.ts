@@ -1,0 +1,93 @@
+// The store's time never goes back by itself, so that the order of tasks holds. After a clock was ahead, every delay that counts from a
+// stored time would be too long by as much. So the leader moves those times into the past.
+import { type Millis, maxOf } from "@creel/shared";
+import { CLOCK_STEPS, nodesWithout } from "@creel/shared/features";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { type Kind, type Stored, write } from "@creel/shared/kind";
+import { ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
+import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { ACME_CERTIFICATES, NODE_PAUSES } from "@creel/shared/kinds/routes";
+import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import { mapCoreTimes, mapTimes, type StoreView } from "../store/mod.ts";
+
+/** Smaller errors of the clock are waited out. */
+export const MIN_STEP_MS = 10_000;
+
+/**
+ * The fields that say when something happened, and those with deadlines. Left out: the times of backed-up data, and those by which
+ * previews and users expire. If the clock is behind now, its correction would expire them early.
+ */
+const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
+  [DEPLOYMENTS, ["startedAt", "endedAt", "appliedAt", "servingSince"], ["probationUntil"]],
+  [ROLLOUTS, ["phaseSince", "lookedAt"], []],
+  [SITE_WATCHES, ["passedAt"], []],
+  [SITE_FAILURES, ["since"], []],
+  [SLEEPS, ["since"], ["retryAt"]],
+  [NODE_TROUBLES, ["since"], []],
+  [NODE_PAUSES, [], ["until"]],
+  [ALERTS, ["since", "endedAt"], []],
+  [ALERT_SILENCES, [], ["until"]],
+  [ACME_CERTIFICATES, ["since"], ["retryAt", "askAt"]],
+  [OPERATIONS, ["phaseSince", "stoppedAt"], []],
+  [BACKUP_CONFIGS, ["backedUpUntil", "verifiedUntil"], []],
+  [BACKUP_RECORDS, ["at"], []],
+];
+
+export function needsRewind(view: StoreView, now: Millis): boolean {
+  return view.time - now >= MIN_STEP_MS && nodesWithout(CLOCK_STEPS, view.nodes()).length === 0;
+}
+
+/** The actions of one entry, after which the latest stored event has happened `now`. */
+export function rewind(view: StoreView, now: Millis): Action[] {
+  const step = view.time - now;
+  const times = new Set([view.time]);
+  const collect = (time: Millis): Millis => {
+    times.add(time);
+    return time;
+  };
+  mapCoreTimes(view, collect);
+  for (const [kind, events] of KINDS) mapTimes(view.of(kind).list(), new Set(events), collect);
+  const table = rewound([...times], now, step);
+  const writes = KINDS.flatMap(([kind, events, deadlines]) =>
+    view
+      .of(kind)
+      .list()
+      .flatMap((object) => {
+        const moved = mapTimes(object, new Set(events), (time) => table.get(time) ?? time);
+        const isAhead = object.meta.updatedAt > now;
+        const next = mapTimes(moved, new Set(deadlines), (time) =>
+          isAhead && time > now ? time - step : time,
+        );
+        return next === object ? [] : write([kind.put(next, object.meta.version)]);
+      }),
+  );
+  return [
+    { kind: { $case: "rewindTime", value: { from: [...table.keys()], to: [...table.values()] } } },
+    ...writes,
+  ];
+}
+
+/** New values for the times that change. All keep their order, and as far as possible their distances. */
+export function rewound(times: Millis[], now: Millis, step: number): Map<Millis, Millis> {
+  const sorted = times.toSorted((a, b) => a - b);
+  let floor = maxOf(
+    sorted.filter((time) => time <= now),
+    0,
+  );
+  const pairs = sorted.map((time): [Millis, Millis] => {
+    if (time <= now) return [time, time];
+    floor = Math.max(time - step, floor + 1);
+    return [time, floor];
+  });
+  const table = new Map<Millis, Millis>();
+  let ceiling = now;
+  for (const [time, wanted] of pairs.reverse()) {
+    ceiling = Math.min(wanted, ceiling - 1);
+    if (ceiling !== time) table.set(time, ceiling);
+  }
+  return table;
+}

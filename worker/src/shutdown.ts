@@ -1,0 +1,72 @@
+import { type Clock, elapsed, type Logger, messageOf, sleep } from "@creel/shared";
+import {
+  type DispatcherServer,
+  DispatcherService,
+  type ShutdownNotice,
+  type ShutdownReply,
+} from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { callLeader, type NodeConnector } from "@creel/shared/tls";
+
+/** The longest time by which slow replacements delay a shutdown. */
+const HANDOVER_TIMEOUT_MS = 60_000;
+const CALL_TIMEOUT_MS = 5_000;
+const POLL_MS = 250;
+/** For the other nodes to learn of a change, and for requests in flight. */
+const SETTLE_MS = 1_500;
+
+export interface ShutdownOptions {
+  peers: NodeConnector;
+  managers: readonly string[];
+  clock: Clock;
+  logger: Pick<Logger, "warn">;
+}
+
+/** Announces the machine's shutdown to the leader. Never rejects: without a leader, the shutdown counts as a crash. */
+export class Shutdown {
+  readonly #options: ShutdownOptions;
+  #isHeard = true;
+
+  constructor(options: ShutdownOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when the containers can be stopped. `endSession` is called once their replacements run. */
+  async handOver(endSession?: () => Promise<void>): Promise<void> {
+    const { clock } = this.#options;
+    const end = elapsed(clock) + HANDOVER_TIMEOUT_MS;
+    while ((await this.#send("handover"))?.remainingTasks && elapsed(clock) < end)
+      await sleep(clock, POLL_MS);
+    if (!this.#isHeard) return;
+    await sleep(clock, SETTLE_MS);
+    await endSession?.();
+    if (await this.#send("stopping")) await sleep(clock, SETTLE_MS);
+  }
+
+  /** No container runs any more. */
+  async stopped(): Promise<void> {
+    await this.#send("stopped");
+  }
+
+  async #send(stage: ShutdownNotice["stage"]): Promise<ShutdownReply | undefined> {
+    const { peers, managers, clock, logger } = this.#options;
+    if (!this.#isHeard) return undefined;
+    try {
+      const reply = await callLeader({ managers, clock, retryForMs: CALL_TIMEOUT_MS }, async (addr) => {
+        using peer = peers.open<DispatcherServer>(
+          DispatcherService,
+          addr,
+          { role: NodeRole.NODE_ROLE_MANAGER },
+          CALL_TIMEOUT_MS,
+        );
+        return await peer.calls.announceShutdown({ stage });
+      });
+      this.#isHeard = !reply.isIgnored;
+      return reply;
+    } catch (error) {
+      logger.warn({ error: messageOf(error) }, "cannot announce this node's shutdown");
+      this.#isHeard = false;
+      return undefined;
+    }
+  }
+}
