@@ -1,13 +1,16 @@
 // A service's own commands that write its data as one file, and read that file.
+
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { unless } from "@creel/shared";
+import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { framesOf } from "../engine/frames.ts";
 import { failure, type StepContext, watched } from "./environment.ts";
+import { oomKillCount, outOfMemory, throwIfOomKilled } from "./out-of-memory.ts";
 import { lastLines } from "./programs.ts";
 
 /** The name of the file in a snapshot. */
@@ -20,6 +23,9 @@ const MAX_RESTORE_MS = 24 * 3_600_000;
 const TRIAL = { ms: 30 * 60_000, bytesPerMs: 1_000 };
 /** Runs the command in `$0`. Where the shell can, a pipeline fails if one of its commands does. */
 const RUN = '(set -o pipefail) 2>/dev/null && set -o pipefail; (eval "$0")';
+/** A dump shares its container with the database, which gets the CPU first and is killed last. An image may lack renice. */
+const YIELD = `{ echo ${BACKGROUND_RESOURCES.oomScoreAdj} >/proc/self/oom_score_adj; renice -n 10 -p $$; } >/dev/null 2>&1`;
+const SIGKILLED = 137;
 const STDOUT = 1;
 
 /** Writes the output of the dump command, which runs in the container, to a file; throws unless the command succeeds. */
@@ -32,7 +38,8 @@ export async function writeDump(
   const { engine, clock, random } = context;
   // An output that ends with this is whole, whatever has happened to the engine meanwhile.
   const mark = Buffer.from(random.bytes(16)).toString("hex");
-  const cmd = ["/bin/sh", "-c", `${RUN} && printf %s "$1"`, dump.dumpCommand, mark];
+  const oomKillsBefore = oomKillCount();
+  const cmd = ["/bin/sh", "-c", `${YIELD}; ${RUN} && printf %s "$1"`, dump.dumpCommand, mark];
   const { id } = await engine.containers.execCreate(
     ExecCreateRequest.fromPartial({ containerId, cmd, stdout: true, stderr: true }),
   );
@@ -56,6 +63,7 @@ export async function writeDump(
   });
   if (end !== mark) {
     const { exitCode, running } = await engine.containers.execInspect({ id });
+    if (exitCode === SIGKILLED && oomKillCount() > oomKillsBefore) throw outOfMemory("the dump command");
     const how = running || exitCode === 0 ? "was cut off" : `failed with exit ${exitCode}`;
     throw failure(`the dump command ${how}${errors && `: ${lastLines(errors)}`}`);
   }
@@ -111,6 +119,7 @@ export async function readDump(
     cmd: ["-c", `exec </creel-dump; ${RUN}`, dump.restoreCommand],
     workingDir: dir,
     networkMode: "none",
+    resources: trial ? BACKGROUND_RESOURCES : { oomScoreAdj: BACKGROUND_RESOURCES.oomScoreAdj },
     healthcheck: { test: ["NONE"] },
     log: { driver: "json-file" },
     mounts: [
@@ -134,6 +143,7 @@ export async function readDump(
     }
     signal.throwIfAborted();
     if (exitCode === 0) return;
+    await throwIfOomKilled(context, id, "the restore command");
     const said = await lastOutput(context, id);
     const how = late.aborted
       ? `timed out after ${Math.round(timeoutMs / 60_000)} minutes`

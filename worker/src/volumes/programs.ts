@@ -2,13 +2,17 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { hostname } from "node:os";
 import { isAbsolute } from "node:path";
 import { CreelError } from "@creel/shared";
+import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { findProgram } from "@creel/shared/local-files";
 import { failure, type StepContext } from "./environment.ts";
+import { oomKillCount, outOfMemory } from "./out-of-memory.ts";
 
 const MAX_OUTPUT = 32 << 20;
 const MAX_ERRORS = 16 << 10;
 /** For a program to clean up after it was interrupted. */
 const GRACE_MS = 3_000;
+/** Otherwise a program would inherit creeld's protection from the OOM killer. */
+const KILLED_FIRST = ["choom", "-n", String(BACKGROUND_RESOURCES.oomScoreAdj), "--"];
 const LOW_PRIORITY = ["nice", "-n", "10", "ionice", "-c", "2", "-n", "7"];
 const PATH = process.env.PATH ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -60,7 +64,7 @@ export function startProgram(
   const { descriptor, joinedTo } = options;
   const child = spawn(
     "setpriv",
-    ["--pdeathsig", "KILL", ...(options.lowPriority ? LOW_PRIORITY : []), ...command],
+    ["--pdeathsig", "KILL", ...KILLED_FIRST, ...(options.lowPriority ? LOW_PRIORITY : []), ...command],
     {
       cwd: options.cwd ?? "/",
       env: { PATH, LC_ALL: "C", ...options.env },
@@ -87,6 +91,7 @@ export async function runProgram(
   options: ProgramOptions = {},
 ): Promise<Ended> {
   signal.throwIfAborted();
+  const oomKillsBefore = oomKillCount();
   const child = startProgram(command, options);
   const chunks: Buffer[] = [];
   let size = 0;
@@ -126,6 +131,8 @@ export async function runProgram(
       if (child.pid !== undefined) options.onStart?.(child);
     });
     signal.throwIfAborted();
+    if (child.signalCode === "SIGKILL" && oomKillCount() > oomKillsBefore)
+      throw outOfMemory(command[0] ?? "");
     return { code, output: size <= MAX_OUTPUT ? Buffer.concat(chunks) : undefined, errors };
   } finally {
     signal.removeEventListener("abort", interrupt);

@@ -1,7 +1,9 @@
 // Starts a service on the restored copies of its volumes.
+
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { sleep } from "@creel/shared";
+import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { isWithin } from "@creel/shared/data-files";
 import { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -14,6 +16,7 @@ import { SecretsAndConfigs } from "../tasks/secrets-and-configs.ts";
 import { containerSpec } from "../tasks/spec.ts";
 import { lastOutput, removeRestoreContainer, restoreContainerName } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
+import { throwIfOomKilled } from "./out-of-memory.ts";
 import { withinRoom } from "./room.ts";
 import { scratchFor } from "./scratch.ts";
 
@@ -70,8 +73,7 @@ async function specOf(context: StepContext, request: TryService): Promise<Contai
     networkMode: "none",
     log: { driver: "json-file", options: {} },
     healthcheck: Healthcheck.fromPartial({ ...spec.healthcheck, ...often }),
-    // if the node runs out of memory, this goes before the real tasks
-    resources: spec.resources && { ...spec.resources, oomScoreAdj: 1000, oomKillDisable: false },
+    resources: spec.resources && { ...spec.resources, ...BACKGROUND_RESOURCES },
   };
 }
 
@@ -96,6 +98,7 @@ async function readiness(context: StepContext, id: string, timeoutMs: number): P
   const { engine, clock, signal } = context;
   const began = clock.now();
   const notReady = async (what: string): Promise<Outcome> => {
+    await throwIfOomKilled(context, id, "the service on trial");
     const said = await lastOutput(context, id);
     return { ready: false, message: `${what}${said && `: ${said}`}` };
   };

@@ -1,5 +1,7 @@
 // Runs a database's own programs: in its container, or in a new one of its image.
+
 import { isCreelError } from "@creel/shared";
+import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import {
   ContainerSpec,
   ExecCreateRequest,
@@ -8,6 +10,7 @@ import {
 } from "@creel/shared/gen/engine/v1/container.ts";
 import { framesOf } from "../../engine/frames.ts";
 import { failure, type StepContext, type VolumeEnvironment, watched } from "../environment.ts";
+import { throwIfOomKilled } from "../out-of-memory.ts";
 import { lastLines } from "../programs.ts";
 
 /** The label by which creeld finds these containers after it was killed. */
@@ -42,6 +45,8 @@ export interface Sandbox {
   folders: Record<string, string>;
   /** The id of a container whose network it has; default: none. */
   beside?: string;
+  /** It gets as much CPU as a task, because its delay means downtime or lost writes. */
+  isUrgent?: boolean;
   /** Gets each line of the output. If it throws, the program is ended. */
   onLine?(line: string): void;
 }
@@ -76,6 +81,7 @@ export async function runBeside(context: StepContext, sandbox: Sandbox, program:
     workingDir: "/",
     labels: { [LABEL]: "" },
     readOnly: true,
+    resources: { ...BACKGROUND_RESOURCES, ...(sandbox.isUrgent && { cpuShares: 0 }) },
     security: { capDrop: ["ALL"], noNewPrivileges: true },
     networkMode: beside ? `container:${beside}` : "none",
     healthcheck: { test: ["NONE"] },
@@ -94,6 +100,9 @@ export async function runBeside(context: StepContext, sandbox: Sandbox, program:
       LogsRequest.fromPartial({ id, follow: true, stdout: true, stderr: true, tail: -1 }),
     );
     return await outputOn(socket, signal, program, sandbox.onLine);
+  } catch (error) {
+    if (!signal.aborted) await throwIfOomKilled(context, id, program.name);
+    throw error;
   } finally {
     await remove(context, id);
   }

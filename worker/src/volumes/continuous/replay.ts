@@ -70,7 +70,7 @@ export async function replayLog(
     const folders = { [PATHS.volume]: data, [PATHS.log]: log };
     const program = database.replay(posix.join(PATHS.volume, recipe.within), replay.time);
     const { position, atTime } = database.replayed(
-      await runBeside(context, { ...sandbox, folders }, program),
+      await runBeside(context, { ...sandbox, folders, isUrgent: !request.trial }, program),
     );
     // a database takes a record that it cannot read for the end of its log
     if (!atTime && position < sure)

@@ -77,7 +77,7 @@ export async function runSession(
       const name = `creel-receiver-${state.owner.chain.id}`;
       await runBeside(
         context,
-        { name, image, owner: RECEIVER_OWNER, folders, onLine },
+        { name, image, owner: RECEIVER_OWNER, folders, onLine, isUrgent: true },
         database.receive(access),
       );
     });
