@@ -198,10 +198,11 @@ export function startWorker(options: WorkerOptions): Worker {
       { tasks: last.taskIds.length },
       "no leader is reachable; resuming the last routes and stateless tasks",
     );
-    proxy?.update(last.routing ?? NO_ROUTES);
     await networks.set(last.networks);
     for (const request of last.endpoints) await networks.applyEndpoints(request);
     for (const id of last.taskIds) if (isNeeded()) await tasks.resume(id);
+    // the proxy looks for each task once, when it is listed
+    if (isNeeded()) proxy?.update(last.routing ?? NO_ROUTES);
   }
 
   async function watchDescription(): Promise<void> {
