@@ -58,7 +58,9 @@ describe("three managers on cheap VMs", function () {
     const pid = pidOf(lab, node, "creeld");
     const repair = await failingDisk(lab, node);
     await change(first);
-    await until("Raft fails", async () => /manager has failed/.test(logOf(node))).finally(repair);
+    await until("Raft fails, and so does its restart", async () =>
+      /manager has failed.*"subject":"manager"/s.test(logOf(node)),
+    ).finally(repair);
     await until("it is back", () => leader(lab, node));
     await change(node);
     assert.equal(pidOf(lab, node, "creeld"), pid);

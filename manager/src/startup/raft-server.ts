@@ -44,7 +44,7 @@ export async function openRaftServer(
     ...(forceNewCluster && { forceNewClusterAddress: addr }),
     transport: dependenciesOf(options).raftTransport?.(member.id) ?? transport.transport,
     clock,
-    logger: options.logger.child({ part: "raft" }),
+    logger: options.logger.child({ library: "raft-rs" }),
   });
   return { raft, transport };
 }

@@ -82,7 +82,12 @@ fn serve(mut node: Node, inbox: &Mailbox, sink: &mut dyn FnMut(Vec<Event>)) {
     if let Err(panic) = outcome {
         sink(vec![Event::Fatal(panicked("the Raft node stopped", &*panic))]);
     }
-    drop(node);
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drop(node))) {
+        sink(vec![Event::Fatal(panicked(
+            "the Raft log could not be closed",
+            &*panic,
+        ))]);
+    }
     sink(vec![Event::Stopped]);
 }
 
@@ -90,7 +95,8 @@ pub(crate) fn panicked(what: &str, panic: &(dyn std::any::Any + Send)) -> Error 
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text
         .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("a panic");
+        .unwrap_or("a panic")
+        .trim_start_matches("called `Result::unwrap()` on an `Err` value: ");
     Error::new(Code::Internal, format!("{what}: {text}"))
 }
 

@@ -11,6 +11,7 @@ use crate::cipher::Cipher;
 use crate::disk::{Batch, Disk};
 use crate::error::{Error, Result};
 use crate::log_check;
+use crate::log_files::LogFiles;
 use crate::reserve::{Reserve, space_at};
 use crate::snapshot_file::{self, SnapshotHead};
 
@@ -29,7 +30,7 @@ impl MessageExt for EntryCodec {
 pub struct EngineDisk {
     dir: PathBuf,
     log_dir: PathBuf,
-    engine: Engine,
+    engine: Engine<LogFiles>,
     cipher: Arc<Cipher>,
     reserve: Reserve,
 }
@@ -51,7 +52,10 @@ impl EngineDisk {
             ..Config::default()
         };
         let reserve = Reserve::new(dir, reserve_bytes);
-        let open = || Engine::open(config.clone()).map_err(|e| Error::engine(&log_dir, &e));
+        let open = || {
+            Engine::open_with_file_system(config.clone(), Arc::new(LogFiles))
+                .map_err(|e| Error::engine(&log_dir, &e))
+        };
         let engine = reserve.with_room(0, open)?;
         log_check::make_durable(&log_dir)?;
         Ok(EngineDisk {

@@ -16,6 +16,7 @@ mod event;
 mod free_space;
 mod library_log;
 mod log_check;
+mod log_files;
 mod mailbox;
 mod members;
 mod memory_disk;
