@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import type { Manager } from "@creel/manager";
 import type { OperationsStarted } from "@creel/shared/api/cluster-volumes";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { NodeState, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { retire } from "../../cli/src/commands/node/retire.ts";
 import { whyNotConverged } from "../src/checks/convergence.ts";
@@ -28,6 +28,45 @@ class Database {
   constructor(seed: number) {
     this.world = new World(seed, { managers: 3, workers: 1 });
     this.steps = new VolumeSteps(this.world);
+  }
+
+  static async start(seed: number): Promise<Database> {
+    const db = new Database(seed);
+    await db.world.setUp();
+    const mounts = [{ type: "volume", source: "data", target: "/data" }];
+    const mode = { $case: "replicated", value: { replicas: 1 } } as const;
+    const spec = ServiceSpec.fromPartial({
+      name: "db",
+      task: { container: { image: "db:1", mounts } },
+      mode,
+    });
+    await db.control({ $case: "createService", value: { spec } });
+    await db.pass(15_000);
+    await db.call(db.leader.features.backups.init({ Repository: "/backups", Password: "secret" }));
+    return db;
+  }
+
+  operation({ Operations }: OperationsStarted): Operation {
+    return (
+      this.leader
+        .view()
+        .of(OPERATIONS)
+        .get(Operations[0]?.ID ?? "") ?? assert.fail("no operation")
+    );
+  }
+
+  async ended(started: OperationsStarted): Promise<Operation> {
+    await this.until("the operation ends", () => this.operation(started).phase >= Phase.PHASE_SUCCEEDED);
+    return this.operation(started);
+  }
+
+  /** Kills the daemon, and waits until its node counts as down. */
+  takeDown(machine: Machine): Promise<void> {
+    machine.kill();
+    return this.until(
+      "it is down",
+      () => this.leader.view().node(machine.id)?.status?.state === NodeState.NODE_STATE_DOWN,
+    );
   }
 
   get home(): Machine | undefined {
@@ -137,22 +176,45 @@ class Database {
 }
 
 describe("long work under faults", () => {
+  it("a move and a restore outlast a node that counts as down, in each phase", async () => {
+    const db = await Database.start(1);
+    const { world } = db;
+    const { backups } = db.leader.features;
+    const others = world.machines.filter(({ manager }) => !manager?.leading);
+    await db.ended(await db.call(backups.run("backup", ["data"])));
+    for (const kind of ["move", "restore"])
+      for (const phase of [Phase.PHASE_RUNNING, Phase.PHASE_INSTALLING, Phase.PHASE_STARTING]) {
+        const target = others.find((each) => (each === db.home) === (kind === "restore")) ?? assert.fail();
+        if (kind === "restore") db.restored = db.steps.snapshots[0]?.content;
+        const started = await db.call(
+          kind === "move"
+            ? backups.move("data", { toNodeId: target.id })
+            : backups.restore({ Volume: "data" }),
+        );
+        await db.until("the phase", () => db.operation(started).phase >= phase);
+        await db.takeDown(target);
+        await db.pass(20_000);
+        target.start();
+        const end = await db.ended(started);
+        assert.equal(end.phase, Phase.PHASE_SUCCEEDED, `${kind} in phase ${phase}: ${end.message}`);
+        await db.settle();
+      }
+
+    // the source of a move dies for good
+    const source = db.home ?? assert.fail();
+    const move = await db.call(backups.move("data", {}));
+    source.powerOff();
+    await db.until("the move waits", () => /waiting for it/.test(db.operation(move).message));
+    db.restored = db.steps.snapshots[0]?.content;
+    const end = await db.ended(await db.call(backups.restore({ Volume: "data" })));
+    assert.deepEqual([end.phase, db.operation(move).message], [Phase.PHASE_SUCCEEDED, "it was cancelled"]);
+    world.end();
+  });
+
   for (const seed of SEEDS)
     it(`backs up, moves, restores and retires without losing a write (seed ${seed})`, async () => {
-      const db = new Database(seed);
+      const db = await Database.start(seed);
       const { world } = db;
-      await world.setUp();
-      const mounts = [{ type: "volume", source: "data", target: "/data" }];
-      const mode = { $case: "replicated", value: { replicas: 1 } } as const;
-      const spec = ServiceSpec.fromPartial({
-        name: "db",
-        task: { container: { image: "db:1", mounts } },
-        mode,
-      });
-      await db.control({ $case: "createService", value: { spec } });
-      await db.pass(15_000);
-      await db.call(db.leader.features.backups.init({ Repository: "/backups", Password: "secret" }));
-
       await db.operate((backups) => backups.run("backup", ["data"]));
       const first = db.home;
       await db.operate((backups) => backups.move("data", {}));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { creel, docker } from "../../src/cli.ts";
+import { creel } from "../../src/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { instant, Shop } from "../../src/database/continuous.ts";
 import { officialImage } from "../../src/database/official-image.ts";
@@ -19,8 +19,6 @@ describe("the continuous backup of PostgreSQL", function () {
     const shop = new Shop(lab);
     takeOffline(lab);
     await Promise.all([loadEverywhere(lab, [await officialImage()]), new FolderRepository(lab).init()]);
-    // a busy node that counts as down would end the restore
-    await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "30s");
     await shop.up();
     await shop.streams(({ Receiver }, node) => Receiver !== node);
     await until("a span", async () => (await shop.spans()).length > 0, WAIT_MS);

@@ -36,8 +36,6 @@ describe("PostgreSQL under pgbench is backed up and restored", function () {
 
   before(async () => {
     ledger = await Ledger.start(fixture.lab);
-    // a busy node that counts as down would end a restore
-    await docker(fixture.lab).ok("swarm", "update", "--dispatcher-heartbeat", "4s");
     await ledger.verify();
     await startPgbench(fixture.lab);
     repository = new FolderRepository(fixture.lab);

@@ -17,12 +17,13 @@ import { spansOf } from "@creel/shared/log-spans";
 import { hostnameOf } from "@creel/shared/node-name";
 import { checkRepository, isSameKey } from "@creel/shared/repository";
 import type { ManagerParts } from "../feature.ts";
-import { createdOn, ended, notStartedText, operationsIn } from "../locations/mod.ts";
+import { createdOn, ended, notStartedText, operationsIn, replacementOf } from "../locations/mod.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
 import { StreamNodes } from "./continuous/nodes.ts";
 import { parseTime, receivedPieces, storeLogs } from "./continuous/points.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
-import { recordedHoldings } from "./inventory.ts";
+import { downNodeOf } from "./down-nodes.ts";
+import { holdingsNamed, recordedHoldings } from "./inventory.ts";
 import { MOMENTS } from "./moments.ts";
 import { requireWriting } from "./recovery.ts";
 import { backupsOf, draft, moveOf, numbered, refusal, requireIdle, verificationsOf } from "./requests.ts";
@@ -217,6 +218,7 @@ export class VolumeAdmin {
     const { peers, clock } = this.#parts;
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
+    await this.#cancelStalled(before, request.To || request.Volume);
     const stored = request.Snapshot
       ? undefined
       : await storeLogs(
@@ -266,6 +268,13 @@ export class VolumeAdmin {
       );
       return [OPERATIONS.put(cancelled, operation.meta?.version)];
     });
+  }
+
+  /** The restore of a lost volume replaces an operation on it that waits for a node. */
+  async #cancelStalled(view: StoreView, name: string): Promise<void> {
+    const other = replacementOf(view, name);
+    if (!other || other.phase > Phase.PHASE_FINISHING || !downNodeOf(view, other)) return;
+    if (holdingsNamed(view, name).some(({ state }) => state !== "present")) await this.cancel(other.id);
   }
 
   async #snapshots() {

@@ -25,6 +25,7 @@ import { memberWait, memberWaits } from "../loops/member-turns.ts";
 import { endedByItself } from "../loops/restart-policy.ts";
 import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
+import { downNodeOf, giveUpAt } from "./down-nodes.ts";
 import { allHoldings } from "./inventory.ts";
 import { switchFolders } from "./switch-folders.ts";
 
@@ -35,6 +36,8 @@ const TICK_MS = 250;
 /** A task without a health check has to run for so long before a move gives up the old copy. */
 const STEADY_MS = 2_000;
 const MAX_FAILURES = 3;
+/** After a node is back, its tasks may still say that they wait for it. */
+const RETURN_MS = 10_000;
 
 /** What to do for an operation in this round. */
 export interface Next {
@@ -48,8 +51,8 @@ export interface Next {
 /** Stops the tasks that use the volumes. */
 export function stop(view: StoreView, operation: Operation, now: Millis): Next {
   const { kind, fromNodeId, toNodeId, phaseSince } = operation;
-  const down = [toNodeId, ...(kind === "move" ? [fromNodeId] : [])].find((id) => isDown(view.node(id)));
-  if (down) return { failure: `${nodeName(view, down)} is down; the data is where it was` };
+  const down = downNodeOf(view, operation);
+  if (down) return awaitNode(view, operation, down, now);
   const locations = Locations.of(view);
   const tasks = operation.volumes.flatMap(({ name }) => {
     const nodes = [
@@ -78,6 +81,17 @@ export function stop(view: StoreView, operation: Operation, now: Millis): Next {
   return { failure: "its tasks have not stopped within 15 minutes; the data is where it was" };
 }
 
+function awaitNode(
+  view: StoreView,
+  operation: Operation,
+  nodeId: string,
+  now: Millis,
+  failure = `${nodeName(view, nodeId)} is down; the data is where it was`,
+): Next {
+  const wakeAt = giveUpAt(view, operation, nodeId);
+  return now < wakeAt ? { wakeAt } : { failure };
+}
+
 function heldText(view: StoreView, member: TaskRecord): string {
   const service = view.service(member.serviceId);
   const wait = service && memberWaits(view, service).find(({ task }) => task === member);
@@ -99,9 +113,10 @@ export function switchOver(view: StoreView, operation: Operation, now: Millis): 
     node && (createdOn(node, name) === toCreatedAt || hasUnreportedVolumes(node));
   // the volumes of one operation stay together
   const hasBegun = rest.length < volumes.length;
-  if (!node || (!hasBegun && (isDown(node) || !rest.every(isReported)))) {
+  if (!node || (!hasBegun && isDown(node))) return awaitNode(view, operation, operation.toNodeId, now);
+  if (!hasBegun && !rest.every(isReported)) {
     const end = operation.phaseSince + PHASE_TIMEOUT_MS;
-    if (!isDown(node) && now < end) return { wakeAt: end };
+    if (now < end) return { wakeAt: end };
     return { failure: `${nodeName(view, operation.toNodeId)} is down; the data is where it was` };
   }
   const actions = rest.map(({ name, toCreatedAt: createdAt }) => {
@@ -122,6 +137,8 @@ export function switchOver(view: StoreView, operation: Operation, now: Millis): 
 /** Sees the tasks start on the new node. */
 export function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
   const { toNodeId, phaseSince } = operation;
+  if (isDown(view.node(toNodeId)))
+    return awaitNode(view, operation, toNodeId, now, notStartedText(view, operation, "that node is down"));
   const tasks = tasksOf(view, operation).filter(
     (task) => isWanted(task) || (endedByItself(task) && task.updatedAt >= phaseSince),
   );
@@ -135,8 +152,8 @@ export function awaitStart(view: StoreView, operation: Operation, now: Millis): 
   });
   const { name, stuck } = verdicts.find((each) => each.stuck) ?? {};
   let problem: string | undefined;
-  if (isDown(view.node(toNodeId))) problem = "that node is down";
-  else if (stuck) problem = `service ${name} ${stuck.task ? "fails" : "waits"}: ${stuck.text}`;
+  const hasJustReturned = now < (view.node(toNodeId)?.status?.since ?? 0) + RETURN_MS;
+  if (stuck && !hasJustReturned) problem = `service ${name} ${stuck.task ? "fails" : "waits"}: ${stuck.text}`;
   else if (now >= phaseSince + PHASE_TIMEOUT_MS) problem = "its tasks are not healthy after 15 minutes";
   if (problem) return { failure: notStartedText(view, operation, problem) };
 

@@ -110,7 +110,7 @@ describe("a move of volumes", () => {
     sim.run(5_000);
     install(sim);
     sim.kill(to);
-    sim.run(10_000);
+    sim.run(70_000);
     assert.match(current(sim).message, /is down; the data is where it was/);
     assert.deepEqual(
       [homeOf(sim, "data"), sim.perNode("db"), current(sim).cleanupNodeIds],

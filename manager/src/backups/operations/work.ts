@@ -1,5 +1,6 @@
 import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   BackupRecord,
   Operation,
@@ -13,8 +14,10 @@ import { LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { withoutValues } from "@creel/shared/kinds/stack-env";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { ControllerContext } from "../../controllers/controller.ts";
+import { isActive } from "../../locations/mod.ts";
 import { isDown, type StoreView } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
+import { giveUpAt } from "../down-nodes.ts";
 import { requireConfig } from "../settings.ts";
 import { doStep } from "../steps.ts";
 import { valuesOfOperation } from "./hidden-values.ts";
@@ -112,10 +115,8 @@ export class Work {
 
   /** Has a node do a step, once. `repository`: instead of the cluster's. */
   async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
+    const node = await this.#awaitNode(nodeId);
     const { id, meta, volumes } = this.operation;
-    const node = this.view.node(nodeId);
-    if (isDown(node))
-      throw new CreelError("operation_failed", { message: `${nodeName(this.view, nodeId)} is down` });
     const step = {
       // numbers come again in a cluster that was restored
       operationId: `${id}-${(meta?.createdAt ?? 0).toString(36)}`,
@@ -126,7 +127,7 @@ export class Work {
       waitsForLocks: this.view.of(LOG_STREAMS).size > 0,
       kind,
     };
-    return await doStep(this.peers, node!, step, {
+    return await doStep(this.peers, node, step, {
       signal: this.signal,
       onProgress: (text) => this.#report(text),
     }).catch((error: unknown) =>
@@ -148,6 +149,21 @@ export class Work {
         );
         await sleep(this.context.clock, RETRY_MS, this.signal);
       }
+    }
+  }
+
+  async #awaitNode(id: string): Promise<Node> {
+    const { clock } = this.context;
+    const down = `${nodeName(this.view, id)} is down`;
+    const waiting = `${down}; waiting for it to come back`;
+    for (; ; await sleep(clock, RETRY_MS, this.signal)) {
+      const [node, { operation }] = [this.view.node(id), this];
+      if (node && !isDown(node)) {
+        if (operation.message === waiting) await this.update((old) => ({ ...old, message: "" }));
+        return node;
+      }
+      if (!isActive(operation) || clock.now() >= giveUpAt(this.view, operation, id)) throw failure(down);
+      if (operation.message !== waiting) await this.update((old) => ({ ...old, message: waiting }));
     }
   }
 
