@@ -36,7 +36,7 @@ export interface RaftOptions {
   open?: NodeOpener;
   /** The largest entry; default 8 MiB. */
   maxEntryBytes?: number;
-  /** Entries kept before a snapshot, so that slow followers do not need the snapshot; default 1,000. */
+  /** Entries kept before a snapshot, so that slow followers do not need the snapshot; default 1,000, with at most 4 MiB. */
   logTail?: number;
   /** Bytes of `committed` that are buffered for the consumer; default 64 MiB. */
   windowBytes?: number;

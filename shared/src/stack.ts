@@ -15,7 +15,7 @@ export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 
 /** The largest value that the managers store for a stack in one piece. */
 export const MAX_VALUE_BYTES = 4 << 20;
-/** The limit for all files that are sent with a stack: each manager has them in memory, for each deployment that differs. */
+/** The limit for all files that are sent with a stack: each manager has them in memory, and what differs in the history. */
 export const MAX_SENT_BYTES = 16 << 20;
 /** The limit for their number. */
 export const MAX_SENT_FILES = 10_000;

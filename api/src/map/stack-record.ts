@@ -1,3 +1,4 @@
+import { maxOf } from "@creel/shared";
 import type { Static } from "@creel/shared/api/schema";
 import type { RecordedPath, RecordSchema, SentListing, StackMemory } from "@creel/shared/api/stack-records";
 import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
@@ -51,7 +52,11 @@ export function toMemory(view: ClusterView, stack: string): StackMemory {
     .filter(({ spec }) => spec?.labels[STACK_LABEL] === stack && factsIn(spec.labels).runOf === undefined)
     .flatMap(({ spec }) => spec?.task?.container?.sent?.files ?? [])
     .filter(({ parts }) => parts.length > 0);
-  const sentAt = ({ parts }: SentFiles) => view.of(STACK_VALUES).get(parts[0] ?? "")?.meta?.version ?? 0;
+  const sentAt = ({ parts }: SentFiles) =>
+    maxOf(
+      parts.map((id) => view.of(STACK_VALUES).get(id)?.meta.version ?? 0),
+      0,
+    );
   // after a deployment of only some services, the others have older files
   const newest = new Map(sent.sort((a, b) => sentAt(a) - sentAt(b)).map((each) => [each.source, each]));
   return {

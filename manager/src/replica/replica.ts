@@ -23,6 +23,8 @@ const READ_RETRY_MS = 100;
 /** While a long log is applied, other work such as heartbeats gets a turn this often. */
 const MAX_SLICE_MS = 20;
 const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
+/** So much log also causes a snapshot. A larger store waits for as much log as its last snapshot had, to limit write amplification. */
+const SNAPSHOT_LOG_BYTES = 16 << 20;
 /** Refusals are kept until the proposer reads them, right after the entry is applied. */
 const MAX_KEPT_REFUSALS = 1_024;
 
@@ -61,6 +63,8 @@ export class Replica {
   #waiters: { index: LogIndex; resolve: () => void }[] = [];
   #applied: LogIndex = 0;
   #snapshotAt: LogIndex = 0;
+  #snapshotBytes = 0;
+  #bytesSinceSnapshot = 0;
   #snapshotting = false;
   #leadingTerm = 0;
   #electedTerm = 0;
@@ -206,10 +210,13 @@ export class Replica {
     let changes: ChangeSet | undefined;
     if (committed.kind === "entry") {
       changes = this.#store.apply(Entry.decode(committed.data), index);
+      this.#bytesSinceSnapshot += committed.data.length;
       if (changes.refusals.length > 0) this.#keepRefusals(index, changes.refusals);
     } else if (committed.kind === "snapshot") {
       changes = this.#store.restore(committed.data);
       this.#snapshotAt = index;
+      this.#snapshotBytes = committed.data.length;
+      this.#bytesSinceSnapshot = 0;
     }
     this.#applied = index;
     this.#raft.applied(index);
@@ -245,12 +252,19 @@ export class Replica {
   #maybeSnapshot(): void {
     const { snapshotInterval, oldSnapshots } = this.view().cluster().spec ?? {};
     const interval = snapshotInterval || DEFAULT_SNAPSHOT_INTERVAL;
-    if (this.#snapshotting || this.#applied - this.#snapshotAt < interval) return;
+    const isDue =
+      this.#applied - this.#snapshotAt >= interval ||
+      this.#bytesSinceSnapshot >= Math.max(SNAPSHOT_LOG_BYTES, this.#snapshotBytes);
+    if (this.#snapshotting || !isDue) return;
+    this.#bytesSinceSnapshot = 0;
     this.#snapshotting = true;
     const index = this.#applied;
     const view = this.view();
     this.#encode(view)
-      .then((data) => this.#raft.snapshot(index, data, oldSnapshots))
+      .then((data) => {
+        this.#snapshotBytes = data.length;
+        return this.#raft.snapshot(index, data, oldSnapshots);
+      })
       .then(
         () => {
           this.#snapshotAt = index;

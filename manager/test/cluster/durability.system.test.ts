@@ -1,4 +1,8 @@
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { STACK_VALUES, stackValue } from "@creel/shared/kinds/deployment";
 import { TestCluster, until } from "../harness/cluster.ts";
 import { replicated } from "../harness/specs.ts";
 
@@ -68,5 +72,29 @@ describe("an acknowledged change", () => {
     await Promise.all([second!.start(), third!.start()]);
     const view = await first!.view();
     assert.ok(view.serviceByName("kept"));
+  });
+
+  it("leaves the log after a few large entries, and survives that", async () => {
+    cluster = await TestCluster.start(1);
+    const node = await cluster.leader();
+    const value = stackValue("shop", randomBytes(4 << 20));
+    const store = () => node.manager.control({ kind: { $case: "storeStackValue", value } });
+    const logBytes = (): number =>
+      readdirSync(node.dir, { recursive: true, encoding: "utf8" })
+        .filter((path) => /\.(raftlog|rewrite)$/.test(path))
+        .reduce(
+          (sum, path) => sum + (statSync(join(node.dir, path), { throwIfNoEntry: false })?.size ?? 0),
+          0,
+        );
+    for (let i = 0; i < 12; i++) await store();
+    let entries = 0;
+    await until("the log is compacted", async () => {
+      // a snapshot that was due while another was written begins with the next entry
+      await create(`s${entries++}`);
+      return logBytes() < 32 << 20;
+    });
+    await node.stop();
+    await node.start();
+    assert.ok((await node.view()).of(STACK_VALUES).get(value.id)?.data.equals(value.data));
   });
 });

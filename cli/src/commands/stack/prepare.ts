@@ -32,6 +32,7 @@ import { warnOfTraefikLabels } from "./traefik.ts";
 
 /** Values up to this size in all are part of the deployment's request. */
 const MAX_INLINE_BYTES = 512 << 10;
+const PARALLEL_UPLOADS = 4;
 
 /** A deployment before it is sent. */
 export interface Prepared {
@@ -187,6 +188,8 @@ export async function prepare(
     ...deployBody(specs, services, values, keys.length < specs.services.length),
     ValuesFrom: stack.valuesFrom,
   };
+  // the managers have the chunks of the deployed files
+  for (const id of paths.Memory?.Sent.flatMap(({ Parts }) => Parts) ?? []) values.delete(id);
   const used = { services, places: [...places.values()], objects };
   await checkNeighbours(context, stack, used);
   return { ...used, body, values, memory: paths.Memory, lookups };
@@ -269,16 +272,15 @@ export async function sendValues(
   room = MAX_INLINE_BYTES,
 ): Promise<string[]> {
   const inline: string[] = [];
+  const separate: string[] = [];
   for (const data of [...values.values()].sort((a, b) => a.length - b.length)) {
     const Data = data.toString("base64");
     room -= data.length;
-    if (room >= 0) inline.push(Data);
-    else
-      await client.call("POST /creel/stacks/:name/values", {
-        params: { name: values.stack },
-        body: { Data },
-      });
+    (room >= 0 ? inline : separate).push(Data);
   }
+  const upload = (Data: string) =>
+    client.call("POST /creel/stacks/:name/values", { params: { name: values.stack }, body: { Data } });
+  while (separate.length > 0) await Promise.all(separate.splice(0, PARALLEL_UPLOADS).map(upload));
   return inline;
 }
 

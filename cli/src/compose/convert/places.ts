@@ -3,12 +3,10 @@ import { posix } from "node:path";
 import type { SentFiles } from "@creel/shared/api/task-options";
 import { isSystemPath } from "@creel/shared/data-files";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
+import { chunksOf } from "../paths/chunks.ts";
 import { pathWithin } from "../paths/local.ts";
 import type { Place } from "../paths/places.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
-
-/** Each part is an entry of the managers' log, and a large one holds up their heartbeats. */
-const PART_BYTES = 512 << 10;
 
 /** The values of a deployment, by their ids. */
 export class Values extends Map<string, Buffer> {
@@ -28,10 +26,7 @@ export class Values extends Map<string, Buffer> {
 
   /** Adds data of any size. */
   addParts(data: Buffer): string[] {
-    const count = Math.ceil(data.length / PART_BYTES);
-    return Array.from({ length: count }, (_, i) =>
-      this.add(data.subarray(i * PART_BYTES, (i + 1) * PART_BYTES)),
-    );
+    return chunksOf(data).map((chunk) => this.add(chunk));
   }
 }
 

@@ -1,4 +1,5 @@
 // What a deployment sends of a path.
+
 import { randomBytes } from "node:crypto";
 import { posix } from "node:path";
 import type { SentListing } from "@creel/shared/api/stack-records";
@@ -6,6 +7,7 @@ import { entryDigest, isWithin } from "@creel/shared/data-files";
 import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { plural } from "../../output/format.ts";
+import { isInFixedChunks } from "./chunks.ts";
 import type { Decision } from "./decide.ts";
 import { ignoredFiles, trackedFiles } from "./git.ts";
 import type { ClusterPaths } from "./known.ts";
@@ -90,7 +92,9 @@ class Sender {
       return this.#unchanged();
     const entries = this.#read((name) => this.#isElsewhere(name));
     const lost = mounted.isWritten ? "; what a task writes to it ends with the task" : "";
-    return { files: encode({ entries }), note: sentText(entries) + lost, notices: [] };
+    const tree = encode({ entries });
+    const files = isInFixedChunks(tree, this.#deployed) ? this.#deployed : tree;
+    return { files, note: sentText(entries) + lost, notices: [] };
   }
 
   #data(): Sending {

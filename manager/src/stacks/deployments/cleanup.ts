@@ -3,7 +3,13 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { contentOf, DEPLOYMENTS, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import {
+  contentOf,
+  DEPLOYMENTS,
+  deploymentsOf,
+  hasEnded,
+  STACK_VALUES,
+} from "@creel/shared/kinds/deployment";
 import { factsIn } from "@creel/shared/service-facts";
 import { sentParts } from "@creel/shared/stack";
 import type { Loop } from "../../loops/mod.ts";
@@ -91,7 +97,12 @@ function unusedValues(view: StoreView, isDue: IsDue) {
     ...contents.flatMap((id) => [id, ...valuesOf(contentOf(view, id))]),
     ...specs.flatMap((spec) => sentParts(spec?.container)),
   ]);
-  return values.filter(({ id, meta }) => !used.has(id) && isDue(meta.updatedAt + UNUSED_VALUE_MS));
+  const isOlderThanHistory = (id: string, storedAt: Millis): boolean =>
+    deploymentsOf(view, id.split("/")[0]).filter(({ meta }) => meta.createdAt > storedAt).length >= HISTORY;
+  return values.filter(
+    ({ id, meta }) =>
+      !used.has(id) && (isOlderThanHistory(id, meta.updatedAt) || isDue(meta.updatedAt + UNUSED_VALUE_MS)),
+  );
 }
 
 /** One-off tasks that have ended, or have found no node. */

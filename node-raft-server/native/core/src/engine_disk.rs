@@ -46,8 +46,8 @@ impl EngineDisk {
             recovery_mode: RecoveryMode::TolerateTailCorruption,
             recovery_threads: 2,
             batch_compression_threshold: ReadableSize::kb(if cipher.enabled() { 0 } else { 8 }),
-            target_file_size: ReadableSize::mb(16),
-            purge_threshold: ReadableSize::mb(64),
+            target_file_size: ReadableSize::mb(4),
+            purge_threshold: ReadableSize::mb(8),
             enable_log_recycle: false,
             ..Config::default()
         };

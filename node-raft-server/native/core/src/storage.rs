@@ -21,6 +21,8 @@ const KEY_HARD_STATE: &[u8] = b"hard_state";
 const KEY_SNAPSHOT: &[u8] = b"snapshot";
 const KEY_TRUNCATED: &[u8] = b"truncated";
 const CACHE_BYTES: usize = 16 << 20;
+/// The most data that stays in the log before a snapshot.
+const TAIL_BYTES: usize = 4 << 20;
 const KEY_PROOF: &[u8] = b"creel";
 /// A new group starts with an empty snapshot at this index, from which joining nodes get the members.
 pub const FIRST_INDEX: u64 = 1;
@@ -280,10 +282,10 @@ impl LogStorage {
         Ok(())
     }
 
-    /// Records a snapshot whose file is written, and removes the log before it except for the latest `tail` entries.
+    /// Records a snapshot whose file is written, and removes the log before it except for at most `tail` entries.
     pub fn compact(&mut self, head: SnapshotHead, tail: u64) -> Result<()> {
         let index = head.metadata.index;
-        let cut = index.saturating_sub(tail).max(self.truncated.0);
+        let cut = self.index_before_tail(index, tail)?;
         let term = self
             .term(cut)
             .map_err(|e| Error::new(Code::Internal, e.to_string()))?;
@@ -301,6 +303,20 @@ impl LogStorage {
         }
         self.disk.sweep_snapshots(index, self.keep_old);
         Ok(())
+    }
+
+    /// The index before the entries up to `last` that fit both `count` and [`TAIL_BYTES`].
+    fn index_before_tail(&self, last: u64, count: u64) -> Result<u64> {
+        let lowest = last.saturating_sub(count).max(self.truncated.0);
+        let mut bytes = 0;
+        for index in (lowest + 1..=last).rev() {
+            let found = self.read(index, index + 1, u64::MAX)?;
+            bytes += found.first().map_or(0, |entry| entry.data.len());
+            if bytes > TAIL_BYTES {
+                return Ok(index);
+            }
+        }
+        Ok(lowest)
     }
 
     /// Reads and verifies the latest snapshot's data; empty for the initial snapshot.
