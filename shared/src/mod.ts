@@ -12,6 +12,6 @@ export type { Plan, PlannedService, PlannedTask, Unplaced } from "./plan.ts";
 export { type CallOptions, createPromiseClient, type PromiseClient } from "./promise-client.ts";
 export { type Random, seededRandom, systemRandom } from "./random.ts";
 export { Semaphore } from "./semaphore.ts";
-export { inOneSlice, inSlices, inTurn, type Steps } from "./slices.ts";
+export { inTurn } from "./slices.ts";
 export type { Why, WhyCause, WhyCode } from "./why.ts";
 export { withTimeout } from "./with-timeout.ts";

@@ -1,4 +1,4 @@
-import { invalid } from "./errors/mod.ts";
+import { invalid } from "./errors/error.ts";
 import type { NodeDescription, Task } from "./gen/creel/cluster/v1/objects.ts";
 import { TemplateError, type TemplateOptions, template } from "./template/mod.ts";
 
@@ -25,7 +25,7 @@ export function taskName(task: Task): string {
 
 /**
  * Expands Docker's templates (`{{.Service.Name}}`, `{{index .Service.Labels "key"}}`, …). Errors name `field`, and the cause
- * unless the template is secret (`hidden`): the cause may quote the template. It can take long: run it in a slice (slices.ts).
+ * unless the template is secret (`hidden`): the cause may quote the template. It can take long: run it in a worker thread (thread.ts).
  */
 export function expandTemplate(
   text: string,

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { NodeDescription, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandName, expandTemplate } from "@creel/shared/task-template";
-import { inOneSlice } from "../src/slices.ts";
 import { template } from "../src/template/mod.ts";
 
 const data = {
@@ -99,12 +98,6 @@ describe("a costly template", () => {
   for (const print of ["print", "println", 'printf "%s%s"'])
     it(`is refused: a variable that doubles by ${print}`, () =>
       assert.throws(() => expand(`{{$a := "a"}}{{range 40}}{{$a = ${print} $a $a}}{{end}}`), /too long/));
-
-  it("is ended in its slice: empty loops", () =>
-    assert.rejects(
-      inOneSlice("it", () => expand("{{range 9999}}{{range 999999}}{{end}}{{end}}")),
-      /too complex/,
-    ));
 
   it("is refused at once in a name, which the managers expand for each task", () => {
     const costly = [

@@ -9,9 +9,9 @@ import {
   TaskState,
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { secretAndConfigFiles } from "../src/tasks/secret-files.ts";
 import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
 import { Tasks } from "../src/tasks/tasks.ts";
+import { secretAndConfigFiles } from "../src/tasks/templates.ts";
 import { SimulatedEngine } from "./simulated-engine.ts";
 import { until } from "./until.ts";
 

@@ -9,7 +9,7 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate, TASK_LABEL } from "@creel/shared/task-template";
-import { hasCostlyTemplates } from "../src/tasks/secret-files.ts";
+import { hasCostlyTemplates } from "../src/tasks/expansion.ts";
 import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
 import { containerSpec, GATEWAY_BRIDGE } from "../src/tasks/spec.ts";
 import { Tasks } from "../src/tasks/tasks.ts";
@@ -71,6 +71,17 @@ describe("tasks", () => {
       const { container } = task({ spec: { container: { env: [`A=${text}`] } } }).spec;
       assert.ok(hasCostlyTemplates(container, new SecretsAndConfigs()), text.slice(0, 60));
     }
+  });
+
+  it("expands those in a thread, which survives an endless one", async () => {
+    const { engine, tasks, reached } = setUp();
+    const withEnv = (id: string, text: string) =>
+      task({ id, spec: { container: { image: "app:1", env: [text] } } });
+    tasks.set(withEnv("t1", "A={{range 9999}}{{range 999999}}{{end}}{{end}}"));
+    tasks.set(withEnv("t2", "A={{range 2}}{{$.Task.Slot}}{{end}}"));
+    assert.match((await reached(TaskState.TASK_STATE_REJECTED)).err, /too complex/);
+    const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
+    assert.deepEqual(engine.records.get(containerId)?.spec.env, ["A=33"]);
   });
 
   it("reaches Docker's states up to running, and fails with its process", async () => {

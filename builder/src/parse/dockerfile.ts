@@ -1,4 +1,4 @@
-import { isCreelError, type Steps } from "@creel/shared";
+import { isCreelError } from "@creel/shared/errors";
 import { decodeText } from "@creel/shared/text";
 import { Checker } from "./checks/checker.ts";
 import { checkInstruction } from "./checks/instructions.ts";
@@ -23,11 +23,11 @@ const MAX_INSTRUCTIONS = 10_000;
  * Reads a Dockerfile; `name` is for errors. `buildArgs` are the build's: BUILDKIT_SYNTAX and BUILDKIT_DOCKERFILE_CHECK replace
  * the directives, and others matter to build checks. Throws a {@link DockerfileError}.
  */
-export function* parseDockerfile(
+export function parseDockerfile(
   data: Uint8Array | string,
   name: string,
   buildArgs: Record<string, string> = {},
-): Steps<Dockerfile> {
+): Dockerfile {
   if (data.length > MAX_BYTES) {
     throw new DockerfileError(
       `Dockerfile exceeds maximum allowed size of ${MAX_BYTES} bytes`,
@@ -83,13 +83,13 @@ export function* parseDockerfile(
     addInstruction(statement, escapeToken, globalArgs, stages, checker);
     return true;
   };
-  while (located(() => reader.lines, read)) yield;
+  while (located(() => reader.lines, read));
   if (stages.length === 0) {
     const message =
       globalArgs.length === 0 ? "file with no instructions" : "dockerfile contains no stages to build";
     throw new DockerfileError(message, { name, text }, [], checker.warnings);
   }
-  yield* checkDockerfile(stages, globalArgs, buildArgs, escapeToken, checker);
+  checkDockerfile(stages, globalArgs, buildArgs, escapeToken, checker);
   return { name, text, directives, globalArgs, stages, warnings: checker.warnings, checks: checker.options };
 }
 

@@ -1,4 +1,4 @@
-import { CreelError, isCreelError } from "@creel/shared";
+import { CreelError, isCreelError } from "@creel/shared/errors";
 import type { DockerfileWarning, LineRange } from "./types.ts";
 
 /** An error in a Dockerfile, with the text and the lines that clients show beside the message. */

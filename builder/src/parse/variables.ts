@@ -1,4 +1,4 @@
-import { isCreelError } from "@creel/shared";
+import { isCreelError } from "@creel/shared/errors";
 import { quote } from "../values/go-format.ts";
 import { syntaxError } from "./error.ts";
 import { processWord, processWords, type Variables, type WordOptions } from "./variables/lexer.ts";

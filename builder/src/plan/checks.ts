@@ -1,9 +1,8 @@
 import { posix } from "node:path";
-import type { Steps } from "@creel/shared";
 import { IgnorePatterns, nearest } from "@creel/shared/text";
 import type { RuleName, RuleValues } from "../parse/checks/rules.ts";
 import { warning } from "../parse/checks/warning.ts";
-import type { CheckOptions, Dockerfile, DockerfileWarning, LineRange } from "../parse/types.ts";
+import type { CheckOptions, DockerfileWarning, LineRange } from "../parse/types.ts";
 import { formatPlatform, type Platform } from "../values/platform.ts";
 import type { PlannedStage } from "./types.ts";
 
@@ -40,30 +39,45 @@ export class PlanChecks {
   }
 
   /** Files that are copied from the context although .dockerignore excludes them. */
-  *ignoredFiles({ stages }: Pick<Dockerfile, "stages">, built: PlannedStage[], patterns: string[]): Steps {
+  ignoredFiles(copies: ContextCopy[], patterns: string[]): void {
     // with exceptions, an excluded directory can have files that are not
     if (patterns.some((pattern) => pattern.startsWith("!"))) return;
     const ignored = new IgnorePatterns(patterns);
     const all = patterns.some((pattern) => ["*", "**", "**/*"].includes(pattern));
-    for (const { selected, instructions } of built) {
-      for (const { step, lines } of instructions) {
-        if (step?.kind !== "files") continue;
-        const place = stages[selected.index]!.instructions.find((each) => each.lines.start === lines.start);
-        for (const action of step.actions) {
-          if (action.kind !== "copy" || action.origin.kind !== "context") continue;
-          for (const path of action.paths.map((each) => posix.normalize(each).slice(1))) {
-            yield;
-            if (path === "" ? !all : !ignored.excludes(path)) continue;
-            const verb = place?.name === "ADD" ? "Add" : "Copy";
-            this.#report("CopyIgnoredFile", [verb, path || "."], place ?? { lines });
-          }
-        }
-      }
-    }
+    for (const { verb, paths, location } of copies)
+      for (const path of paths.map((each) => posix.normalize(each).slice(1)))
+        if (path === "" ? all : ignored.excludes(path))
+          this.#report("CopyIgnoredFile", [verb, path || "."], location);
   }
 
   #report<Name extends RuleName>(rule: Name, values: RuleValues<Name>, location: Location): void {
     const found = warning(rule, values, location, this.#options);
     if (found) this.warnings.push(found);
   }
+}
+
+/** Paths that an instruction copies from the build context. */
+export interface ContextCopy {
+  verb: "Add" | "Copy";
+  paths: string[];
+  location: Location;
+}
+
+/** What the planned stages copy from the build context. */
+export function contextCopies(stages: PlannedStage[]): ContextCopy[] {
+  return stages.flatMap(({ selected, instructions }) =>
+    instructions.flatMap(({ step, lines }): ContextCopy[] => {
+      if (step?.kind !== "files") return [];
+      const place = selected.stage.instructions.find((each) => each.lines.start === lines.start);
+      return step.actions.flatMap((action) =>
+        action.kind === "copy" && action.origin.kind === "context"
+          ? {
+              verb: place?.name === "ADD" ? "Add" : "Copy",
+              paths: action.paths,
+              location: place ?? { lines },
+            }
+          : [],
+      );
+    }),
+  );
 }

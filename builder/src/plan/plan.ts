@@ -1,4 +1,3 @@
-import type { Steps } from "@creel/shared";
 import { formatPlatform } from "../values/platform.ts";
 import type { Image } from "./image.ts";
 import type { Scope } from "./scope.ts";
@@ -16,11 +15,10 @@ export interface Plan {
 }
 
 /** Plans the selected stages; `images` has the configurations of all images that they need. */
-export function* planBuild(scope: Scope, selection: Selection, images: KnownImages): Steps<Plan> {
-  scope.copiedBytes = 0;
+export function planBuild(scope: Scope, selection: Selection, images: KnownImages): Plan {
   const planned = new Map<number, PlannedStage>();
   for (const selected of selection.stages)
-    planned.set(selected.index, yield* planStage(scope, selection, selected, planned, images));
+    planned.set(selected.index, planStage(scope, selection, selected, planned, images));
   const target = planned.get(selection.target)!;
   return { stages: [...planned.values()], target, image: finish(scope, target.image) };
 }

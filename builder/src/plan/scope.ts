@@ -1,4 +1,4 @@
-import { CreelError, type Steps } from "@creel/shared";
+import { CreelError } from "@creel/shared/errors";
 import { DockerfileError } from "../parse/error.ts";
 import type { Dockerfile, LineRange } from "../parse/types.ts";
 import { type Platform, parsePlatform } from "../values/platform.ts";
@@ -24,7 +24,7 @@ export class Scope {
   copiedBytes = 0;
 
   /** Creates a scope, with the arguments before the first `FROM`. */
-  static *create(dockerfile: Dockerfile, options: PlanOptions): Steps<Scope> {
+  static create(dockerfile: Dockerfile, options: PlanOptions): Scope {
     const scope = new Scope(dockerfile, options);
     const { globals } = scope;
     for (const { args, lines } of dockerfile.globalArgs) {
@@ -33,7 +33,6 @@ export class Scope {
           options.buildArgs[key] ??
           (value === undefined ? undefined : scope.expand(value, (name) => globals.get(name), lines));
         if (expanded !== undefined) globals.set(key, expanded);
-        yield;
       }
     }
     return scope;

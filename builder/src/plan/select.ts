@@ -1,4 +1,3 @@
-import type { Steps } from "@creel/shared";
 import { familiarName, formatReference, parseReference } from "@creel/shared/image-reference";
 import { parseOnbuild } from "../parse/onbuild.ts";
 import { didYouMean } from "../parse/text/suggest.ts";
@@ -23,7 +22,7 @@ export interface Selection {
  * Chooses the stages to build. The base images' `ONBUILD` instructions can need further stages and images: call it again
  * with the images that it asked for, until `externals` has no others.
  */
-export function selectStages(scope: Scope, images: KnownImages): Steps<Selection> {
+export function selectStages(scope: Scope, images: KnownImages): Selection {
   return new Selector(scope, images).select();
 }
 
@@ -33,9 +32,9 @@ type StageBase = Pick<SelectedStage, "base" | "platform" | "replaced">;
 type Visit = Generator<number | undefined, void, void>;
 
 /** Visits stages depth first, without recursion: thousands may stand on each other. */
-function* depthFirst(roots: Iterable<number>, visit: (index: number) => Visit): Steps {
+function depthFirst(roots: Iterable<number>, visit: (index: number) => Visit): void {
   for (const root of roots) {
-    for (const open = [visit(root)]; open.length > 0; yield) {
+    for (const open = [visit(root)]; open.length > 0; ) {
       const { done, value } = open.at(-1)!.next();
       if (done) open.pop();
       else if (value !== undefined) open.push(visit(value));
@@ -58,12 +57,10 @@ class Selector {
     this.#index = new StageIndex(this.#stages);
   }
 
-  *select(): Steps<Selection> {
+  select(): Selection {
     const target = this.#target();
-    yield* this.#rejectCycles();
-    yield* depthFirst(this.#scope.options.allStages ? this.#stages.keys() : [target], (index) =>
-      this.#add(index),
-    );
+    this.#rejectCycles();
+    depthFirst(this.#scope.options.allStages ? this.#stages.keys() : [target], (index) => this.#add(index));
     const stages = [...this.#selected.values()].sort((a, b) => a.index - b.index);
     const source: Selection["source"] = (name, { index, platform }, lines) =>
       this.#source(name, index, platform, lines);
@@ -237,9 +234,9 @@ class Selector {
     return this.#stages[index]!.name || `stage-${index}`;
   }
 
-  #rejectCycles(): Steps {
+  #rejectCycles(): void {
     const states = new Map<number, "open" | "finished">();
-    return depthFirst(this.#stages.keys(), (index) => this.#follow(index, states));
+    depthFirst(this.#stages.keys(), (index) => this.#follow(index, states));
   }
 
   *#follow(index: number, states: Map<number, "open" | "finished">): Visit {

@@ -1,4 +1,3 @@
-import type { Steps } from "@creel/shared";
 import type { Instruction, TextInstruction } from "../parse/types.ts";
 import { planCopy, shownText } from "./copy.ts";
 import { DEFAULT_PATH, emptyImage, type Image } from "./image.ts";
@@ -24,13 +23,13 @@ const MAX_IMAGES = 250;
  * Plans a stage: its steps, and the image after each of them. `planned` has the stages before it, `images` the
  * configurations of images from outside.
  */
-export function* planStage(
+export function planStage(
   scope: Scope,
   selection: Selection,
   selected: SelectedStage,
   planned: ReadonlyMap<number, PlannedStage>,
   images: KnownImages,
-): Steps<PlannedStage> {
+): PlannedStage {
   const { base, platform } = selected;
   const parent = base.kind === "stage" ? planned.get(base.index) : undefined;
   const external = base.kind === "external" ? images.get(base.source.key) : undefined;
@@ -43,7 +42,6 @@ export function* planStage(
     scope.checks.basePlatform(base.source.original, external.platform, platform, selected.stage.from);
   const instructions: PlannedInstruction[] = [];
   const all = selected.replaced ? [] : [...selected.triggers, ...selected.stage.instructions];
-  yield;
   for (const [index, instruction] of all.entries()) {
     const trigger = index < selected.triggers.length;
     const step = planInstruction(state, instruction, trigger);
@@ -51,7 +49,6 @@ export function* planStage(
       step || state.image.history.length <= MAX_IMAGES || instruction === selected.stage.instructions.at(-1);
     const image = hasImage ? state.snapshot() : undefined;
     instructions.push({ text: instruction.original, lines: instruction.lines, trigger, step, image });
-    yield;
   }
   const { image, variables, args, knowsVariables } = state;
   return { selected, baseName, baseImage, instructions, image, variables, args, knowsVariables };

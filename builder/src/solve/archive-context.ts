@@ -1,8 +1,7 @@
 import { posix } from "node:path";
-import { inOneSlice } from "@creel/shared";
-import { IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
 import { readFile } from "./definition.ts";
 import { type EngineFiles, imageSource, literal, NO_FILES } from "./engine-files.ts";
+import { planner } from "./planning.ts";
 import type { SolveContext } from "./solve-context.ts";
 
 /**
@@ -14,10 +13,7 @@ export async function withoutBuildFiles(context: SolveContext, files: EngineFile
   const text = await readFile(context, files, ".dockerignore");
   if (text === undefined) return files;
   const names = [".dockerignore", posix.resolve("/", request.filename || "Dockerfile").slice(1)];
-  const exclude = await inOneSlice(".dockerignore", () => {
-    const ignored = new IgnorePatterns(parseIgnoreFile(text));
-    return names.filter((name) => ignored.excludes(name)).map(literal);
-  });
+  const exclude = (await planner.run(".dockerignore", "ignoredAmong", names, text)).map(literal);
   if (exclude.length === 0) return files;
   const selection = { source: files.source, paths: [literal(files.root)], exclude, parents: false };
   const flags = { target: "/", owner: "", mode: "", unpack: false, unpackOnly: false };

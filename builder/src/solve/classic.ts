@@ -1,13 +1,14 @@
 import { CreelError, isCreelError, messageOf } from "@creel/shared";
+import type { Dockerfile } from "../parse/types.ts";
 import { PROXIES } from "../plan/arguments.ts";
 import { writeImage } from "../plan/image-document.ts";
 import type { Plan } from "../plan/plan.ts";
-import type { Scope } from "../plan/scope.ts";
 import { cacheKey } from "./keys.ts";
+import type { CheckedPlan } from "./planner-thread.ts";
 import type { SolveContext } from "./solve-context.ts";
 
 /** The warning of dockerd's classic builder about build arguments that no `ARG` declares; empty if there are none. */
-export function unusedArgsWarning({ dockerfile, globals }: Scope, plan: Plan, given: string[]): string {
+export function unusedArgsWarning(dockerfile: Dockerfile, plan: CheckedPlan, given: string[]): string {
   const instructions = [
     ...dockerfile.globalArgs,
     ...dockerfile.stages.flatMap((stage) => stage.instructions),
@@ -17,7 +18,9 @@ export function unusedArgsWarning({ dockerfile, globals }: Scope, plan: Plan, gi
     instructions.flatMap((each) => (each.name === "ARG" ? each.args.map(({ key }) => key) : [])),
   );
   const isBuiltIn = (name: string): boolean =>
-    globals.has(name) || PROXIES.includes(name.toUpperCase()) || /^(BUILDKIT_|SOURCE_DATE_EPOCH$)/.test(name);
+    plan.globals.has(name) ||
+    PROXIES.includes(name.toUpperCase()) ||
+    /^(BUILDKIT_|SOURCE_DATE_EPOCH$)/.test(name);
   const unused = given.filter((name) => !declared.has(name) && !isBuiltIn(name)).sort();
   return unused.length === 0
     ? ""

@@ -1,9 +1,9 @@
 import { posix } from "node:path";
-import { CreelError, inOneSlice } from "@creel/shared";
-import { parseIgnoreFile } from "@creel/shared/text";
+import { CreelError } from "@creel/shared";
 import type { ContextSource } from "../types.ts";
 import { type ContextFiles, isDirectory } from "./context-files.ts";
 import type { EngineFiles } from "./engine-files.ts";
+import { planner } from "./planning.ts";
 import type { SolveContext } from "./solve-context.ts";
 
 /** The Dockerfile as it was read. */
@@ -41,7 +41,7 @@ export async function loadDefinition(context: SolveContext, files: ContextFiles)
       return {
         name,
         text,
-        ignore: ignore && (await inOneSlice(ignoreFile, () => parseIgnoreFile(ignore, ignoreFile))),
+        ignore: ignore && (await planner.run(ignoreFile, "parseIgnoreFile", ignore, ignoreFile)),
         step: report.digest,
       };
     }
@@ -63,7 +63,7 @@ export async function loadIgnoreFile(
   return await report.during(async () => {
     const filter = { exclude: [], follow: [".dockerignore"], keepAs: "" };
     const text = await readFile(context, await files.load(source, filter, report), ".dockerignore");
-    return text === undefined ? [] : await inOneSlice(".dockerignore", () => parseIgnoreFile(text));
+    return text === undefined ? [] : await planner.run(".dockerignore", "parseIgnoreFile", text);
   });
 }
 

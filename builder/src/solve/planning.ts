@@ -1,52 +1,38 @@
-import { inSlices, type Steps } from "@creel/shared";
+import { JobThread } from "@creel/shared/thread";
 import type { Dockerfile, DockerfileWarning } from "../parse/types.ts";
 import type { Image } from "../plan/image.ts";
-import { type Plan, planBuild } from "../plan/plan.ts";
-import { Scope } from "../plan/scope.ts";
-import { type Selection, selectStages } from "../plan/select.ts";
-import type { ExternalSource, Step } from "../plan/types.ts";
+import type { ExternalSource } from "../plan/types.ts";
 import type { BuildRequest } from "../types.ts";
 import { normalize, type Platform } from "../values/platform.ts";
-import type { SourceLoader } from "./source-loader.ts";
+import type { CheckedPlan, PlannerJobs } from "./planner-thread.ts";
 
-/** Creates the scope in which a request's Dockerfile is planned. */
-export function createScope(
-  dockerfile: Dockerfile,
-  request: BuildRequest & { allStages?: boolean },
-  node: Platform,
-): Promise<Scope> {
-  const { target, allStages, buildArgs, labels, platform, noCache } = request;
-  const contexts = [...request.namedContexts.keys()];
-  const classic = request.classic !== undefined;
-  const options = { target, allStages, buildArgs, labels, platform, node, noCache, contexts, classic };
-  return inSlices("the Dockerfile", () => Scope.create(dockerfile, options));
-}
+/** Real Dockerfiles take milliseconds. */
+const MAX_CPU_MS = 5_000;
+
+/** Parses and plans for all builds. */
+export const planner = new JobThread<PlannerJobs>("planner-thread", import.meta.url, MAX_CPU_MS);
 
 /**
  * Plans the build. `configuration` finds the images that it needs, which can bring further instructions by ONBUILD; undefined
  * stands for an image that is not known.
  */
 export async function plan(
-  scope: Scope,
+  dockerfile: Dockerfile,
+  request: BuildRequest & { allStages?: boolean },
   configuration: (source: ExternalSource) => Promise<Image | undefined>,
-): Promise<Plan> {
+): Promise<CheckedPlan> {
+  const { target, allStages, buildArgs, labels, platform, noCache } = request;
+  const contexts = [...request.namedContexts.keys()];
+  const classic = request.classic !== undefined;
+  const node = nodePlatform();
+  const options = { target, allStages, buildArgs, labels, platform, node, noCache, contexts, classic };
   const images = new Map<string, Image | undefined>();
   for (;;) {
-    const selection: Selection = await runIn(scope, () => selectStages(scope, images));
-    const missing = [...selection.externals.values()].filter(({ key }) => !images.has(key));
-    if (missing.length === 0) return await runIn(scope, () => planBuild(scope, selection, images));
-    const found = await Promise.all(missing.map(configuration));
-    for (const [index, { key }] of missing.entries()) images.set(key, found[index]);
+    const result = await planner.run("the Dockerfile", "plan", dockerfile, options, images);
+    if (!("missing" in result)) return result;
+    const found = await Promise.all(result.missing.map(configuration));
+    for (const [index, { key }] of result.missing.entries()) images.set(key, found[index]);
   }
-}
-
-/** Runs a part of the planning, which is begun again without the warnings of an attempt that was ended. */
-function runIn<T>({ checks: { warnings } }: Scope, work: () => Steps<T>): Promise<T> {
-  const known = warnings.length;
-  return inSlices("the Dockerfile", () => {
-    warnings.length = known;
-    return work();
-  });
 }
 
 const ARCHITECTURES: Record<string, string> = {
@@ -63,28 +49,15 @@ export function nodePlatform(): Platform {
 
 /** The warnings of the Dockerfile's text and of the plan that concern the stages that are built. */
 export async function warningsOf(
-  scope: Scope,
-  { stages }: Plan,
-  sourceLoader: Pick<SourceLoader, "ignorePatterns">,
+  dockerfile: Dockerfile,
+  { stages, warnings, copies }: CheckedPlan,
+  sourceLoader: { ignorePatterns(): Promise<string[]> },
 ): Promise<DockerfileWarning[]> {
-  const { dockerfile, checks } = scope;
-  const reads = stages.some(({ instructions }) =>
-    instructions.some(({ step }) => step && copiesFromContext(step)),
-  );
-  if (reads) {
-    const patterns = await sourceLoader.ignorePatterns();
-    await runIn(scope, () => checks.ignoredFiles(dockerfile, stages, patterns));
-  }
+  const patterns = copies.length > 0 ? await sourceLoader.ignorePatterns() : [];
+  const ofCopies = await planner.run("the Dockerfile", "checkCopies", copies, patterns, dockerfile.checks);
   const built = new Set(stages.map(({ selected }) => selected.index));
-  return [...dockerfile.warnings, ...checks.warnings].filter(
+  return [...dockerfile.warnings, ...warnings, ...ofCopies].filter(
     ({ stage }) => stage === undefined || built.has(stage),
-  );
-}
-
-function copiesFromContext(step: Step): boolean {
-  return (
-    step.kind === "files" &&
-    step.actions.some((action) => action.kind === "copy" && action.origin.kind === "context")
   );
 }
 

@@ -1,11 +1,9 @@
 import type { Semaphore } from "@creel/shared";
-import { inSlices, invalid, messageOf } from "@creel/shared";
+import { invalid, messageOf } from "@creel/shared";
 import { warningsError } from "../parse/checks/warning.ts";
-import { parseDockerfile } from "../parse/dockerfile.ts";
-import { DockerfileError } from "../parse/error.ts";
+import type { DockerfileError } from "../parse/error.ts";
 import type { Dockerfile } from "../parse/types.ts";
 import { sourceDateEpoch } from "../plan/arguments.ts";
-import type { Scope } from "../plan/scope.ts";
 import type { BuildEvent, BuildRequest, BuildResult } from "../types.ts";
 import { parsePlatform } from "../values/platform.ts";
 import { timeOfConfiguration, unusedArgsWarning } from "./classic.ts";
@@ -14,7 +12,7 @@ import { type Definition, loadDefinition } from "./definition.ts";
 import type { BuilderDependencies } from "./dependencies.ts";
 import { ImageLoader } from "./images.ts";
 import { importCaches } from "./inline-cache.ts";
-import { createScope, nodePlatform, plan, readsContext, warningsOf } from "./planning.ts";
+import { nodePlatform, plan, planner, readsContext, warningsOf } from "./planning.ts";
 import { Progress } from "./progress.ts";
 import type { RunningSteps } from "./running-steps.ts";
 import type { SolveContext } from "./solve-context.ts";
@@ -46,15 +44,16 @@ export async function solve(
 ): Promise<{ result: BuildResult; epoch: number }> {
   const failed = new AbortController();
   const context = contextOf({ ...call, signal: AbortSignal.any([call.signal, failed.signal]) });
-  const { scope, images, sourceLoader, step } = await prepare(context);
-  const { dockerfile } = scope;
+  const { dockerfile, images, sourceLoader, step } = await prepare(context);
   if (readsContext(dockerfile)) sourceLoader.preloadIgnoreFile();
-  const steps = await plan(scope, (source) => sourceLoader.configuration(source, dockerfile));
-  const warnings = await warningsOf(scope, steps, sourceLoader);
+  const steps = await plan(dockerfile, context.request, (source) =>
+    sourceLoader.configuration(source, dockerfile),
+  );
+  const warnings = await warningsOf(dockerfile, steps, sourceLoader);
   for (const warning of warnings) context.progress.warn(step, warning, dockerfile);
   const refused = warningsError(dockerfile, warnings);
   if (refused) throw refused;
-  const epoch = epochOf(scope);
+  const epoch = epochOf(context.request, steps.globals);
   const useCache = await mayUseCache(context.request, images);
   const imported = await importCaches(context, images);
   const { classic, noCache } = context.request;
@@ -69,7 +68,7 @@ export async function solve(
     time,
   );
   const result = await runner.run(() => failed.abort());
-  const unused = classic ? unusedArgsWarning(scope, steps, classic.argNames) : "";
+  const unused = classic ? unusedArgsWarning(dockerfile, steps, classic.argNames) : "";
   if (unused !== "") context.progress.step("[internal] build arguments").output(1, Buffer.from(unused));
   return { result, epoch };
 }
@@ -77,11 +76,11 @@ export async function solve(
 /** Plans the build without running anything; images that are not on the node are not pulled. */
 export async function inspectDockerfile(call: SolveCall): Promise<Dockerfile> {
   const allStages = call.request.target === "";
-  const { scope, images, sourceLoader } = await prepare(contextOf(call), allStages);
-  const steps = await plan(scope, async ({ kind, name, platform }) =>
+  const { dockerfile, images, sourceLoader } = await prepare(contextOf(call));
+  const steps = await plan(dockerfile, { ...call.request, allStages }, async ({ kind, name, platform }) =>
     kind === "image" ? (await images.find(name, platform))?.image : undefined,
   );
-  return { ...scope.dockerfile, warnings: await warningsOf(scope, steps, sourceLoader) };
+  return { ...dockerfile, warnings: await warningsOf(dockerfile, steps, sourceLoader) };
 }
 
 function contextOf({ ports, listener, build, request, signal }: SolveCall): SolveContext {
@@ -89,14 +88,14 @@ function contextOf({ ports, listener, build, request, signal }: SolveCall): Solv
 }
 
 interface Prepared {
-  scope: Scope;
+  dockerfile: Dockerfile;
   images: ImageLoader;
   sourceLoader: SourceLoader;
   /** The step that loaded the Dockerfile. */
   step: string;
 }
 
-async function prepare(context: SolveContext, allStages = false): Promise<Prepared> {
+async function prepare(context: SolveContext): Promise<Prepared> {
   const { request } = context;
   const node = nodePlatform();
   const images = new ImageLoader(
@@ -105,9 +104,9 @@ async function prepare(context: SolveContext, allStages = false): Promise<Prepar
   );
   const files = new ContextFiles(context, images);
   const definition = await loadDefinition(context, files);
-  const scope = await createScope(await readDockerfile(definition, context), { ...request, allStages }, node);
+  const dockerfile = await readDockerfile(definition, context);
   const sourceLoader = new SourceLoader(context, files, images, definition.ignore);
-  return { scope, images, sourceLoader, step: definition.step };
+  return { dockerfile, images, sourceLoader, step: definition.step };
 }
 
 /** Parses the Dockerfile. If it has an error, the warnings for the lines before it are reported too. */
@@ -116,20 +115,23 @@ async function readDockerfile(
   { request, progress }: SolveContext,
 ): Promise<Dockerfile> {
   try {
-    return await inSlices("the Dockerfile", () =>
-      parseDockerfile(definition.text, definition.name, request.buildArgs),
+    return await planner.run(
+      "the Dockerfile",
+      "parseDockerfile",
+      definition.text,
+      definition.name,
+      request.buildArgs,
     );
   } catch (error) {
-    if (error instanceof DockerfileError) {
-      for (const warning of error.warnings) progress.warn(definition.step, warning, error.dockerfile);
-    }
+    const { warnings = [], dockerfile = definition } = error as Partial<DockerfileError>;
+    for (const warning of warnings) progress.warn(definition.step, warning, dockerfile);
     throw error;
   }
 }
 
-function epochOf({ globals, options }: Scope): number {
+function epochOf({ buildArgs }: BuildRequest, globals: Map<string, string>): number {
   try {
-    return sourceDateEpoch((name) => options.buildArgs[name] ?? globals.get(name)) ?? 0;
+    return sourceDateEpoch((name) => buildArgs[name] ?? globals.get(name)) ?? 0;
   } catch (cause) {
     throw invalid(messageOf(cause), cause);
   }

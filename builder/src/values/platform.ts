@@ -1,4 +1,4 @@
-import { invalid } from "@creel/shared";
+import { invalid } from "@creel/shared/errors";
 
 /** What a build runs on or makes an image for. */
 export interface Platform {

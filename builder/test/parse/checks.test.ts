@@ -1,6 +1,6 @@
 import { deepEqual, equal } from "node:assert/strict";
 import { warning, warningsError } from "../../src/parse/checks/warning.ts";
-import { parseDockerfile } from "../at-once.ts";
+import { parseDockerfile } from "../../src/parse/dockerfile.ts";
 import { warningsOf } from "./support.ts";
 
 /** A Dockerfile, and its warnings. */

@@ -1,8 +1,8 @@
 import { deepEqual, ok } from "node:assert/strict";
 import { isCreelError, seededRandom } from "@creel/shared";
+import { parseDockerfile } from "../../src/parse/dockerfile.ts";
 import { DockerfileError } from "../../src/parse/error.ts";
 import { expandHeredoc, expandWords } from "../../src/parse/variables.ts";
-import { parseDockerfile } from "../at-once.ts";
 import { instructionsOf } from "./support.ts";
 
 const seed = Number(process.env.CREEL_TEST_SEED);

@@ -1,6 +1,6 @@
+import { parseDockerfile } from "../../src/parse/dockerfile.ts";
 import type { DockerfileError } from "../../src/parse/error.ts";
 import type { Instruction } from "../../src/parse/types.ts";
-import { parseDockerfile } from "../at-once.ts";
 
 /** The instructions of a stage with these lines. */
 export function instructionsOf(...lines: string[]): Instruction[] {

@@ -1,5 +1,5 @@
 import { deepEqual, equal } from "node:assert/strict";
-import { parseDockerfile } from "../at-once.ts";
+import { parseDockerfile } from "../../src/parse/dockerfile.ts";
 import { argumentsOf, instructionsOf } from "./support.ts";
 
 const PLAIN = `# escape=\\

@@ -1,9 +1,9 @@
+import { parseDockerfile } from "../../src/parse/dockerfile.ts";
 import { emptyImage, type Image, type ImageConfig } from "../../src/plan/image.ts";
 import { type Plan, planBuild } from "../../src/plan/plan.ts";
 import { Scope } from "../../src/plan/scope.ts";
 import { selectStages } from "../../src/plan/select.ts";
 import type { FilesStep, PlannedStage, PlanOptions, RunStep, Step } from "../../src/plan/types.ts";
-import { atOnce, parseDockerfile } from "../at-once.ts";
 
 const node = { os: "linux", architecture: "amd64", variant: "" };
 
@@ -17,23 +17,21 @@ export function planOf(
   bases: BaseImages = {},
 ): Plan & { scope: Scope } {
   const text = [lines].flat().join("\n");
-  const scope = atOnce(
-    Scope.create(parseDockerfile(text, "Dockerfile"), {
-      target: "",
-      buildArgs: {},
-      labels: {},
-      platform: "",
-      node,
-      noCache: false,
-      contexts: [],
-      ...options,
-    }),
-  );
+  const scope = Scope.create(parseDockerfile(text, "Dockerfile"), {
+    target: "",
+    buildArgs: {},
+    labels: {},
+    platform: "",
+    node,
+    noCache: false,
+    contexts: [],
+    ...options,
+  });
   const images = new Map<string, Image | undefined>();
   for (;;) {
-    const selection = atOnce(selectStages(scope, images));
+    const selection = selectStages(scope, images);
     const missing = [...selection.externals.values()].filter(({ key }) => !images.has(key));
-    if (missing.length === 0) return { ...atOnce(planBuild(scope, selection, images)), scope };
+    if (missing.length === 0) return { ...planBuild(scope, selection, images), scope };
     for (const { key, original, platform } of missing) {
       const image = emptyImage(platform);
       images.set(key, { ...image, config: { ...image.config, ...bases[original] } });

@@ -48,7 +48,6 @@ export const ERRORS = {
   too_complex: {
     ...INVALID,
     text: "{what} is too complex: it takes too much time or memory, or is nested too deeply",
-    hint: "if it is small, the node may be overloaded: try again",
   },
   headers_too_large: {
     ...EXHAUSTED,

@@ -65,7 +65,12 @@ export async function bundleDaemon() {
     "daemon",
   ]);
   await bundle("creeld", inputs, "build/creeld/main.mjs", {
-    entryPoints: ["daemon/src/main.ts"],
+    entryPoints: [
+      "daemon/src/main.ts",
+      "builder/src/solve/planner-thread.ts",
+      "worker/src/tasks/template-thread.ts",
+    ],
+    entryNames: "[name]",
     format: "esm",
     splitting: true,
     outExtension: { ".js": ".mjs" },

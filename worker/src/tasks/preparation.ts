@@ -1,18 +1,13 @@
-import { CreelError, elapsed, inOneSlice, invalid, isCreelError, messageOf, sleep } from "@creel/shared";
+import { CreelError, elapsed, invalid, isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { credentialsFor, joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
 import type { RunnerEnvironment } from "./environment.ts";
+import { expandTask } from "./expansion.ts";
 import { withHostPaths } from "./host-paths.ts";
 import { checkLimits } from "./limits.ts";
 import { neighboursOf, withNeighbours } from "./neighbours.ts";
-import {
-  hasCostlyTemplates,
-  secretAndConfigFiles,
-  valueKeys,
-  withDriverSecrets,
-  withSentFiles,
-} from "./secret-files.ts";
+import { valueKeys, withDriverSecrets, withSentFiles } from "./secret-files.ts";
 import { containerSpec } from "./spec.ts";
 import { checkVolumes, updateVolumeLabels } from "./volumes.ts";
 
@@ -60,10 +55,7 @@ export class Preparation {
     const context = this.#env.context(this.#run.task());
     const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
     const container = this.#run.task().spec.container;
-    const convert = () => containerSpec(context, networks, secretAndConfigFiles(context, values));
-    const own = hasCostlyTemplates(container, values)
-      ? await inOneSlice("a template of the task", convert)
-      : convert();
+    const own = containerSpec(context, networks, await expandTask(context, values));
     await calls.retry(() => checkLimits(engine, this.#run.task(), own));
     // no reason to keep the task from running
     await updateVolumeLabels(engine, own.mounts).catch((error: unknown) =>

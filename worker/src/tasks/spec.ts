@@ -1,6 +1,6 @@
 import { isDeviceKind, isDeviceName } from "@creel/shared/devices";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
+import { ContainerSpec, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { hostnameTemplate } from "@creel/shared/members";
 import { GATEWAY_BRIDGE } from "@creel/shared/owners";
@@ -8,7 +8,6 @@ import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import {
   expandName,
-  expandTemplate,
   SERVICE_LABEL,
   TASK_LABEL,
   type TemplateContext,
@@ -16,6 +15,7 @@ import {
 } from "@creel/shared/task-template";
 import { ownHostEntries } from "./health.ts";
 import type { NetworkKinds } from "./networks.ts";
+import { type Expanded, expandTemplates } from "./templates.ts";
 
 export { GATEWAY_BRIDGE };
 
@@ -51,17 +51,14 @@ export function isLoadBalanced(task: Task): boolean {
   return task.attachments.length > 0;
 }
 
-/**
- * The specification of a task's container. `files`: the task's secrets and configs.
- */
+/** The specification of a task's container. */
 export function containerSpec(
   context: TemplateContext,
   networks: NetworkKinds,
-  files: File[] = [],
+  { env, mountTargets, files }: Expanded = expandTemplates(context),
 ): ContainerSpec {
   const { task } = context;
   const container = task.spec.container;
-  const expand = (field: string) => (value: string) => expandTemplate(value, context, field);
   const limits = task.spec?.limits;
   const options = container.runOptions;
   const networkMode = task.spec?.hostNetwork ? "host" : options?.noNetwork ? "none" : "";
@@ -71,7 +68,7 @@ export function containerSpec(
     entrypoint: container.command,
     clearEntrypoint: options?.clearEntrypoint,
     cmd: container.args,
-    env: [...container.env.map(expand("env")), ...resourceEnv(task)],
+    env: [...env, ...resourceEnv(task)],
     workingDir: container.dir,
     user: container.user,
     groups: container.groups,
@@ -101,10 +98,10 @@ export function containerSpec(
     stopTimeoutSeconds: graceSeconds(task),
     healthcheck: container.healthcheck,
     earlyHealthChecks: true,
-    mounts: container.mounts.map((mount) => ({
+    mounts: container.mounts.map((mount, i) => ({
       ...mount,
       source: expandName(mount.source, context, "mount"),
-      target: expand("mount")(mount.target),
+      target: mountTargets[i],
     })),
     files,
     readOnly: container.readOnly,

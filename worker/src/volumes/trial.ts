@@ -11,7 +11,8 @@ import type { StepResult, TryService } from "@creel/shared/gen/cluster/v1/volume
 import { type ContainerSpec, Healthcheck, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { sentFileWriter } from "../stacks/sent-files.ts";
-import { secretAndConfigFiles, withSentFiles } from "../tasks/secret-files.ts";
+import { expandTask } from "../tasks/expansion.ts";
+import { withSentFiles } from "../tasks/secret-files.ts";
 import { SecretsAndConfigs } from "../tasks/secrets-and-configs.ts";
 import { containerSpec } from "../tasks/spec.ts";
 import { lastOutput, removeRestoreContainer, restoreContainerName } from "./dump.ts";
@@ -54,11 +55,7 @@ async function specOf(context: StepContext, request: TryService): Promise<Contai
   values.apply(Assignments.fromPartial({ setData: request.values }));
   const template = { task, nodeId: task.nodeId, node: NodeDescription.fromPartial({ hostname: hostname() }) };
   const none = new Set<string>();
-  const spec = containerSpec(
-    template,
-    { ingress: none, internal: none },
-    secretAndConfigFiles(template, values),
-  );
+  const spec = containerSpec(template, { ingress: none, internal: none }, await expandTask(template, values));
   const sent = withSentFiles(task, spec, values);
   const copies = sent ? await sentFileWriter(context.engine, join(context.tempDir, "sent")).copy(sent) : [];
   const mounts: Mount[] = [];

@@ -1,4 +1,3 @@
-import type { Steps } from "@creel/shared";
 import { parseReference } from "@creel/shared/image-reference";
 import { nearest } from "@creel/shared/text";
 import { parsePlatform } from "../../values/platform.ts";
@@ -20,11 +19,11 @@ const PREDEFINED: [string, string][] = [
 ];
 
 /** The values that the `ARG`s before the first `FROM` have; undefined if one of them is not valid. */
-export function* globalVariables(
+export function globalVariables(
   globalArgs: ArgInstruction[],
   buildArgs: Record<string, string>,
   escapeToken: string,
-): Steps<Map<string, string> | undefined> {
+): Map<string, string> | undefined {
   const variables = new Map(PREDEFINED);
   for (const { key, value } of globalArgs.flatMap(({ args }) => args)) {
     const given = Object.hasOwn(buildArgs, key) ? buildArgs[key] : value;
@@ -32,7 +31,6 @@ export function* globalVariables(
     const result = given === value ? tryExpand(given, (name) => variables.get(name), escapeToken) : given;
     if (result === undefined) return undefined;
     variables.set(key, result);
-    yield;
   }
   return variables;
 }
@@ -52,19 +50,18 @@ export function tryExpand(
 }
 
 /** Checks that all FROM lines are valid with the defaults of their arguments. */
-export function* checkDefaults(
+export function checkDefaults(
   stages: Stage[],
   globalArgs: ArgInstruction[],
   escapeToken: string,
   checker: Checker,
-): Steps {
-  const defaults = yield* globalVariables(globalArgs, {}, escapeToken);
+): void {
+  const defaults = globalVariables(globalArgs, {}, escapeToken);
   if (defaults === undefined) return;
   for (const { from } of stages) {
     const image = tryExpand(from.image, (name) => defaults.get(name), escapeToken);
     if (image === undefined) return;
     if (parseReference(image) === undefined) checker.report("InvalidDefaultArgInFrom", [from.image], from);
-    yield;
   }
 }
 

@@ -1,4 +1,3 @@
-import type { Steps } from "@creel/shared";
 import type { ArgInstruction, Stage } from "../types.ts";
 import type { Checker } from "./checker.ts";
 import { checkDefaults, checkFromVariables, globalVariables, tryExpand } from "./from.ts";
@@ -7,30 +6,29 @@ import { checkStage, keywordOf, type StageState } from "./stages.ts";
 const RESERVED = ["context", "scratch"];
 
 /** The checks that need the whole Dockerfile. */
-export function* checkDockerfile(
+export function checkDockerfile(
   stages: Stage[],
   globalArgs: ArgInstruction[],
   buildArgs: Record<string, string>,
   escapeToken: string,
   checker: Checker,
-): Steps {
+): void {
   checkStageNames(stages, checker);
   checkKeywords(stages, checker);
-  yield* checkDefaults(stages, globalArgs, escapeToken, checker);
-  const globals = yield* globalVariables(globalArgs, buildArgs, escapeToken);
+  checkDefaults(stages, globalArgs, escapeToken, checker);
+  const globals = globalVariables(globalArgs, buildArgs, escapeToken);
   if (globals === undefined) return;
   const states = new Map<string, StageState>();
   for (const stage of stages) {
     checkFromVariables(stage, globalArgs, globals, escapeToken, checker);
     const image = tryExpand(stage.from.image, (name) => globals.get(name), escapeToken) ?? "";
-    const state = yield* checkStage(stage, states.get(image), {
+    const state = checkStage(stage, states.get(image), {
       globals,
       buildArgs,
       escapeToken,
       checker,
     });
     if (stage.name !== "") states.set(stage.name, state);
-    yield;
   }
 }
 

@@ -1,4 +1,3 @@
-import type { Steps } from "@creel/shared";
 import { isOldForm } from "../instructions/pairs.ts";
 import { splitInstruction } from "../text/words.ts";
 import type { Instruction, Stage } from "../types.ts";
@@ -32,11 +31,7 @@ export function keywordOf(instruction: { original: string }): string {
 }
 
 /** Checks a stage's instructions. `base` is the stage that it builds on, if it is one. */
-export function* checkStage(
-  stage: Stage,
-  base: StageState | undefined,
-  environment: Environment,
-): Steps<StageState> {
+export function checkStage(stage: Stage, base: StageState | undefined, environment: Environment): StageState {
   const state: StageState = {
     hasShell: base?.hasShell ?? false,
     hasWorkdir: base?.hasWorkdir ?? false,
@@ -46,7 +41,6 @@ export function* checkStage(
   for (const instruction of stage.instructions) {
     checkOnce(stage, instruction, last, environment.checker);
     checkOne(stage, instruction, state, environment);
-    yield;
   }
   return state;
 }

@@ -1,4 +1,4 @@
-import { isCreelError } from "@creel/shared";
+import { isCreelError } from "@creel/shared/errors";
 import { trim } from "@creel/shared/text";
 import { syntaxError } from "../error.ts";
 import type { Heredoc } from "../types.ts";
