@@ -1,6 +1,7 @@
 import type { Builder } from "@creel/builder";
 import type { Clock, Logger } from "@creel/shared";
 import type { Finding } from "@creel/shared/api/doctor";
+import type { OwnFiles } from "@creel/shared/api/system";
 import type { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Guard } from "./access.ts";
@@ -44,6 +45,10 @@ export interface ApiContext {
   guards?: readonly Guard[];
   /** The names of the plugins among these. */
   authorizationPlugins?(): string[];
+  /** Measures what the data root holds besides the engine's objects. */
+  measureOwnFiles?(): Promise<OwnFiles>;
+  /** Records which tags are removed with a stack's history. */
+  stackTags?: { add(tag: string, stack: string): Promise<void>; forget(tag: string): Promise<void> };
   /** Checks the machine, as `creel doctor` does there. */
   examineMachine?(): Promise<Finding[]>;
   /** Resolves when this manager's port for users has followed a change of them. */

@@ -40,6 +40,7 @@ export const KEYS: Record<string, { option: string; kind: Kind; example: unknown
   "log-level": { option: "logLevel", kind: "string", example: "warn" },
   "log-opts": { option: "logOpt", kind: "values", example: { "max-size": "10m" } },
   debug: { option: "debug", kind: "boolean", example: true },
+  "default-pids-limit": { option: "defaultPidsLimit", kind: "number", example: 20000 },
   "default-shm-size": { option: "defaultShmSize", kind: "string", example: "256m" },
   "default-ulimits": {
     option: "defaultUlimit",

@@ -118,6 +118,11 @@ export function command(version: string): Command {
       collect,
     )
     .option("--default-runtime <name>", "default runtime of containers (default: creel)")
+    .option(
+      "--default-pids-limit <n>",
+      "processes and threads of a task; 0 for no limit (default: a quarter of the node's)",
+      count,
+    )
     .option("--default-shm-size <bytes>", "size of /dev/shm in containers (default: 64m)")
     .option(
       "--default-ulimit <name=soft[:hard]>",

@@ -1,8 +1,10 @@
 import { isIP } from "node:net";
-import { invalid } from "@creel/shared";
+import { invalid, type Logger, messageOf } from "@creel/shared";
 import type { ContainerSpec, Dns, Ulimit } from "@creel/shared/gen/engine/v1/container.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { sizeInBytes } from "@creel/shared/text";
 import type { EngineClient } from "@creel/worker";
+import { limitProcesses } from "./process-limits.ts";
 
 /** What containers get that do not have their own settings. */
 export interface ContainerDefaults {
@@ -11,12 +13,15 @@ export interface ContainerDefaults {
   shmSize: number;
   dns: Dns;
   noNewPrivileges: boolean;
+  /** For tasks; 0: no limit. Undefined: by the size of the node. */
+  pidsLimit?: number | undefined;
 }
 
 /** The settings from flags and configuration file, before validation. */
 export interface ContainerSettings {
   /** Each NAME=SOFT[:HARD]. */
   defaultUlimit?: string[];
+  defaultPidsLimit?: number;
   defaultShmSize?: string;
   dns?: string[];
   dnsOpt?: string[];
@@ -48,6 +53,7 @@ export function containerDefaults(settings: ContainerSettings): ContainerDefault
     shmSize: size(settings.defaultShmSize || "0"),
     dns: { servers, options: settings.dnsOpt ?? [], search: settings.dnsSearch ?? [] },
     noNewPrivileges: settings.noNewPrivileges ?? false,
+    pidsLimit: settings.defaultPidsLimit,
   };
 }
 
@@ -57,10 +63,11 @@ const either = (own: string[] | undefined, other: string[]) => (own?.length ? ow
 export function withDefaults(spec: ContainerSpec, defaults: ContainerDefaults): ContainerSpec {
   const own = spec.resources?.ulimits ?? [];
   const missing = defaults.ulimits.filter(({ name }) => own.every((each) => each.name !== name));
+  const pidsLimit = spec.resources?.pidsLimit || (TASK_LABEL in spec.labels && defaults.pidsLimit) || 0;
   return {
     ...spec,
     shmSize: spec.shmSize || defaults.shmSize,
-    ...(spec.resources && { resources: { ...spec.resources, ulimits: [...own, ...missing] } }),
+    ...(spec.resources && { resources: { ...spec.resources, pidsLimit, ulimits: [...own, ...missing] } }),
     ...(spec.security && {
       security: {
         ...spec.security,
@@ -76,8 +83,24 @@ export function withDefaults(spec: ContainerSpec, defaults: ContainerDefaults): 
 }
 
 /** Makes every container that is created through `client` get the defaults: those of the API and those of services. */
-export function useDefaults({ containers }: EngineClient, defaults: () => ContainerDefaults): void {
+export function useDefaults(
+  { containers }: EngineClient,
+  defaults: () => ContainerDefaults,
+  cgroupParent: string,
+  logger: Logger,
+): void {
+  let automaticPidsLimit: number | undefined;
+  const current = (): ContainerDefaults => {
+    const given = defaults();
+    try {
+      if (given.pidsLimit !== 0) automaticPidsLimit ??= limitProcesses(cgroupParent);
+    } catch (error) {
+      automaticPidsLimit = 0;
+      logger.warn({ error: messageOf(error) }, "cannot limit the processes of containers");
+    }
+    return { ...given, pidsLimit: given.pidsLimit ?? automaticPidsLimit };
+  };
   const { create } = containers;
   containers.create = ({ name, spec }, options) =>
-    create({ name, spec: spec && withDefaults(spec, defaults()) }, options);
+    create({ name, spec: spec && withDefaults(spec, current()) }, options);
 }

@@ -19,7 +19,7 @@ import {
   systemClock,
   systemRandom,
 } from "@creel/shared";
-import { connectEngine, recoverVolumes } from "@creel/worker";
+import { connectEngine, recoverVolumes, StackTags } from "@creel/worker";
 import { AuditLog } from "./audit/audit-log.ts";
 import { readAudit } from "./audit/nodes.ts";
 import { identifyAdmins } from "./audit/origins.ts";
@@ -39,9 +39,11 @@ import { hostPaths } from "./host-paths.ts";
 import { startImageGc } from "./image-gc.ts";
 import { creelCommit, creelVersion, engineId } from "./installation.ts";
 import { checkHosts, listenAll } from "./listen.ts";
+import { rotateLogs } from "./log-rotation.ts";
 import { returnMemory } from "./memory.ts";
 import { Metrics } from "./metrics/metrics.ts";
 import { serveMetrics } from "./metrics/server.ts";
+import { measureOwnFiles } from "./own-files.ts";
 import { writePidfile } from "./pidfile.ts";
 import { ProxySupervisor } from "./proxy/supervisor.ts";
 import { UserPort } from "./users/port.ts";
@@ -78,7 +80,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     const engine = connectEngine(config.engineSocket);
     cleanups.push(() => engine.close());
     let { containerDefaults, authorizationPlugins } = config;
-    useDefaults(engine, () => containerDefaults);
+    useDefaults(engine, () => containerDefaults, config.cgroupParent, logger);
     const engineOptions = { ...config, binary: config.engineBinary, socket: config.engineSocket };
     const engineSupervisor = new EngineSupervisor(engineOptions, engine, clock, logger);
     let registryOptions = config.registry;
@@ -92,12 +94,14 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     const taskApi = new TaskApi(join(config.execRoot, "tasks.sock"));
     const auditLog = new AuditLog(join(config.dataRoot, "audit"), logger);
     cleanups.push(() => auditLog.close());
+    const stackTags = new StackTags(engine, join(config.dataRoot, "stack-tags.json"), logger);
     const userPort = new UserPort();
     const dependencies: NodeDependencies = {
       engine,
       taskApi,
       proxy,
       auditLog,
+      stackTags,
       onManager: (member) => userPort.follow(context, member),
       engineSupervisor,
       plugins: new ManagedPlugins(engine, registry, (...event) => events.publishLocal("plugin", ...event)),
@@ -156,6 +160,8 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       ],
       authorizationPlugins: () => authorizationPlugins,
       events,
+      stackTags,
+      measureOwnFiles: () => measureOwnFiles(config.dataRoot),
       examineMachine: machineExaminer(config.dataRoot, () => cluster.local().state === "active"),
       facts,
       metrics,
@@ -197,6 +203,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     const stopping = new AbortController();
     cleanups.push(() => stopping.abort());
     void returnMemory(clock, logger, stopping.signal);
+    void rotateLogs(dataRoot, clock, logger, stopping.signal);
     cluster.resume();
     logger.info(
       { hosts: config.hosts, dataRoot: config.dataRoot, version: facts.version },

@@ -153,16 +153,18 @@ describe("the daemon's configuration", () => {
       "--dns",
       "10.0.0.1",
     ];
-    const { containerDefaults } = read(...flags, "--no-new-privileges");
+    const { containerDefaults } = read(...flags, "--no-new-privileges", "--default-pids-limit=9");
     assert.deepEqual(containerDefaults, {
       ulimits: [{ name: "nofile", soft: 64000, hard: 65000 }],
       shmSize: 128 << 20,
       dns: { servers: ["10.0.0.1"], options: [], search: [] },
       noNewPrivileges: true,
+      pidsLimit: 9,
     });
     const inFile = {
       "default-ulimits": { nofile: { Name: "nofile", Soft: 64000, Hard: 65000 } },
       "default-shm-size": "128M",
+      "default-pids-limit": 9,
       dns: ["10.0.0.1"],
       "no-new-privileges": true,
     };

@@ -8,6 +8,8 @@ export const TASK_LABEL = "com.docker.swarm.task.id";
 export const SERVICE_LABEL = "com.docker.swarm.service.id";
 
 const MAX_STEPS = 100_000;
+/** About 64 million characters in all, which keeps a template from building huge values. */
+const MAX_WORK = 4_000_000;
 /** The managers expand names for each task, so these may take no more than a fraction of a millisecond. */
 const MAX_NAME_WORK = 1_000;
 
@@ -35,7 +37,7 @@ export function expandTemplate(
 ): string {
   if (!text.includes("{{")) return text;
   try {
-    return template(text, { maxSteps: MAX_STEPS, ...options })(templateData(context));
+    return template(text, { maxSteps: MAX_STEPS, maxWork: MAX_WORK, ...options })(templateData(context));
   } catch (error) {
     const reason = !hidden && error instanceof TemplateError ? error.message : "the template is invalid";
     throw invalid(`expanding ${field} failed: ${reason}`);

@@ -6,10 +6,11 @@ import { parentPort, Worker } from "node:worker_threads";
 import { CreelError, isCreelError } from "./errors/error.ts";
 import { Semaphore } from "./semaphore.ts";
 
-const CPU_CHECK_MS = 100;
+const CHECK_MS = 50;
 /** An idle thread exits, to free its memory. */
 const IDLE_MS = 30_000;
-const MAX_HEAP_MB = 384;
+/** Polled, because one large allocation beyond a worker's `resourceLimits` aborts the whole process. */
+const MAX_HEAP_BYTES = 256 << 20;
 /** The main thread decodes a result in one piece, with a copy of each string for every place that has it. */
 const MAX_RESULT_VALUES = 2_000_000;
 const MAX_RESULT_TEXT = 128 << 20;
@@ -48,6 +49,8 @@ export class JobThread<T extends Jobs> {
   async #ask(request: Buffer): Promise<Reply> {
     clearTimeout(this.#idleTimer);
     try {
+      // the garbage of a large job must not count against the next one
+      if (this.#worker && (await heapOf(this.#worker)) > MAX_HEAP_BYTES / 4) this.#stop();
       this.#worker ??= await this.#start();
       this.#worker.ref();
       return await replyOf(this.#worker, request, this.#maxCpuMs);
@@ -63,7 +66,7 @@ export class JobThread<T extends Jobs> {
   }
 
   async #start(): Promise<Worker> {
-    const worker = new Worker(this.#module, { resourceLimits: { maxOldGenerationSizeMb: MAX_HEAP_MB } });
+    const worker = new Worker(this.#module);
     // a job that waits gets the error too
     worker.on("error", () => this.#worker === worker && this.#stop());
     await once(worker, "message");
@@ -76,15 +79,20 @@ export class JobThread<T extends Jobs> {
   }
 }
 
-/** Rejects with an AbortError once the job has used its CPU time. */
+async function heapOf(worker: Worker): Promise<number> {
+  return (await worker.getHeapStatistics()).used_heap_size;
+}
+
+/** Rejects with an AbortError once the job has used too much CPU time or memory. */
 async function replyOf(worker: Worker, request: Buffer, maxCpuMs: number): Promise<Reply> {
   const before = await worker.cpuUsage();
   const exceeded = new AbortController();
-  const check = ({ user, system }: NodeJS.CpuUsage): void => {
-    if ((user + system) / 1000 > maxCpuMs) exceeded.abort();
+  const check = async (): Promise<void> => {
+    const [{ user, system }, heap] = await Promise.all([worker.cpuUsage(before), heapOf(worker)]);
+    if ((user + system) / 1000 > maxCpuMs || heap > MAX_HEAP_BYTES) exceeded.abort();
   };
   // measuring fails only if the thread has died, which `once` reports
-  const timer = setInterval(() => worker.cpuUsage(before).then(check, () => {}), CPU_CHECK_MS);
+  const timer = setInterval(() => check().catch(() => {}), CHECK_MS);
   try {
     worker.postMessage(request);
     const [reply] = await once(worker, "message", { signal: exceeded.signal });
@@ -98,7 +106,7 @@ async function replyOf(worker: Worker, request: Buffer, maxCpuMs: number): Promi
 export function serveJobs(jobs: Jobs): void {
   parentPort?.on("message", (request: Uint8Array) => {
     const [name, args] = deserialize(request) as [string, never[]];
-    const reply = attempt(() => jobs[name].apply(undefined, args));
+    const reply = attempt(() => jobs[name]?.apply(undefined, args));
     parentPort?.postMessage(serialize(isTooLarge(reply) ? { kind: "too-complex" } : reply));
   });
   parentPort?.postMessage("ready");

@@ -97,7 +97,13 @@ describe("a costly template", () => {
 
   for (const print of ["print", "println", 'printf "%s%s"'])
     it(`is refused: a variable that doubles by ${print}`, () =>
-      assert.throws(() => expand(`{{$a := "a"}}{{range 40}}{{$a = ${print} $a $a}}{{end}}`), /too long/));
+      assert.throws(
+        () => expand(`{{$a := "a"}}{{range 40}}{{$a = ${print} $a $a}}{{end}}`),
+        /too many steps/,
+      ));
+
+  it("is refused: empty loops", () =>
+    assert.throws(() => expand("{{range 9999}}{{range 999999}}{{end}}{{end}}"), /too many steps/));
 
   it("is refused at once in a name, which the managers expand for each task", () => {
     const costly = [

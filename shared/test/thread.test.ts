@@ -20,7 +20,7 @@ describe("a job in a worker thread", () => {
   for (const [limit, job] of [
     ["stack", "recurse"],
     ["result", "repeat"],
-    ["heap", "allocate"],
+    ["heap", "hoard"],
   ] as const)
     it(`is refused if its ${limit} is too large`, () =>
       assert.rejects(patient.run("it", job), /it is too complex/));

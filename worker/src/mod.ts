@@ -27,6 +27,7 @@ export { Shutdown } from "./shutdown.ts";
 export { stackResourcesService } from "./stacks/resources.ts";
 export { sentFileWriter } from "./stacks/sent-files.ts";
 export { nodeStacksService } from "./stacks/service.ts";
+export { StackTags } from "./stacks/stack-tags.ts";
 export { GATEWAY_BRIDGE } from "./tasks/spec.ts";
 export { recoverVolumes, serveVolumes } from "./volumes/service.ts";
 export { startWorker, type Worker, type WorkerOptions } from "./worker.ts";

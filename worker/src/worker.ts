@@ -180,6 +180,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.volumesCreatedAt,
       node.routedSubnets,
       node.fullDisk,
+      node.oomKills,
       node.lostAddress,
       node.engineLabels,
       node.plugins,

@@ -75,10 +75,9 @@ describe("tasks", () => {
 
   it("expands those in a thread, which survives an endless one", async () => {
     const { engine, tasks, reached } = setUp();
-    const withEnv = (id: string, text: string) =>
-      task({ id, spec: { container: { image: "app:1", env: [text] } } });
-    tasks.set(withEnv("t1", "A={{range 9999}}{{range 999999}}{{end}}{{end}}"));
-    tasks.set(withEnv("t2", "A={{range 2}}{{$.Task.Slot}}{{end}}"));
+    const withEnv = (id: string, env: string[]) => task({ id, spec: { container: { image: "app:1", env } } });
+    tasks.set(withEnv("t1", Array(9999).fill("A={{range 99999}}{{end}}")));
+    tasks.set(withEnv("t2", ["A={{range 2}}{{$.Task.Slot}}{{end}}"]));
     assert.match((await reached(TaskState.TASK_STATE_REJECTED)).err, /too complex/);
     const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
     assert.deepEqual(engine.records.get(containerId)?.spec.env, ["A=33"]);
@@ -98,6 +97,25 @@ describe("tasks", () => {
       [256, 320, 384, 448, 512, 704],
     );
   });
+
+  for (const [exitCode, secondsAfter, jobIteration, error] of [
+    [0, 1, 0, "task: non-zero exit (0): out of memory"],
+    [1, 1, 1, "task: non-zero exit (1): out of memory"],
+    [1, 3600, 0, "task: non-zero exit (1)"],
+    [0, 1, 1, ""],
+  ] as const)
+    it(`reports "${error}" for exit code ${exitCode} of a ${jobIteration ? "job" : "server"}, ${secondsAfter} s after an OOM kill`, async () => {
+      const { engine, tasks, reached } = setUp();
+      tasks.set(task({ jobIteration }));
+      const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
+      const killed = { oomKilled: true, oomKilledNanos: "1", finishedNanos: String(secondsAfter * 1e9) };
+      Object.assign(engine.records.get(containerId)?.state ?? {}, killed);
+      engine.exit(containerId, exitCode);
+      assert.equal(
+        (await reached(error ? TaskState.TASK_STATE_FAILED : TaskState.TASK_STATE_COMPLETE)).err,
+        error,
+      );
+    });
 
   it("creates only some containers of a service at a time, while others start and waiting ones can be stopped", async () => {
     const engine = new SimulatedEngine();

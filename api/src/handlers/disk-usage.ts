@@ -1,6 +1,6 @@
 import { invalid, unless } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
-import { texts } from "../http/query.ts";
+import { flag, texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { toBuildCacheEntry } from "../map/build-cache.ts";
 import { toListEntry } from "../map/container-json.ts";
@@ -59,6 +59,7 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
           },
         })) ?? null,
       BuildCache: builds?.records.map(toBuildCacheEntry) ?? null,
+      OwnFiles: flag(request.query, "ownFiles") ? await context.measureOwnFiles?.() : undefined,
     };
   });
 }

@@ -1,5 +1,5 @@
 import { invalid } from "@creel/shared";
-import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
+import { ListImagesRequest, type Progress } from "@creel/shared/gen/engine/v1/engine.ts";
 import { repositoryOf, splitReference, withoutTag } from "@creel/shared/image-reference";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -23,7 +23,9 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
     await checkNodePlatform(context, text(request.query, "platform"));
     const signal = disconnectSignal(reply.raw);
     await sendProgress(
-      toProgressMessages(receiveArchive(images.load({ quiet }, { signal }), request.raw)),
+      toProgressMessages(
+        keepingTags(context, receiveArchive(images.load({ quiet }, { signal }), request.raw)),
+      ),
       reply,
     );
   });
@@ -56,6 +58,17 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
     for (const name of names) await checkImagePlatform(context, name, text(request.query, "platform"));
     await saveImages(context, names, reply);
   });
+}
+
+/** Loaded tags are the user's, even if `creel up` had built the same image. */
+async function* keepingTags(
+  { stackTags }: ApiContext,
+  progress: AsyncIterable<Progress>,
+): AsyncGenerator<Progress> {
+  for await (const event of progress) {
+    if (event.kind?.$case === "done") for (const ref of event.kind.value.refs) await stackTags?.forget(ref);
+    yield event;
+  }
 }
 
 /** Sends the images as a `docker save` archive. A name without a tag stands for all of its tags. */

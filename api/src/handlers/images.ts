@@ -1,5 +1,6 @@
 import { CreelError, invalid } from "@creel/shared";
 import { VerifySchema } from "@creel/shared/api/images";
+import { validStackName } from "@creel/shared/stack";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, type Query, text, texts } from "../http/query.ts";
@@ -89,7 +90,11 @@ export function imageHandlers(rest: RestTable, context: ApiContext): void {
     const repo = text(request.query, "repo");
     if (repo === "") throw new CreelError("invalid_reference", { ref: repo });
     const tag = text(request.query, "tag");
-    await images.tag({ source: request.params.name, target: tag === "" ? repo : `${repo}:${tag}` });
+    const target = tag === "" ? repo : `${repo}:${tag}`;
+    const stack = text(request.query, "stack");
+    if (stack !== "") validStackName(stack);
+    await images.tag({ source: request.params.name, target });
+    await (stack === "" ? context.stackTags?.forget(target) : context.stackTags?.add(target, stack));
     return reply.code(201).send();
   });
 

@@ -199,6 +199,10 @@ function unlistedInStep({ spec }: RunStepRequest): string[] {
     networkMode: only("the network", /^none$/),
     networks: (networks) => networks.map(({ network }) => `the network ${network}`),
     security: (security) => unlisted(security, {}),
-    resources: (resources) => unlisted(resources, RESOURCES),
+    resources: (resources) =>
+      unlisted(resources, {
+        ...RESOURCES,
+        oomScoreAdj: (score) => (score < 0 ? ["a negative OOM score"] : []),
+      }),
   });
 }

@@ -1,5 +1,6 @@
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus, Problem, Subject } from "@creel/shared/api/status";
+import { EXPIRING_USERS_ID } from "@creel/shared/api/status";
 import type { ManagerBackend } from "../backend.ts";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, withoutCommands } from "./task-errors.ts";
@@ -37,7 +38,9 @@ export function limitedMonitor(monitor: Monitor, currentScope: () => Promise<Sco
 }
 
 export function limitedProblem<T extends Problem>(problem: T, scope: Scope): T {
-  return mayLookInto(problem.Subject, scope) ? withoutCommands(scope, problem) : { ...problem, Causes: [] };
+  return problem.ID !== EXPIRING_USERS_ID && mayLookInto(problem.Subject, scope)
+    ? withoutCommands(scope, problem)
+    : { ...problem, Causes: [] };
 }
 
 function mayLookInto({ Kind, ID, Name }: Subject, scope: Scope): boolean {

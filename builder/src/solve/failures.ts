@@ -17,6 +17,12 @@ export class CommandFailedError extends CreelError implements BuildFailure {
   }
 }
 
+/** The error of a `RUN` command of which the OOM killer has taken a process. */
+export function outOfMemoryError(command: string, exitCode: number): BuildFailure {
+  const message = `process "${command}" ran out of memory (exit code: ${exitCode}): run fewer jobs in parallel, add memory or swap, or build on another machine`;
+  return Object.assign(new CreelError("build_failed", { message }), { exitCode: exitCode || 1 });
+}
+
 /** Adds to an error the lines of the Dockerfile that it is about, unless it has some. */
 export function addLines(error: unknown, { name, text }: Dockerfile, lines: LineRange): unknown {
   if (error instanceof CreelError && !isCanceled(error)) {

@@ -40,7 +40,7 @@ function checkCopies(copies: ContextCopy[], patterns: string[], options: CheckOp
   return checks.warnings;
 }
 
-function ignoredAmong(paths: string[], ignoreFile: string): string[] {
+function ignoredAmong(paths: string[], ignoreFile: Buffer): string[] {
   const ignored = new IgnorePatterns(parseIgnoreFile(ignoreFile));
   return paths.filter((path) => ignored.excludes(path));
 }

@@ -1,4 +1,5 @@
 import { invalid } from "@creel/shared";
+import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import type { StepMount } from "@creel/shared/gen/engine/v1/build.ts";
 import { ContainerSpec, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { proxyEnvironment } from "../plan/arguments.ts";
@@ -31,7 +32,11 @@ export function runSpec({ request }: SolveContext, step: RunStep): ContainerSpec
     shmSize: run.shmSize,
     security: step.insecure && { privileged: true },
     cgroupParent: run.cgroupParent,
-    resources: Resources.fromPartial(run.resources),
+    resources: Resources.fromPartial({
+      ...run.resources,
+      ...BACKGROUND_RESOURCES,
+      cpuShares: run.resources.cpuShares || BACKGROUND_RESOURCES.cpuShares,
+    }),
   });
 }
 

@@ -123,8 +123,8 @@ async function readDockerfile(
       request.buildArgs,
     );
   } catch (error) {
-    const { warnings = [], dockerfile = definition } = error as Partial<DockerfileError>;
-    for (const warning of warnings) progress.warn(definition.step, warning, dockerfile);
+    const { warnings = [], dockerfile } = error as Partial<DockerfileError>;
+    if (dockerfile) for (const warning of warnings) progress.warn(definition.step, warning, dockerfile);
     throw error;
   }
 }

@@ -4,7 +4,7 @@ import type { BuildReply, StepRecord, StepResult } from "@creel/shared/gen/engin
 import type { FileOrigin, FilesStep, RunStep, Step } from "../plan/types.ts";
 import { throwIfCanceled } from "./canceled.ts";
 import type { EngineFiles } from "./engine-files.ts";
-import { CommandFailedError } from "./failures.ts";
+import { CommandFailedError, outOfMemoryError } from "./failures.ts";
 import { resolveAction } from "./file-actions.ts";
 import type { CachedLayer, ImportedSteps } from "./inline-cache.ts";
 import { cacheKey } from "./keys.ts";
@@ -209,14 +209,13 @@ export class StepRunner {
   }
 
   async #resultOf(replies: Replies, listen: (reply: BuildReply) => void, step?: Step): Promise<StepResult> {
+    const command = step?.kind === "run" ? step.arguments.join(" ") : "";
     let result: StepResult | undefined;
     for await (const reply of replies) {
       if (reply.kind?.$case === "result") result = reply.kind.value;
       else if (reply.kind?.$case === "exitCode")
-        throw new CommandFailedError({
-          command: step?.kind === "run" ? step.arguments.join(" ") : "",
-          exitCode: reply.kind.value,
-        });
+        throw new CommandFailedError({ command, exitCode: reply.kind.value });
+      else if (reply.kind?.$case === "oomExitCode") throw outOfMemoryError(command, reply.kind.value);
       else listen(reply);
     }
     throwIfCanceled(this.#context.signal);

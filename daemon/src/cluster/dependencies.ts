@@ -2,7 +2,7 @@ import type { ManagedPlugins, NodeFacts } from "@creel/api";
 import type { Manager } from "@creel/manager";
 import type { Clock, CreelError, Logger, Random } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { EngineClient, HostPaths } from "@creel/worker";
+import type { EngineClient, HostPaths, StackTags } from "@creel/worker";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { EngineSupervisor } from "../engine-supervisor.ts";
 import type { ProxySupervisor } from "../proxy/supervisor.ts";
@@ -17,6 +17,7 @@ export interface NodeDependencies {
   proxy: ProxySupervisor;
   plugins: ManagedPlugins;
   auditLog: AuditLog;
+  stackTags: StackTags;
   facts: NodeFacts;
   hostname(): string;
   /** The current settings for registries, which are part of each request to the engine. */

@@ -51,7 +51,7 @@ export function startImageExchange(
   identity: IdentitySource,
   managers: () => string[],
 ): ImageExchange {
-  const { engine, dataRoot, imageSocketDir, registry, clock, random, logger } = dependencies;
+  const { engine, stackTags, dataRoot, imageSocketDir, registry, clock, random, logger } = dependencies;
   const imageLogger = logger.child({ part: "images" });
   const peers = new ClusterPeers({ identity, managers, clock, logger: imageLogger });
   const transfers = new TransferTracker(clock);
@@ -109,7 +109,12 @@ export function startImageExchange(
         fetch: MANAGERS,
       };
       server.add(FastNodeImagesService, service, rules);
-      const resources = stackResourcesService(engine, join(dataRoot, "deployed-images.json"), imageLogger);
+      const resources = stackResourcesService(
+        engine,
+        stackTags,
+        join(dataRoot, "deployed-images.json"),
+        imageLogger,
+      );
       server.add(StackResourcesService, resources, {
         compareVolumes: MANAGERS,
         removeOldImages: MANAGERS,

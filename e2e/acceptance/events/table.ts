@@ -1,10 +1,12 @@
 // All that can happen to an application. A new feature adds a row.
+
 import { randomFrom } from "../../src/random.ts";
 import type { Application } from "../application.ts";
 import type { Disruption } from "../invariants.ts";
 import type { World } from "../world.ts";
 import { backUp, backUpAndRestore, drain, moveVolume, stopDatabase, unreachableRepository } from "./data.ts";
 import { preview, staging } from "./environments.ts";
+import { hungryBuild } from "./memory.ts";
 import {
   crash,
   leaderOf,
@@ -61,6 +63,7 @@ export function eventsFor(app: Application, nodes: number): Event[] {
     { name: "rollback", run: rollback, overlap: "foreground" },
     { name: "interrupted-release", run: interruptedRelease, overlap: "foreground" },
     { name: "release-during-job", run: releaseDuringJob, weight: 0.2, applies: app.startJob !== undefined },
+    { name: "hungry-build", run: hungryBuild, weight: 0.5 },
     { name: "many-releases", run: manyReleases, weight: 0.2 },
     {
       name: "secret",

@@ -12,7 +12,7 @@ import { ALERT_WRITES } from "./writes.ts";
 export const alerts = {
   writes: ALERT_WRITES,
   controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),
-  risks: refusedAlerts,
+  risks: (view) => [...refusedAlerts(view), ...noHeartbeat(view)],
   serve(parts) {
     const direct = new DirectAlerts({ ...parts, raftFacts: () => parts.monitor.raftFacts() });
     const unsubscribe = parts.raft.onStatus((status) => direct.raftChanged(status));
@@ -36,4 +36,17 @@ function refusedAlerts(view: StoreView): Risk[] {
     Summary: `the receiver ${id} has refused the last alert: ${error}`,
     Advice: `replace it: creel alert rm ${id}, then creel alert add URL`,
   }));
+}
+
+function noHeartbeat(view: StoreView): Risk[] {
+  const receivers = view.of(ALERT_RECEIVERS).list();
+  if (receivers.length === 0 || receivers.some(({ format }) => format === "heartbeat")) return [];
+  return [
+    {
+      Kind: "no-heartbeat",
+      Subject: clusterSubject(view),
+      Summary: "alerts have no heartbeat, so nobody is told if the whole cluster goes down",
+      Advice: "let an outside monitor wait for one: creel alert add --heartbeat URL",
+    },
+  ];
 }

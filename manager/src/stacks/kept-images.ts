@@ -8,7 +8,7 @@ import {
   NodeStacksService,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { pinnedImages } from "@creel/shared/stack";
+import { pinnedImages, serviceImages } from "@creel/shared/stack";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
@@ -97,6 +97,6 @@ function historiesOf(view: StoreView): ImageHistories {
   const byStack = Map.groupBy(view.of(DEPLOYMENTS).list(), ({ stack }) => stack);
   return {
     histories: [...byStack].map(([stack, history]) => ({ stack, images: imagesOf(view, history) })),
-    inUse: pinnedImages(view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec])),
+    inUse: serviceImages(view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec])),
   };
 }

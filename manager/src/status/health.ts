@@ -4,7 +4,9 @@ import { nodeName } from "../causes/format.ts";
 import { hasLeft, isJob, isReady, isShuttingDown } from "../store/mod.ts";
 import { addressFindings } from "./addresses.ts";
 import { clusterName } from "./cluster-name.ts";
+import { expiryFindings } from "./expiry.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
+import { oomFindings } from "./out-of-memory.ts";
 import { withCommonCauses } from "./reach.ts";
 import { risksOf } from "./risks.ts";
 import { type ServiceHealth, type StatusFacts, serviceHealth } from "./services.ts";
@@ -33,6 +35,8 @@ export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
     ...addressFindings(view),
     ...sources.flatMap((source) => source.firstFindings?.(facts, services) ?? []),
     ...services.flatMap((each) => each.findings),
+    ...oomFindings(view, services),
+    ...expiryFindings(facts),
     ...sources.flatMap((source) => source.findings?.(facts, services) ?? []),
   ]);
   // a node that was drained before it went down is no problem itself

@@ -74,10 +74,10 @@ describe("an acknowledged change", () => {
     assert.ok(view.serviceByName("kept"));
   });
 
-  it("leaves the log after a few large entries, and survives that", async () => {
+  it("leaves the log after a few large entries, and survives that [long]", async () => {
     cluster = await TestCluster.start(1);
     const node = await cluster.leader();
-    const value = stackValue("shop", randomBytes(4 << 20));
+    const value = stackValue("shop", randomBytes(1 << 20));
     const store = () => node.manager.control({ kind: { $case: "storeStackValue", value } });
     const logBytes = (): number =>
       readdirSync(node.dir, { recursive: true, encoding: "utf8" })
@@ -86,7 +86,7 @@ describe("an acknowledged change", () => {
           (sum, path) => sum + (statSync(join(node.dir, path), { throwIfNoEntry: false })?.size ?? 0),
           0,
         );
-    for (let i = 0; i < 12; i++) await store();
+    for (let i = 0; i < 40; i++) await store();
     let entries = 0;
     await until("the log is compacted", async () => {
       // a snapshot that was due while another was written begins with the next entry

@@ -177,7 +177,10 @@ describe("alerts", () => {
     await pass(30);
     assert.deepEqual(titles(), ["host-x is down"]);
     assert.match(sent[0]!.Text, /\(1 earlier message could not be delivered\)$/);
-    assert.deepEqual(cluster.status().Risks, []);
+    assert.deepEqual(
+      cluster.status().Risks?.map(({ Kind }) => Kind),
+      ["no-heartbeat"],
+    );
   });
 
   it("wait for as long as the receiver asks", async () => {

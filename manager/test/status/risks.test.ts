@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
+import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
@@ -40,6 +42,15 @@ describe("the cluster's risks", () => {
       verifySchedule: "0 4 * * 0",
     });
     cluster.apply(write([BACKUP_CONFIGS.put(config)]));
+    assert.deepEqual(risks(), []);
+  });
+
+  it("include alerts without a heartbeat", () => {
+    const add = (format: AlertReceiver["format"]) =>
+      cluster.apply(write([ALERT_RECEIVERS.put(AlertReceiver.fromPartial({ id: format, format }))]));
+    add("slack");
+    assert.match(risks().join(), /^no-heartbeat: .*creel alert add --heartbeat/);
+    add("heartbeat");
     assert.deepEqual(risks(), []);
   });
 });

@@ -133,7 +133,8 @@ export interface ImageApi {
     lines: ProgressLine;
   };
   "POST /images/*name/push": { query: Platform & { tag?: string }; lines: ProgressLine };
-  "POST /images/*name/tag": { query: { repo: string; tag?: string }; status: 201 };
+  /** With `stack`, the tag is removed once it has left that stack's history. */
+  "POST /images/*name/tag": { query: { repo: string; tag?: string; stack?: string }; status: 201 };
   "DELETE /images/*name": {
     query: { force?: boolean; noprune?: boolean; platforms?: string[] };
     response: RemovedImage[];

@@ -12,6 +12,7 @@ export type ProblemKind =
   | "address-lost"
   | "replicas-missing"
   | "crash-loop"
+  | "out-of-memory"
   | "member-waits"
   | "member-address"
   | "at-maximum"
@@ -23,6 +24,7 @@ export type ProblemKind =
   | "backup-missing"
   | "backup-stream"
   | "cluster-twin"
+  | "expiring"
   | "route-failed"
   | "site-failing"
   | "certificate-failed";
@@ -55,8 +57,17 @@ export interface Problem {
   CausedBy?: string;
 }
 
+/** The ID of the problem whose causes name users, which only admins may see. */
+export const EXPIRING_USERS_ID = "expiring/users";
+
 /** What a risk is, for programs. */
-export type RiskKind = "two-managers" | "shared-hostname" | "full-network" | "no-backups" | "alerts-refused";
+export type RiskKind =
+  | "two-managers"
+  | "shared-hostname"
+  | "full-network"
+  | "no-backups"
+  | "alerts-refused"
+  | "no-heartbeat";
 
 /** Nothing is wrong yet, but one ordinary event would stop something or lose data. */
 export interface Risk {

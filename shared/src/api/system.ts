@@ -101,6 +101,19 @@ export interface DiskUsage {
   Containers: ContainerEntry[] | null;
   Volumes: Volume[] | null;
   BuildCache: BuildCacheEntry[] | null;
+  /** With the query `ownFiles`; dockerd does not report it. */
+  OwnFiles?: OwnFiles;
+}
+
+/** The bytes of everything else in the data root. */
+export interface OwnFiles {
+  /** Of containers, removed tasks, routes and Creel itself, and the audit log. */
+  Logs: number;
+  /** The Raft log, its snapshots and its reserve. */
+  ClusterState: number;
+  /** Copies of volumes, restic's cache, and WAL that is not uploaded yet. */
+  BackupCache: number;
+  Other: number;
 }
 
 /** The REST routes about a node's daemon. */
@@ -110,7 +123,7 @@ export interface SystemApi {
   "GET /version": { response: Version };
   "GET /info": { response: Info };
   "GET /events": { query: FilterQuery & { since?: string; until?: string }; lines: Event };
-  "GET /system/df": { query: { type?: string[] }; response: DiskUsage };
+  "GET /system/df": { query: { type?: string[]; ownFiles?: boolean }; response: DiskUsage };
   /** The node's metrics in the format of Prometheus. */
   "GET /metrics": { media: "text/plain" };
   /** A profile of creeld's processor time, in V8's format. */

@@ -9,7 +9,10 @@ export const jobs = {
   backtrack: (): boolean => /^(a+)+b/.test("a".repeat(99)),
   recurse,
   repeat: (): string[] => Array(5_000).fill("a".repeat(1 << 20)),
-  allocate: (): number => Array.from({ length: 1_000 }, () => Array(100_000).fill(0.5)).length,
+  hoard(): number {
+    const arrays = Array.from({ length: 400 }, () => Array(100_000).fill(0.5));
+    return jobs.stall(600_000).length + arrays.length;
+  },
   fail(): never {
     throw Object.assign(invalid("wrong"), { line: 3 });
   },

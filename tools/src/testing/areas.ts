@@ -113,6 +113,7 @@ export const AREAS: Record<string, Area> = {
     paths: ["build/suites"],
     longNeeds: [...DOCKERD, ...REGISTRY, "podman", "buildah", "go"],
   },
+  growth: { paths: ["faults/growth"] },
   "fifty-nodes": { paths: ["cluster/fifty-nodes"] },
   vm: { paths: ["vm"], longNeeds: [...DATABASE, "mmdebstrap", "qemu-system-x86_64", "apparmor", "go", "xz"] },
 };

@@ -17,6 +17,7 @@ import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 import { exec } from "./exec.ts";
 import { DiskWatch } from "./full-disk.ts";
+import { RecentOomKills } from "./oom-kills.ts";
 import { isDataUnchanged } from "./unchanged-data.ts";
 import { volumeFacts } from "./volume-facts.ts";
 
@@ -57,6 +58,7 @@ export function workerEngine(
 ): Engine {
   const { engine, containers, networks } = client;
   const disk = new DiskWatch();
+  const oomKills = new RecentOomKills(clock);
   const findVolume: Engine["findVolume"] = (name) =>
     client.volumes.inspect({ name }).catch(unless("no_such_volume"));
   return {
@@ -93,6 +95,7 @@ export function workerEngine(
         tls: nodeTlsInfo(facts.identity()),
         port: facts.port,
         fullDisk: disk.check(info.dataRoot, clock.now()),
+        oomKills: oomKills.list(),
         lostAddress: facts.lostAddress?.(),
         proxyKey: facts.proxyKey,
         listeners: listeners.slice(0, MAX_LISTED),
@@ -158,7 +161,7 @@ export function workerEngine(
         .map((path) => path.dataPathAddr);
     },
     watchContainers(onChange, signal, onUnresponsive) {
-      void watch(client, onChange, signal, onUnresponsive, clock, logger);
+      void watch(client, oomKills, onChange, signal, onUnresponsive, clock, logger);
     },
   };
 }
@@ -196,6 +199,7 @@ function createdAt({ createdNanos }: Volume): number {
 /** Follows the engine's events. After a gap in them, every container is reported as changed. */
 async function watch(
   client: EngineClient,
+  oomKills: RecentOomKills,
   onChange: (id: string) => void,
   signal: AbortSignal,
   onUnresponsive: () => void,
@@ -203,13 +207,16 @@ async function watch(
   logger: Logger,
 ): Promise<void> {
   let first = true;
+  // for the kills before creeld started; if the engine does not answer, the loop lists them again
+  reportAll(client, oomKills, () => {}).catch(() => {});
   while (!signal.aborted) {
     try {
       const events = client.engine.events({ sinceSeq: 0 }, { signal });
-      if (!first) await reportAll(client, onChange);
+      if (!first) await reportAll(client, oomKills, onChange);
       first = false;
       for await (const event of events) {
-        if (event.missed) await reportAll(client, onChange);
+        if (event.missed) await reportAll(client, oomKills, onChange);
+        if (event.action === "oom") oomKills.note(event.attributes, event.timeNanos);
         if (event.type === "container") onChange(event.id);
         else if (event.type === "network" && event.attributes.container) onChange(event.attributes.container);
       }
@@ -222,6 +229,16 @@ async function watch(
   }
 }
 
-async function reportAll(client: EngineClient, onChange: (id: string) => void): Promise<void> {
-  for (const { id } of (await client.containers.list({ all: true, labels: {} })).containers) onChange(id);
+async function reportAll(
+  client: EngineClient,
+  oomKills: RecentOomKills,
+  onChange: (id: string) => void,
+): Promise<void> {
+  const { containers } = await client.containers.list({ all: true, labels: {} });
+  const killed = containers.flatMap(({ spec, state }) =>
+    state?.oomKilledNanos ? { spec, nanos: state.oomKilledNanos } : [],
+  );
+  for (const { spec, nanos } of killed.sort((a, b) => Number(a.nanos) - Number(b.nanos)))
+    oomKills.note(spec.labels, nanos);
+  for (const { id } of containers) onChange(id);
 }

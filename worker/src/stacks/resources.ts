@@ -10,10 +10,12 @@ import { digestOf, withoutTag } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
 import { removePreviewRemains } from "./preview-remains.ts";
 import { KEPT } from "./service.ts";
+import type { StackTags } from "./stack-tags.ts";
 
 /** The gRPC service with which managers look at this node's volumes, and make it remove old images and previews. `path`: a file for its notes. */
 export function stackResourcesService(
   engine: EngineClient,
+  stackTags: StackTags,
   path: string,
   logger: Logger,
 ): StackResourcesServer {
@@ -23,6 +25,7 @@ export function stackResourcesService(
       volumes: (await Promise.all(volumes.map((wanted) => compare(engine, wanted)))).flat(),
     })),
     removeOldImages: unary(async (request) => {
+      await stackTags.removeOld(request);
       await turns.run(() => removeOldImages(engine, request, path, logger));
       return {};
     }),
@@ -87,7 +90,7 @@ async function changeNotes(
   await rename(`${path}.tmp`, path);
 }
 
-/** False if that is to be tried again. An image with a tag is the user's. */
+/** False if that is to be tried again. An image with a tag is the user's, or goes with that tag (stack-tags.ts). */
 async function remove({ images }: EngineClient, pinned: string, logger: Logger): Promise<boolean> {
   const ref = `${withoutTag(pinned)}@${digestOf(pinned)}`;
   try {

@@ -1,4 +1,5 @@
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 
 /** How a container's process has ended. */
 export interface Exit {
@@ -50,4 +51,18 @@ export const failed = (message: string, trouble: Trouble): End => ({
 export function failedExit(exitCode: number, { code, text }: Trouble): End {
   const exit = `task: non-zero exit (${exitCode})`;
   return { ...failed("failed", { code, text: text === "" ? exit : `${exit}: ${text}` }), exitCode };
+}
+
+/** The exit code of a process that was killed with SIGKILL. */
+const SIGKILLED = 137;
+/** How long a program may take to exit after it has lost a child process. */
+const EXIT_AFTER_KILL_NANOS = 30e9;
+
+/** Whether the OOM killer has caused an exit. A wrapper script may exit with any code, but a job that exits with 0 has succeeded. */
+export function isOomExit(task: Task, exitCode: number, state: ContainerState): boolean {
+  if (!state.oomKilled || (exitCode === 0 && task.jobIteration > 0)) return false;
+  return (
+    exitCode === SIGKILLED ||
+    Number(state.finishedNanos) - Number(state.oomKilledNanos ?? 0) < EXIT_AFTER_KILL_NANOS
+  );
 }

@@ -2,7 +2,15 @@ import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
-import { CONTAINER_GONE, type End, type Exit, failedExit, interrupted, type Trouble } from "./ends.ts";
+import {
+  CONTAINER_GONE,
+  type End,
+  type Exit,
+  failedExit,
+  interrupted,
+  isOomExit,
+  type Trouble,
+} from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
 import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
@@ -17,8 +25,6 @@ const DRAIN_MS = 500;
 const ENDS_WITH_HOOK_MS = 500;
 /** The pauses before a starting task's failing health check is reported. They are few, since each report counts as progress. */
 const HEALTH_REPORT_PAUSES_MS = [10_000, 50_000];
-/** The exit code of a process that was killed with SIGKILL. */
-const SIGKILLED = 137;
 const OUT_OF_MEMORY: Trouble = { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: "out of memory" };
 const NEIGHBOUR_ENDED: Trouble = {
   code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
@@ -212,7 +218,7 @@ export class Supervision {
         exitCode,
         trouble: this.#preStopFailure,
       };
-    if (exitCode === SIGKILLED && trouble.text === "" && state?.oomKilled)
+    if (trouble.text === "" && state && isOomExit(this.#runner.task(), exitCode, state))
       return failedExit(exitCode, OUT_OF_MEMORY);
     if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
     // The engine knows nothing of a shutdown in which init signals the containers itself. A server then exits with 0, and has to come back.

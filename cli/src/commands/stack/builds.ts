@@ -14,7 +14,7 @@ import { type Attachables, findAgent } from "../build/attachables.ts";
 import { sendBuild } from "../build/build.ts";
 import { openContext } from "../build/context.ts";
 import { BuildInputs } from "./build-inputs.ts";
-import type { ImageLookups, ImageOptions } from "./images.ts";
+import { type ImageLookups, type ImageOptions, tagForStack } from "./images.ts";
 
 /** When a stack's images are built. */
 export interface BuildOptions extends ImageOptions {
@@ -95,6 +95,8 @@ export async function buildImages(
           contexts,
         },
       );
+      const named = o.isPlan ? [] : group.flatMap((each) => services[each]?.image || []);
+      for (const tag of new Set(named)) await tagForStack(context.client, built.id, tag, name);
       for (const each of group) ids.set(each, built);
       return built;
     } catch (error) {

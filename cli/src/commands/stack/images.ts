@@ -1,5 +1,11 @@
 import { invalid } from "@creel/shared/errors";
-import { digestOf, isImageId, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import {
+  digestOf,
+  isImageId,
+  splitReference,
+  withDefaultTag,
+  withoutDigest,
+} from "@creel/shared/image-reference";
 import { Option } from "commander";
 import type { StackObjects } from "../../compose/changes.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
@@ -191,4 +197,10 @@ export async function imageOnManager(client: Client, name: string): Promise<{ Id
     if (error instanceof DaemonError && error.status === 404) return undefined;
     throw error;
   }
+}
+
+/** Gives an image a tag that is removed once it has left the stack's history. */
+export async function tagForStack(client: Client, id: string, name: string, stack: string): Promise<void> {
+  const { repository: repo, tag } = splitReference(name);
+  await client.call("POST /images/*name/tag", { params: { name: id }, query: { repo, tag, stack } });
 }

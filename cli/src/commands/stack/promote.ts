@@ -3,7 +3,7 @@ import type { Service } from "@creel/shared/api/services";
 import type { Commit } from "@creel/shared/api/stacks";
 import { shortCommit } from "@creel/shared/commit";
 import { invalid } from "@creel/shared/errors";
-import { digestOf, splitReference, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { digestOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
@@ -12,7 +12,7 @@ import { chooseImages, type Promotion } from "../../environments/promotion.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { commitOf } from "./commit.ts";
 import { contextOf } from "./environment.ts";
-import { ImageLookups, type ImageOptions, imageOnManager } from "./images.ts";
+import { ImageLookups, type ImageOptions, imageOnManager, tagForStack } from "./images.ts";
 import { findServices } from "./objects.ts";
 
 /** One end of a promotion. */
@@ -48,10 +48,11 @@ export async function promote(
   for (const [key, image] of choice.built) {
     const name = withDefaultTag(imageName(environment.stack, key, stack.model.services[key]?.image));
     const id = `${withoutDigest(name)}@${digestOf(image)}`;
+    const before = await imageOnManager(client, name);
     await copyUnless(async () => (await imageOnManager(client, id)) !== undefined, image, source, target);
-    const { repository: repo, tag } = splitReference(name);
-    if (!o.isPlan)
-      await client.call("POST /images/*name/tag", { params: { name: id }, query: { repo, tag } });
+    // a tag that the image had already may be the user's
+    const hadTag = before !== undefined && before.Id === (await imageOnManager(client, id))?.Id;
+    if (!o.isPlan && !hadTag) await tagForStack(client, id, name, environment.stack);
     built.set(key, { id, inputs: undefined });
   }
   for (const image of new Set(choice.named.values()))

@@ -8,8 +8,8 @@ import { detailLines } from "./df-details.ts";
 
 interface Row {
   type: string;
-  total: number;
-  active: number;
+  total?: number;
+  active?: number;
   size: number;
   reclaimable: number;
 }
@@ -21,7 +21,7 @@ export function df(command: Command, bind: Bind): void {
     .option("-v, --verbose", "list each image, container, volume and entry of the build cache")
     .action(
       bind(async ({ client, print }: Context, o: ListOptions & { verbose?: boolean }) => {
-        const usage = await client.call("GET /system/df");
+        const usage = await client.call("GET /system/df", { query: { ownFiles: !o.verbose } });
         for (const line of await (o.verbose ? detailLines(usage, o) : formatList(rows(usage), view, o)))
           print(line);
       }),
@@ -74,14 +74,19 @@ function rows(usage: DiskUsage): Row[] {
       size: sum(cache, ({ Size }) => Size),
       reclaimable: sum(cache, ({ Size }) => Size) - sum(usedCache, ({ Size }) => Size),
     },
+    ...Object.entries(usage.OwnFiles ?? {}).map(([kind, bytes]) => ({
+      type: kind.replace(/\B[A-Z]/, " $&"),
+      size: bytes,
+      reclaimable: 0,
+    })),
   ];
 }
 
 const view: ListView<Row> = {
   fields: {
     Type: (row) => row.type,
-    TotalCount: (row) => String(row.total),
-    Active: (row) => String(row.active),
+    TotalCount: (row) => String(row.total ?? "-"),
+    Active: (row) => String(row.active ?? "-"),
     Size: (row) => humanSize(row.size),
     Reclaimable: (row) =>
       `${humanSize(row.reclaimable)}${row.size > 0 ? ` (${Math.floor((100 * row.reclaimable) / row.size)}%)` : ""}`,

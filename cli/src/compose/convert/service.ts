@@ -171,12 +171,15 @@ function healthcheckOf(check: Healthcheck): object {
   });
 }
 
+/** The most that Linux allows. Without any limit, a task would get its node's default. */
+const MAX_PIDS = 4 << 20;
+
 /** The limits of `deploy`, and else those of the keys that only `docker compose` applies. */
 function limitsOf({ deploy, cpus, cpu_quota = 0, cpu_period, mem_limit, pids_limit = 0 }: Service) {
   const own = defined({
     cpus: cpus ?? (cpu_quota > 0 ? `${cpu_quota / (cpu_period || DEFAULT_CPU_PERIOD)}` : undefined),
     memory: mem_limit === "-1" ? undefined : mem_limit,
-    pids: pids_limit > 0 ? pids_limit : undefined,
+    pids: pids_limit === -1 ? MAX_PIDS : pids_limit || undefined,
   });
   return Object.keys(own).length > 0 ? { ...own, ...deploy?.resources?.limits } : deploy?.resources?.limits;
 }

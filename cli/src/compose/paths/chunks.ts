@@ -26,7 +26,7 @@ function firstBoundary(data: Buffer): number {
   );
   let rolling = 0;
   for (let i = MIN_BYTES; i < data.length; i++) {
-    rolling = ((rolling << 1) + gear[data[i]]) | 0;
+    rolling = ((rolling << 1) + (gear[data[i] ?? 0] ?? 0)) | 0;
     if (rolling >>> (32 - BOUNDARY_BITS) === 0) return i + 1;
   }
   return data.length;

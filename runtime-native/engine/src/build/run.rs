@@ -44,6 +44,7 @@ impl Builds {
         if !request.user.is_empty() {
             spec.user = request.user;
         }
+        let has_memory_limit = spec.resources.as_ref().is_some_and(|limits| limits.memory > 0);
         let prepared = self.step_mounts(&build, &request.session, request.mounts).await?;
         spec.mounts.extend(prepared.mounts);
         spec.files.extend(prepared.files);
@@ -58,6 +59,11 @@ impl Builds {
         .await?;
         replies.send(Kind::Container(step.container.id.clone())).await;
         let exit_code = self.run_to_its_end(&step, &replies).await?;
+        // A shell may ignore that a child was killed, and its incomplete layer would be cached. Under a limit that the user has
+        // set, the exit code alone decides, as in Docker.
+        if step.container.state().oom_killed && (exit_code != 0 || !has_memory_limit) {
+            return Ok(Kind::OomExitCode(exit_code));
+        }
         if exit_code != 0 {
             return Ok(Kind::ExitCode(exit_code));
         }

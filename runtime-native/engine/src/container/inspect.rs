@@ -88,6 +88,7 @@ impl Containers {
                 exit_code: state.exit_code,
                 error: state.error.clone(),
                 oom_killed: state.oom_killed,
+                oom_killed_nanos: state.oom_killed_nanos,
                 interrupted: state.interrupted,
                 started_nanos: state.started_nanos,
                 finished_nanos: state.finished_nanos,

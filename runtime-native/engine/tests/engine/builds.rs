@@ -44,7 +44,7 @@ pub async fn replied(mut stream: Streaming<proto::BuildReply>, archive: &[u8]) -
             Kind::Transfer(_) | Kind::Container(_) => {}
             Kind::Files(files) => replied.files = Some(files),
             Kind::Result(result) => replied.result = Some(result),
-            Kind::ExitCode(code) => replied.exit_code = code,
+            Kind::ExitCode(code) | Kind::OomExitCode(code) => replied.exit_code = code,
         }
     }
 }

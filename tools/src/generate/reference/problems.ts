@@ -18,6 +18,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a replica has failed three times in ten minutes, and has not run for a minute since",
     "at once",
   ],
+  "out-of-memory": [
+    "the kernel has [killed a process](../resources.md#memory) of a task; for an hour, or until the service is updated or restarted",
+    "at once",
+  ],
   "at-maximum": [
     "the load has kept a service at the maximum of its [scaling rule](../scaling.md) for a minute, or for `--down-after` if that is shorter",
     "at once",
@@ -51,6 +55,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
   "certificate-failed": [
     "the authority gives no certificate for a [host](../routes.md), or one expires within 14 days (a sixth of its lifetime, if that is less)",
     "15 min; at once if it expires so soon",
+  ],
+  expiring: [
+    "a user's access or a root certificate [expires](../resources.md#what-grows-and-what-expires) within weeks",
+    "at once",
   ],
   "site-failing": [
     "no task of a route is ready or can be reached, or most of its requests have got a 5xx or no response for a minute ([routes](../routes.md#when-a-site-fails))",
@@ -99,6 +107,7 @@ const RISKS: Record<RiskKind, string> = {
   "full-network":
     "a network has given out four fifths of its addresses, and [cannot grow](../networks.md#addresses)",
   "alerts-refused": "a receiver has refused the last [alert](../alerts.md#delivery)",
+  "no-heartbeat": "alerts have receivers, but no [heartbeat](../alerts.md#when-nobody-is-left-to-tell)",
   "no-backups": "services keep data in volumes, and [backups](../backup.md) are not set up",
 };
 

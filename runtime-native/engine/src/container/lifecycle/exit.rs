@@ -91,6 +91,9 @@ impl Containers {
             state.pid = 0;
             state.exit_code = exit.code;
             state.oom_killed = exit.oom_killed;
+            if exit.oom_killed && !reported {
+                state.oom_killed_nanos = Some(finished);
+            }
             state.interrupted.get_or_insert(false);
             state.finished_nanos = finished;
         });

@@ -13,77 +13,86 @@ use rustix::event::{EventfdFlags, eventfd};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+use crate::clock::now_nanos;
 use crate::container::{Container, Containers};
 
 /// The shortest time between two events of a container.
 const PAUSE: Duration = Duration::from_secs(1);
+/// cgroup v1 signals nothing when the whole machine is out of memory.
+const V1_POLL: Duration = Duration::from_secs(10);
+/// cgroup v1 signals before the kernel has chosen a process.
+const V1_KILL_DELAY: Duration = Duration::from_millis(100);
 const V1_FILE: &str = "memory.oom_control";
 const V2_FILE: &str = "memory.events";
 
 impl Containers {
-    /// Emits the event `oom` whenever a container with a memory limit reaches it.
+    /// Emits the event `oom` whenever the kernel kills a process of the container, at its own limit or the machine's.
     pub(super) async fn report_out_of_memory(&self, container: &Container) -> Infallible {
+        let cgroup = Cgroup::new(&self.runtime_paths(container).cgroup);
         let resources = container.definition().spec.resources.clone();
-        if resources.is_some_and(|limits| limits.memory > 0) {
-            let cgroup = Cgroup::new(&self.runtime_paths(container).cgroup);
-            let report = || {
-                let saved = container.update(|state| state.oom_killed = true);
+        // Such a container is paused at its limit, and nothing is killed.
+        let pauses = resources.is_some_and(|limits| limits.oom_kill_disable);
+        let reported = container.state().oom_killed;
+        let mut known = if reported { cgroup.oom_kills() } else { 0 };
+        let check = |at_limit: bool| {
+            let kills = cgroup.oom_kills();
+            if kills > known || (at_limit && pauses) {
+                known = kills;
+                let saved = container.update(|state| {
+                    state.oom_killed = true;
+                    state.oom_killed_nanos = Some(now_nanos());
+                });
                 saved.or_warn("save a container's state");
                 self.emit_container(container, "oom", []);
-            };
-            let watched = match (cgroup.controller(V1_FILE), cgroup.controller(V2_FILE)) {
-                (Some(directory), _) => watch_v1(directory, report).await,
-                (None, Some(directory)) => watch_v2(directory, report).await,
-                (None, None) => Ok(()),
-            };
-            if let Err(error) = watched {
-                tracing::debug!(container = container.id, %error, "a lack of memory is reported at the container's exit only");
             }
+        };
+        let watched = match (cgroup.controller(V1_FILE), cgroup.controller(V2_FILE)) {
+            (Some(directory), _) => watch_v1(directory, check).await,
+            (None, Some(directory)) => watch_v2(directory, check).await,
+            (None, None) => Ok(()),
+        };
+        if let Err(error) = watched {
+            tracing::debug!(container = container.id, %error, "a lack of memory is reported at the container's exit only");
         }
         std::future::pending().await
     }
 }
 
-/// The kernel signals an eventfd, also when the cgroup is removed.
-async fn watch_v1(directory: &Path, report: impl Fn()) -> io::Result<()> {
+/// The kernel signals an eventfd when the cgroup or an ancestor reaches its limit, and when the cgroup is removed.
+async fn watch_v1(directory: &Path, mut check: impl FnMut(bool)) -> io::Result<()> {
     let signal = File::from(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
     let control = File::open(directory.join(V1_FILE))?;
     let request = format!("{} {}", signal.as_raw_fd(), control.as_raw_fd());
     fs::write(directory.join("cgroup.event_control"), request)?;
     drop(control);
     let signal = AsyncFd::with_interest(signal, Interest::READABLE)?;
+    check(false);
     loop {
-        signal
-            .async_io(Interest::READABLE, |mut file| file.read(&mut [0; 8]))
-            .await?;
+        let next = signal.async_io(Interest::READABLE, |mut file| file.read(&mut [0; 8]));
+        let signalled = tokio::time::timeout(V1_POLL, next).await.ok().transpose()?;
+        if signalled.is_none() {
+            check(false);
+            continue;
+        }
+        tokio::time::sleep(V1_KILL_DELAY).await;
         if !directory.join(V1_FILE).exists() {
             return Ok(());
         }
-        report();
+        check(true);
         tokio::time::sleep(PAUSE).await;
     }
 }
 
 /// The kernel signals every change of the file with the counters.
-async fn watch_v2(directory: &Path, report: impl Fn()) -> io::Result<()> {
+async fn watch_v2(directory: &Path, mut check: impl FnMut(bool)) -> io::Result<()> {
     let events = AsyncFd::with_interest(File::open(directory.join(V2_FILE))?, Interest::PRIORITY)?;
-    let mut known = kills(events.get_ref())?;
     loop {
-        events.ready(Interest::PRIORITY).await?.clear_ready();
-        let now = kills(events.get_ref())?;
-        if now != known {
-            known = now;
-            report();
-        }
+        // Reading acknowledges the change, and fails once the cgroup is gone.
+        let mut file = events.get_ref();
+        file.rewind()?;
+        io::read_to_string(file)?;
+        check(false);
         tokio::time::sleep(PAUSE).await;
+        events.ready(Interest::PRIORITY).await?.clear_ready();
     }
-}
-
-fn kills(mut events: &File) -> io::Result<Option<String>> {
-    events.rewind()?;
-    let text = io::read_to_string(events)?;
-    Ok(text
-        .lines()
-        .find(|line| line.starts_with("oom_kill "))
-        .map(str::to_owned))
 }

@@ -169,6 +169,7 @@ impl Containers {
             state.exit_code = 0;
             state.error.clear();
             state.oom_killed = false;
+            state.oom_killed_nanos = None;
             state.interrupted = None;
             state.started_nanos = now_nanos();
             state.finished_nanos = 0;

@@ -64,6 +64,8 @@ pub struct State {
     pub exit_code: i32,
     pub error: String,
     pub oom_killed: bool,
+    /// When the engine last noticed that.
+    pub oom_killed_nanos: Option<i64>,
     /// Whether the last run ended because the machine shut down or lost power; none if an older engine recorded its end.
     pub interrupted: Option<bool>,
     pub started_nanos: i64,

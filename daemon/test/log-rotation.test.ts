@@ -1,0 +1,20 @@
+import assert from "node:assert/strict";
+import { mkdtempDisposable, open, readFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { rotate } from "../src/log-rotation.ts";
+
+describe("the rotation of a log", () => {
+  it("keeps its end, while its writer goes on with the same descriptor", async () => {
+    await using dir = await mkdtempDisposable(join(tmpdir(), "creel-log-"));
+    const path = join(dir.path, "engine.log");
+    await rotate(path, 8);
+    await using writer = await open(path, "a");
+    for (const lines of ["one\n", "two\nsix\n", "ten\n"]) {
+      await writer.write(lines);
+      await rotate(path, 8);
+    }
+    assert.equal(await readFile(`${path}.1`, "utf8"), "two\nsix\n");
+    assert.equal(await readFile(path, "utf8"), "ten\n");
+  });
+});

@@ -1,0 +1,50 @@
+import { isDeepStrictEqual } from "node:util";
+import { minOf } from "@creel/shared";
+import type { OomKill, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { type Finding, serviceSubject } from "../causes/finding.ts";
+import { isReady, type StoreView, stackOf } from "../store/mod.ts";
+import type { ServiceHealth } from "./services.ts";
+
+const MAX_NODES_NAMED = 3;
+
+/** Services in whose tasks the OOM killer has recently taken a process, whether or not the task survived. */
+export function oomFindings(view: StoreView, services: ServiceHealth[]): Finding[] {
+  const reported = view
+    .nodes()
+    .filter(isReady)
+    .flatMap((node) => node.description?.oomKills?.kills.map((kill) => ({ ...kill, node })) ?? []);
+  const byService = Map.groupBy(reported, ({ serviceId }) => serviceId);
+  return services.flatMap(({ service }): Finding | [] => {
+    const kills = byService.get(service.id)?.filter((kill) => isOfCurrentVersion(view, service, kill));
+    if (!kills?.length) return [];
+    const Subject = serviceSubject(service);
+    const advice = service.spec.task.limits?.memory
+      ? "it reached its memory limit, or the node is short of memory: see creel top"
+      : "the node is short of memory: find the cause with creel top, and set mem_limit or add memory";
+    return {
+      ID: `memory/${service.id}`,
+      Kind: "out-of-memory",
+      Severity: "warning",
+      Subject,
+      Summary: `${Subject.Name} ran out of memory`,
+      since: minOf(kills.map(({ time }) => time)),
+      alertDelay: 0,
+      silencedWith: [stackOf(service) ?? Subject.Name],
+      causes: () => [
+        ...kills
+          .slice(0, MAX_NODES_NAMED)
+          .map(({ node }) => `the kernel killed one of its processes on ${hostnameOf(node)}`),
+        advice,
+      ],
+    };
+  });
+}
+
+function isOfCurrentVersion(view: StoreView, service: Service, { taskId, time }: OomKill): boolean {
+  const task = view.record(taskId);
+  const versionOf = ({ container, limits, forceUpdate }: TaskSpec) => [container, limits, forceUpdate];
+  return task
+    ? isDeepStrictEqual(versionOf(task.spec), versionOf(service.spec.task))
+    : time > (service.updateStatus?.startedAt ?? 0);
+}

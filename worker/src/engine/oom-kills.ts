@@ -1,0 +1,33 @@
+import { type Clock, dropOldest } from "@creel/shared";
+import type { OomKill, OomKills } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { SERVICE_LABEL, TASK_LABEL } from "@creel/shared/task-template";
+
+/** How long a kill is reported, and so how long it is a problem. */
+const RECENT_MS = 60 * 60_000;
+const MAX_SERVICES = 100;
+
+/** The recent OOM kills in this node's tasks. A task may survive one, so its status would not show it. */
+export class RecentOomKills {
+  readonly #clock: Pick<Clock, "now">;
+  readonly #byService = new Map<string, OomKill>();
+
+  constructor(clock: Pick<Clock, "now">) {
+    this.#clock = clock;
+  }
+
+  /** Records a kill in the container with these labels, if that is a task's. */
+  note(labels: Record<string, string>, timeNanos: string): void {
+    const [serviceId, taskId] = [labels[SERVICE_LABEL], labels[TASK_LABEL]];
+    if (!serviceId || !taskId) return;
+    this.#byService.delete(serviceId);
+    this.#byService.set(serviceId, { serviceId, taskId, time: Math.floor(Number(timeNanos) / 1e6) });
+    dropOldest(this.#byService, MAX_SERVICES);
+  }
+
+  /** For the node's description. */
+  list(): OomKills | undefined {
+    const now = this.#clock.now();
+    const kills = [...this.#byService.values()].filter(({ time }) => Math.abs(now - time) < RECENT_MS);
+    return kills.length > 0 ? { kills } : undefined;
+  }
+}

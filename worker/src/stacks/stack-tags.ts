@@ -1,0 +1,96 @@
+// With `image: app:COMMIT` beside `build`, each deployment leaves a tag. Only the tags recorded here are ever removed.
+import { readFile, rename, writeFile } from "node:fs/promises";
+import { type Logger, messageOf, Semaphore, unless } from "@creel/shared";
+import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import { digestOf, fullName, repositoryOf, withoutDigest } from "@creel/shared/image-reference";
+import type { EngineClient } from "../engine/client.ts";
+
+/** A tag that no deployment has used yet may be about to be. It goes once its repository has so many newer ones. */
+const MAX_UNDEPLOYED = 10;
+const MAX_RECORDS = 5_000;
+
+interface StackTag {
+  /** Its full name. */
+  tag: string;
+  stack: string;
+  imageId: string;
+  wasDeployed: boolean;
+}
+
+/** The tags that `creel up` has created on this node, the oldest first. */
+export class StackTags {
+  readonly #images: EngineClient["images"];
+  readonly #path: string;
+  readonly #logger: Logger;
+  readonly #turns = new Semaphore(1);
+
+  constructor({ images }: EngineClient, path: string, logger: Logger) {
+    this.#images = images;
+    this.#path = path;
+    this.#logger = logger;
+  }
+
+  /** Records an existing tag. */
+  async add(ref: string, stack: string): Promise<void> {
+    const { id } = await this.#images.inspect({ ref });
+    const record = { tag: fullName(ref), stack, imageId: id, wasDeployed: false };
+    await this.#change(async (records) => [...records.filter(({ tag }) => tag !== record.tag), record]);
+  }
+
+  /** A user has set the tag, so it stays. */
+  forget(ref: string): Promise<void> {
+    return this.#change(async (records) => records.filter(({ tag }) => tag !== fullName(ref)));
+  }
+
+  /** Removes those that no history or service has. The newest of each repository stays, and so do those of a stack that is gone. */
+  removeOld({ histories, inUse }: ImageHistories): Promise<void> {
+    const needed = [...inUse, ...histories.flatMap(({ images }) => images)];
+    const neededTags = new Set(needed.map((ref) => fullName(withoutDigest(ref))));
+    const stacks = new Set(histories.map(({ stack }) => stack));
+    return this.#change(async (records) => {
+      const gone = new Set<StackTag>();
+      for (const series of Map.groupBy(records, ({ tag }) => repositoryOf(tag)).values())
+        for (const [newer, record] of series.toReversed().entries()) {
+          const isOld = stacks.has(record.stack) && newer >= (record.wasDeployed ? 1 : MAX_UNDEPLOYED);
+          if (neededTags.has(record.tag)) record.wasDeployed = true;
+          else if (isOld && (await this.#remove(record, needed))) gone.add(record);
+        }
+      return records.filter((record) => !gone.has(record));
+    });
+  }
+
+  /** False if that is to be tried again. */
+  async #remove({ tag: ref, imageId }: StackTag, needed: string[]): Promise<boolean> {
+    try {
+      const image = await this.#images.inspect({ ref }).catch(unless("no_such_image"));
+      if (image?.id !== imageId) return true;
+      const { digest } = await this.#images.getManifest({ ref });
+      const isUsed =
+        image.containers > 0 || needed.some((each) => each === imageId || digestOf(each) === digest);
+      const isLastTag = image.repoTags.filter((tag) => repositoryOf(tag) === repositoryOf(ref)).length === 1;
+      if (isUsed && isLastTag) return false;
+      await this.#images.remove({ ref, force: false, noPrune: true });
+      return true;
+    } catch (error) {
+      this.#logger.debug(
+        { image: ref, error: messageOf(error) },
+        "the tag of an old deployment stays for now",
+      );
+      return false;
+    }
+  }
+
+  #change(change: (records: StackTag[]) => Promise<StackTag[]>): Promise<void> {
+    return this.#turns.run(async () => {
+      const records = await readFile(this.#path, "utf8")
+        .then((text) => JSON.parse(text) as StackTag[])
+        // without the file, old tags stay until a prune
+        .catch(() => []);
+      const before = JSON.stringify(records);
+      const after = JSON.stringify((await change(records)).slice(-MAX_RECORDS));
+      if (after === before) return;
+      await writeFile(`${this.#path}.tmp`, after);
+      await rename(`${this.#path}.tmp`, this.#path);
+    });
+  }
+}
