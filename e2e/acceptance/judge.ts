@@ -33,11 +33,15 @@ export async function judgeStep(
         return false;
       },
     );
-  const isIntact =
+  const isServed =
     (await Promise.all(step.map((event) => succeeds(event.run(world))))).every(Boolean) &&
-    (await succeeds(world.served())) &&
-    (await succeeds(checkData(world))) &&
-    (await succeeds(statusClears(world, monitor)));
+    (await succeeds(world.served()));
+  const isIntact =
+    isServed && (await succeeds(checkData(world))) && (await succeeds(statusClears(world, monitor)));
+  if (!isServed)
+    timeline.print(
+      "  the data was not checked, and may be lost: the event failed, or the site is still down",
+    );
 
   const { samples, alerts } = monitor;
   const visits = audience.visits.splice(0).sort((a, b) => a.began - b.began);
@@ -58,6 +62,10 @@ export async function judgeStep(
   timeline.print(
     `  ${visits.length} visits, ${failed.length} failed; ${audience.ledger.length} writes in the ledger`,
   );
+  if (failed[0])
+    timeline.print(
+      `  the first failed after ${Math.round((failed[0].began - began) / 1000)} s: ${failed[0].error}`,
+    );
 
   const where = { app: world.app.name, events: step.map(({ name }) => name) };
   return {

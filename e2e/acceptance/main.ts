@@ -60,7 +60,11 @@ try {
 }
 
 const interrupt = new AbortController();
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => interrupt.abort());
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
+  process.on(signal, () => {
+    console.error("Stopping, and removing the lab…");
+    interrupt.abort();
+  });
 const summary: string[] = [];
 for (const run of runs) {
   const title = `${run.app.name}, --nodes ${run.nodes}`;

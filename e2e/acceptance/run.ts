@@ -59,7 +59,9 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
 
   // If a step leaves the cluster broken, the remaining steps get a new one.
   while (next && !isOver()) {
-    timeline.print(`${app.name} on ${nodes} node${nodes > 1 ? "s" : ""}; logs in ${timeline.dir}`);
+    timeline.print(
+      `${app.name} on ${nodes} node${nodes > 1 ? "s" : ""}: building images and the lab. Logs, kept after a failure: ${timeline.dir}`,
+    );
     await using cleanup = new AsyncDisposableStack();
     const installation = next.some(({ name }) => name.startsWith("upgrade"))
       ? buildRelease(LAST_RELEASE)
@@ -96,7 +98,7 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
       });
       appendFileSync(join(timeline.dir, "services.log"), stdout + stderr);
       timeline.print(
-        `replay: npm run acceptance -- --app ${app.name} --nodes ${nodes} --events ${played.join() || "release"}`,
+        `replay: npm run acceptance -- --app ${app.name} --nodes ${nodes} --events ${played.join() || "release"}${options.probation ? ` --probation ${options.probation}` : ""}`,
       );
       timeline.print(`logs: ${timeline.dir}`);
     }
@@ -116,6 +118,7 @@ export async function createWorld(
 ): Promise<{ world: World; monitor: Monitor }> {
   const { app, nodes } = options;
   const images = await app.images();
+  options.signal?.throwIfAborted();
   const { lab, remove } = await startLab({ nodes, installation, flags: [NO_REGISTRIES] });
   cleanup.defer(remove);
   const { dir } = lab;

@@ -26,6 +26,16 @@ export async function reboot(world: World, node = world.database().node): Promis
   world.avoided.delete(node);
 }
 
+/** Reboots each node that uses no volume. Its replicas are handed over, so visitors must not notice. */
+export async function rebootStatelessNodes(world: World): Promise<void> {
+  for (const { name } of world.lab.nodes) {
+    const containers = await world.lab.rest(name).get<{ Mounts: { Type: string }[] }[]>("/containers/json");
+    if (containers.some(({ Mounts }) => Mounts.some(({ Type }) => Type === "volume")))
+      world.timeline.print(`  ${name} has data, and stays up`);
+    else await reboot(world, name);
+  }
+}
+
 /** The release must complete, although its node reboots during the probation. */
 export function rebootDuringRelease(world: World): Promise<void> {
   return interruptedRelease(world, /on probation/, () => reboot(world));

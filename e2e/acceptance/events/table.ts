@@ -14,6 +14,7 @@ import {
   loseNode,
   reboot,
   rebootDuringRelease,
+  rebootStatelessNodes,
   slowDisks,
   upgrade,
 } from "./nodes.ts";
@@ -88,6 +89,7 @@ export function eventsFor(app: Application, nodes: number): Event[] {
     { name: "move-volume", run: moveVolume, disruption: STOPPED, applies: several },
     { name: "drain", run: drain, disruption: STOPPED, applies: several },
     { name: "reboot", run: reboot, disruption: NODE_DOWN },
+    { name: "reboot-stateless", run: rebootStatelessNodes, breaks: true, applies: several },
     { name: "reboot-during-release", run: rebootDuringRelease, disruption: NODE_DOWN, weight: 0.5 },
     { name: "crash", run: crash, disruption: NODE_DOWN },
     {
@@ -161,7 +163,7 @@ export function parseSteps(events: Event[], list: string): Step[] {
       const event = events.find((each) => each.name === name);
       if (!event)
         throw new Error(
-          `no event "${name}" for this application and cluster: use ${events.map((each) => each.name).join(", ")}`,
+          `no event "${name}" for this application and cluster (some need --app, or --nodes 3): use ${events.map((each) => each.name).join(", ")}`,
         );
       if (name.startsWith("upgrade") && index > 0) throw new Error("upgrade must be the first event");
       return event;
