@@ -9,6 +9,8 @@ import { root } from "../../../tools/src/root.ts";
 import { install } from "../../release/releases.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { leader, nodeState } from "../../src/faults.ts";
+import { ask } from "../../src/sites/sites.ts";
+import { until } from "../../src/wait.ts";
 import { dataRoot, shutDown, slowDisk } from "../machines.ts";
 import type { World } from "../world.ts";
 import { backUp, restore, WAL_LOSS_MS } from "./data.ts";
@@ -23,6 +25,13 @@ export async function reboot(world: World, node = world.database().node): Promis
   world.timeline.print(`  shut down ${node}`);
   await shutDown(world.lab, node);
   await world.boot(node);
+  // as a load balancer does before it takes the node back
+  const { address } = world.lab.node(node);
+  await until(
+    `${node} takes traffic`,
+    async () => (await ask(address, `http://${address}/.creel/ready`)).status === 200,
+    world.deadlineMs,
+  );
   world.avoided.delete(node);
 }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { dataRoot, failingDisk, slowDisk } from "../../acceptance/machines.ts";
+import { dataRoot, failingDisk, shutDown, slowDisk } from "../../acceptance/machines.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { leader, nodesBy, note, pidOf, seconds, timed } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -49,6 +49,25 @@ describe("three managers on cheap VMs", function () {
       `a leader after ${seconds(await timed(() => until("a leader", () => leader(lab, survivor), 45_000)))}`,
     );
     await change(survivor);
+    await lab.restart(lost);
+  });
+
+  it("elect a leader after a reboot during which packets vanished, as with a static ARP entry", async () => {
+    const { lab } = fixture;
+    const [survivor, rebooted, lost] = await roles();
+    const { address } = lab.node(rebooted);
+    const neighbour = (...args: string[]) =>
+      assert.equal(lab.exec(survivor, ["ip", "neigh", ...args, "dev", "eth0"]).stderr, "");
+    await lab.kill(lost);
+    await shutDown(lab, rebooted);
+    neighbour("replace", address, "lladdr", "02:00:00:00:00:01", "nud", "permanent");
+    // by now, the kernel repeats a SYN only after a minute
+    await delay(70_000);
+    await lab.restart(rebooted);
+    neighbour("del", address);
+    note(
+      `a leader after ${seconds(await timed(() => until("a leader", () => leader(lab, survivor), 30_000)))}`,
+    );
     await lab.restart(lost);
   });
 

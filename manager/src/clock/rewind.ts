@@ -1,5 +1,6 @@
 // The store's time never goes back by itself, so that the order of tasks holds. After a clock was ahead, every delay that counts from a
 // stored time would be too long by as much. So the leader moves those times into the past.
+
 import { type Millis, maxOf } from "@creel/shared";
 import { CLOCK_STEPS, nodesWithout } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
@@ -12,6 +13,7 @@ import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { ACME_CERTIFICATES, NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
+import { USERS } from "@creel/shared/kinds/users";
 import { mapCoreTimes, mapTimes, type StoreView } from "../store/mod.ts";
 
 /** Smaller errors of the clock are waited out. */
@@ -35,6 +37,7 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [OPERATIONS, ["phaseSince", "stoppedAt"], []],
   [BACKUP_CONFIGS, ["backedUpUntil", "verifiedUntil"], []],
   [BACKUP_RECORDS, ["at"], []],
+  [USERS, ["ownersSince", "lastRemoval"], []],
 ];
 
 export function needsRewind(view: StoreView, now: Millis): boolean {
