@@ -7,6 +7,7 @@ import { packClient } from "./src/package/client.ts";
 import { compressionOption } from "./src/package/compression.ts";
 import { packDebian } from "./src/package/debian.ts";
 import { packNpm } from "./src/package/npm.ts";
+import { missingForRestic } from "./src/package/restic.ts";
 import { writeTree } from "./src/package/tree.ts";
 import { root } from "./src/root.ts";
 
@@ -18,7 +19,10 @@ new Command("npm run package --")
     const out = resolve(options.out);
     mkdirSync(out, { recursive: true });
     const tree = join(root, "build/package");
-    writeTree(tree);
+    const missing = missingForRestic();
+    if (missing)
+      console.error(`Warning: without ${missing}, the packages have no restic, and use the system's.`);
+    writeTree(tree, undefined, { restic: !missing });
     console.log(packClient(out));
     console.log(packNpm(tree, out, options.compression));
     console.log(packDebian(tree, out, options.compression));

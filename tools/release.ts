@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { Command } from "commander";
 import { compressionOption } from "./src/package/compression.ts";
 import { ALL_ARCHITECTURES, type NativeBuild } from "./src/package/native-build.ts";
+import { missingForRestic } from "./src/package/restic.ts";
 import { version } from "./src/package/tree.ts";
 import { buildIn, compile, missingFor } from "./src/release/builds.ts";
 import { writeRelease } from "./src/release/folder.ts";
@@ -45,6 +46,8 @@ function release(o: Options): void {
   if (existsSync(out) && readdirSync(out).length > 0)
     throw new Error(`${out} is not empty: remove it, or choose another folder with --out`);
   const publisher = { url: address(), key: publicKeyOf(given(o.key)) };
+  const missing = missingForRestic();
+  if (missing) throw new Error(`this machine cannot compile restic: install ${missing}`);
   const builds = o.native?.map((dir) => buildIn(given(dir))) ?? compileAll();
   const architectures = new Set(builds.map((build) => build.architecture));
   if (architectures.size < builds.length) throw new Error("--native names two folders of one architecture");

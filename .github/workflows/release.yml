@@ -21,6 +21,10 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/prepare
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
       - name: Check the tag
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
       - run: apt-get install -qy --no-install-recommends gcc-aarch64-linux-gnu libc6-dev-arm64-cross openssh-client

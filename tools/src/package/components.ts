@@ -23,14 +23,15 @@ const CRATES = {
   "runtime-native": ["creel-engine", "creel-oci", "creel-shim", "creel-proxy", "creel-lab"],
   "node-raft-server": ["node-raft-server"],
 };
-const LICENSE_FILE = /^(licen[cs]e|copying|copyright|notice|unlicense)(?!.*\.(rs|[cm]?js|ts|json|py|sh)$)/i;
+const LICENSE_FILE =
+  /^(licen[cs]e|copying|copyright|notice|unlicense)(?!.*\.(rs|[cm]?js|ts|json|py|sh|go)$)/i;
 const NOT_BUNDLED = /^(node_modules|tests?|test_?data|examples?|benches|fuzz|docs?|contrib|programs|\..*)$/;
 
 const output = (cwd: string, program: string, ...args: string[]): string =>
   execFileSync(program, args, { cwd, encoding: "utf8", maxBuffer: 1 << 26, stdio: "pipe" });
 
 /** Also those of folders below, where a package has a copy of another project. */
-function licenseFilesIn(dir: string): string[] {
+export function licenseFilesIn(dir: string): string[] {
   return readdirSync(dir, { withFileTypes: true }).flatMap((entry) => {
     const path = join(dir, entry.name);
     if (!entry.isDirectory()) return LICENSE_FILE.test(entry.name) ? [path] : [];

@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -28,13 +29,14 @@ function oldestGlibc(programs: string): string {
 function control(tree: string, architecture: string): string {
   const kilobytes = execFileSync("du", ["-sk", tree], { encoding: "utf8" }).split("\t")[0];
   const glibc = oldestGlibc(join(tree, "usr/lib/creel/build/native"));
+  const restic = existsSync(join(tree, "usr/lib/creel/build/native/restic")) ? "" : "restic, ";
   return `Package: creel
 Version: ${version}
 Architecture: ${architecture}
 Maintainer: The Creel authors <creel@localhost>
 Installed-Size: ${kilobytes}
 Depends: libc6 (>= ${glibc}), libgcc-s1, libstdc++6, libatomic1, passwd
-Recommends: ca-certificates, procps, restic, rsync
+Recommends: ca-certificates, procps, ${restic}rsync
 Suggests: docker-cli | docker.io, git, lego
 Section: admin
 Priority: optional

@@ -1,12 +1,13 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { root } from "../root.ts";
 import { nodeComponents } from "./components.ts";
 import { manPage } from "./man.ts";
 import { ARCHITECTURES, type NativeBuild, ownBuild, PROGRAMS, toolFor } from "./native-build.ts";
 import { NOTICES, noticesOf } from "./notices.ts";
+import { compileRestic, resticComponent } from "./restic.ts";
 
 const NODE = join(root, "node_modules/.bin/node");
 /** The commands of the npm package. */
@@ -61,21 +62,26 @@ function writeManual(share: string): string[] {
 
 /**
  * Writes what an installed Creel consists of to `tree`: Node, the programs, and `share/` with completions and man pages. It is
- * arranged like a checkout, where creeld and creel find their parts.
+ * arranged like a checkout, where creeld and creel find their parts. Without `restic`, nodes use the system's.
  */
-export function writeTree(tree: string, build: NativeBuild = ownBuild()): void {
+export function writeTree(tree: string, build: NativeBuild = ownBuild(), { restic = false } = {}): void {
   removeTreeSync(tree);
   const copy = (from: string, to: string) => cpSync(join(root, from), join(tree, to), { recursive: true });
   const unmapped = (path: string) => !path.endsWith(".map");
   for (const name of ["creeld", "creel"])
     cpSync(join(root, "build", name), join(tree, "build", name), { recursive: true, filter: unmapped });
   copyNative(build, tree);
+  if (restic) compileRestic(build.architecture, resolve(tree, "build/native/restic"));
   bundleLab(tree);
   for (const name of Object.keys(COMMANDS)) copy(`deploy/bin/${name}`, `bin/${name}`);
   copy("deploy/bin/lab", "tools/lab");
   copy("deploy/systemd", "systemd");
   copy("LICENSE", "LICENSE");
-  writeFileSync(join(tree, NOTICES), noticesOf(nodeComponents(build.architecture)));
+  const components = [
+    ...nodeComponents(build.architecture),
+    ...(restic ? [resticComponent(build.architecture)] : []),
+  ];
+  writeFileSync(join(tree, NOTICES), noticesOf(components));
   copy("README.md", "README.md");
   for (const [shell, path] of Object.entries(COMPLETIONS)) {
     const file = join(tree, "share", path);

@@ -8,6 +8,7 @@ import { packDebian } from "../package/debian.ts";
 import type { NativeBuild } from "../package/native-build.ts";
 import { NOTICES, noticesOf } from "../package/notices.ts";
 import { packNpm } from "../package/npm.ts";
+import { resticComponent } from "../package/restic.ts";
 import { version, writeTree } from "../package/tree.ts";
 import { root } from "../root.ts";
 import { billOfMaterials } from "./sbom.ts";
@@ -16,7 +17,7 @@ import { writeInstaller } from "./signing.ts";
 function packForNodes(dir: string, build: NativeBuild, publisher: Publisher, compression: number): void {
   const tree = join(dir, "tree");
   try {
-    writeTree(tree, build);
+    writeTree(tree, build, { restic: true });
     writeFileSync(join(tree, PUBLISHER_FILE), JSON.stringify(publisher));
     renameSync(packNpm(tree, dir, compression), join(dir, `creel_${version}_${build.architecture}.tgz`));
     packDebian(tree, dir, compression);
@@ -39,6 +40,7 @@ export function writeRelease(
   const components = distinct([
     ...clientComponents(),
     ...builds.flatMap((each) => nodeComponents(each.architecture)),
+    ...builds.map((each) => resticComponent(each.architecture)),
   ]);
   writeFileSync(join(dir, `creel-${version}.cdx.json`), billOfMaterials(components));
   writeFileSync(join(dir, NOTICES), noticesOf(components));
