@@ -23,24 +23,11 @@ export interface KnownFailure {
 
 export const KNOWN_FAILURES: KnownFailure[] = [
   {
-    subject: "a restore replays the WAL only into a database's first volume",
-    apps: ["notes"],
-    event: /^lose-(node|cluster)$/,
-    symptom: ["data", /^notes_pgdata lacks/],
-    replay: { events: "lose-cluster" },
-  },
-  {
     subject: "a deployer cannot make a preview of a database with a continuous backup",
     apps: ["notes"],
     event: /^ci-preview$/,
     symptom: ["exit codes", /may not give the service \S+ the label creel\.backup\.continuous$/],
     replay: { events: "ci-preview" },
-  },
-  {
-    subject: "Creel's own prune locks the repository, and raises an alert for the continuous backup",
-    apps: ["notes"],
-    event: /^backup$/,
-    symptom: ["status", /^false alarm backup-stream: .* is locked: exclusively/],
   },
 ];
 

@@ -58,3 +58,19 @@ export function sshOptions(
   // restic reads its options as CSV
   return ["-o", `"sftp.command=${command.filter(Boolean).join(" ").replaceAll('"', '""')}"`];
 }
+
+/** The minor versions of restic that Creel is tested with. Its output and options change between them. */
+export const RESTIC_MINORS = { oldest: 14, newest: 19 };
+
+/** The minor version in the output of `restic version`; NaN if there is none. */
+export function resticMinor(output: string): number {
+  return Number(/^restic 0\.(\d+)\./m.exec(output)?.[1]);
+}
+
+/** Why Creel does not use the restic that prints this version; undefined if it does. */
+export function resticProblem(output: string): string | undefined {
+  const [{ oldest, newest }, minor] = [RESTIC_MINORS, resticMinor(output)];
+  if (minor >= oldest && minor <= newest) return undefined;
+  const found = /^restic \S+/m.exec(output)?.[0] ?? "a restic of unknown version";
+  return `${found} is installed, but Creel needs 0.${oldest} to 0.${newest}: install one of these, or a release of Creel, which includes it`;
+}

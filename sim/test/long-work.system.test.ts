@@ -211,6 +211,19 @@ describe("long work under faults", () => {
     world.end();
   });
 
+  it("a prune gives way to a restore, and runs afterwards", async () => {
+    const db = await Database.start(1);
+    const { backups } = db.leader.features;
+    await db.ended(await db.call(backups.run("backup", ["data"])));
+    const prune = await db.call(backups.run("prune", []));
+    await db.until("it prunes", () => db.operation(prune).phase === Phase.PHASE_RUNNING);
+    const restored = await db.ended(await db.call(backups.restore({ Volume: "data", To: "copy" })));
+    const pruned = await db.ended(prune);
+    assert.deepEqual([restored.phase, pruned.phase], [Phase.PHASE_SUCCEEDED, Phase.PHASE_SUCCEEDED]);
+    assert.ok(restored.phaseSince < pruned.phaseSince);
+    db.world.end();
+  });
+
   for (const seed of SEEDS)
     it(`backs up, moves, restores and retires without losing a write (seed ${seed})`, async () => {
       const db = await Database.start(seed);

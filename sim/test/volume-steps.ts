@@ -11,6 +11,7 @@ import type { Machine } from "../src/machine.ts";
 import type { World } from "../src/world.ts";
 
 const STEP_MS = 400;
+const PRUNE_MS = 10_000;
 
 /** The nodes' steps on volumes, and their repository. A volume's content is the number of writes that it has had. */
 export class VolumeSteps {
@@ -26,7 +27,7 @@ export class VolumeSteps {
     world.rpc.onListen = (server) => {
       const { machine, clock } = server.process;
       const doStep = ({ request }: { request: Step }, done: (error: unknown, report?: StepReport) => void) =>
-        clock.after(STEP_MS, () => {
+        clock.after(request.kind?.$case === "prune" ? PRUNE_MS : STEP_MS, () => {
           try {
             done(null, {
               progress: "",

@@ -1,7 +1,7 @@
 import { stopSharing } from "../ssh/process.ts";
 import { quote } from "../ssh/target.ts";
 import { DIGEST_FILE, type Facts, INSTALL_MS, LOCK } from "./facts.ts";
-import type { Machine } from "./machine.ts";
+import { FIND_ROOT, type Machine } from "./machine.ts";
 import type { Package } from "./package.ts";
 import type { Report } from "./progress.ts";
 
@@ -77,8 +77,9 @@ export async function prepareSystem(machine: Machine, { user }: Facts): Promise<
     ${user ? `usermod --append --groups creel ${quote(user)}` : ""}
     case " $LOGIN_GROUPS " in *" $(getent group creel | cut -d: -f3) "*) ;; *) echo "new group" ;; esac
     [ -e /etc/ssl/certs/ca-certificates.crt ] || [ -e /etc/pki/tls/cert.pem ] || add ca-certificates || true
+    ${FIND_ROOT}
     for program in ${Object.keys(PROGRAMS).join(" ")}; do
-      command -v $program >/dev/null || add $program || echo "missing $program"
+      [ -x "$root/build/native/$program" ] || command -v $program >/dev/null || add $program || echo "missing $program"
     done`;
   const lines = (await machine.run("prepare the system", script, { timeoutMs: INSTALL_MS })).split("\n");
   // A connection keeps the groups with which it has logged in.

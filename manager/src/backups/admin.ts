@@ -20,17 +20,18 @@ import type { ManagerParts } from "../feature.ts";
 import { createdOn, ended, notStartedText, operationsIn, replacementOf } from "../locations/mod.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
 import { StreamNodes } from "./continuous/nodes.ts";
-import { parseTime, receivedPieces, storeLogs } from "./continuous/points.ts";
+import { parseTime, receivedPieces } from "./continuous/points.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { downNodeOf } from "./down-nodes.ts";
 import { holdingsNamed, recordedHoldings } from "./inventory.ts";
 import { MOMENTS } from "./moments.ts";
+import { readCatalog } from "./plan/catalog.ts";
 import { requireWriting } from "./recovery.ts";
-import { backupsOf, draft, moveOf, numbered, refusal, requireIdle, verificationsOf } from "./requests.ts";
-import { restoreOf } from "./restore.ts";
+import { backupsOf, draft, moveOf, numbered, requireIdle, verificationsOf } from "./requests.ts";
+import { replayedBy, restoreOf } from "./restore.ts";
 import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { doStep } from "./steps.ts";
-import { findAnonymous } from "./survey.ts";
+import { surveyNodes } from "./survey.ts";
 import { undoOf } from "./undo.ts";
 
 const MEASURE_TIMEOUT_MS = 30_000;
@@ -86,7 +87,9 @@ export class VolumeAdmin {
   async status(survey = false): Promise<BackupStatus> {
     const { peers, clock } = this.#parts;
     const view = await this.#view();
-    return backupStatus(view, clock.now(), survey ? await findAnonymous(peers, view) : undefined);
+    if (!survey) return backupStatus(view, clock.now());
+    const { anonymous, silent } = await surveyNodes(peers, view);
+    return { ...backupStatus(view, clock.now(), anonymous), SilentNodes: silent };
   }
 
   /** Opens or creates a repository, and stores it. Returns a warning for each node that cannot use it. */
@@ -219,21 +222,14 @@ export class VolumeAdmin {
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
     await this.#cancelStalled(before, request.To || request.Volume);
-    const stored = request.Snapshot
-      ? undefined
-      : await storeLogs(
-          { view: () => this.#parts.replica.view(), clock },
-          new StreamNodes(peers),
-          request.Volume,
-          time || clock.now(),
-        );
-    if (stored?.error && !time)
-      throw refusal(
-        `the end of the database's log does not get into the repository: ${stored.error}; try again, or do without it by --time or --snapshot`,
-      );
-    const { snapshots, pieces } = await this.#snapshots();
-    const logs = { pieces: [...pieces, ...(stored?.pieces ?? [])], time, note: stored?.note ?? "" };
-    return await this.#start((view) => [restoreOf(view, request, snapshots, clock.now(), logs)]);
+    const sources = {
+      view: () => this.#parts.replica.view(),
+      clock,
+      nodes: new StreamNodes(peers),
+      list: () => this.#snapshots(),
+    };
+    const catalog = await readCatalog(sources, replayedBy(before, request), time || clock.now());
+    return await this.#start((view) => [restoreOf(view, request, catalog, clock.now(), time)]);
   }
 
   /** Gives a volume back what a restore has replaced. */

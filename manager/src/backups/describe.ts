@@ -21,8 +21,9 @@ import type { Holding } from "./holding.ts";
 import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
 import { stepsLeft } from "./operations/phases.ts";
 import { placesOf } from "./places.ts";
+import { isAfterState } from "./plan/newer-data.ts";
 import { failures, gaps, twins } from "./problems.ts";
-import { isOwn, isRehearsal, snapshotText } from "./recovery.ts";
+import { isOwn, isRehearsal, recoveryIn, snapshotText } from "./recovery.ts";
 import { hasSize, resultOf } from "./results.ts";
 import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
 
@@ -71,6 +72,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
 export function backupStatus(view: StoreView, now: Millis, anonymous?: AnonymousVolume[]): BackupStatus {
   const config = configIn(view);
   const due = config && !isRehearsal(view) ? dueTimes(config) : undefined;
+  const recoveredAt = recoveryIn(view)?.ancestors.at(-1)?.until;
   const Places = placesOf(view, anonymous);
   return {
     Repository: shownRepository(config?.repository?.location ?? ""),
@@ -78,6 +80,7 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
     ...(due?.backup !== undefined && { NextRun: timeText(due.backup) }),
     ...(due?.verify !== undefined && { NextVerify: timeText(due.verify) }),
     Rehearsal: isRehearsal(view),
+    ...(recoveredAt !== undefined && { RecoveredAt: timeText(recoveredAt) }),
     State: resultOf(view, STATE_SERIES),
     Places,
     Problems: [...failures(view), ...streamProblems(view), ...gaps(view, Places, now), ...twins(view)].map(
@@ -90,6 +93,16 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
 export function describeOperation(view: StoreView, operation: Operation): VolumeOperation {
   const { id, kind, phase, message, meta } = operation;
   const last = phase === Phase.PHASE_SUCCEEDED ? "succeeded" : "failed";
+  const Points = operation.volumes.flatMap(({ name, points }) =>
+    points
+      ? {
+          Volume: name,
+          Reached: timeText(points.reached),
+          Newest: timeText(points.newest),
+          ...(points.shortfall && { Shortfall: points.shortfall }),
+        }
+      : [],
+  );
   return {
     ID: id,
     Kind: kind,
@@ -103,6 +116,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
     StoppedMs: operation.stoppedFor,
     ...(operation.pausedFor > 0 && { PausedMs: operation.pausedFor }),
+    ...(Points.length > 0 && { Points }),
     ...(operation.snapshot && { Source: snapshotText(view, operation.snapshot, operation.replay) }),
   };
 }
@@ -125,6 +139,7 @@ export function describeSnapshot(
     Method: snapshot.method as BackupMethod,
     ClusterID: snapshot.clusterId,
     Own: isOwn(view, snapshot),
+    ...(isAfterState(view, snapshot) && { AfterState: true }),
     ...(hasSize(snapshot) && { Size: snapshot.bytes }),
   };
 }

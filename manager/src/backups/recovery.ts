@@ -33,7 +33,10 @@ export function writerOf(view: StoreView): string {
 }
 
 /** Whether this cluster has made the snapshot, or one that it was restored from, before that. */
-export function isOwn(view: StoreView, { clusterId, writer, time }: RepositorySnapshot): boolean {
+export function isOwn(
+  view: StoreView,
+  { clusterId, writer, time }: Pick<RepositorySnapshot, "clusterId" | "writer" | "time">,
+): boolean {
   const isOfAncestor = recoveryIn(view)?.ancestors.some(
     (each) => each.writer === writer && time <= each.until,
   );

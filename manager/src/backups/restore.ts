@@ -2,38 +2,44 @@
 import { posix } from "node:path";
 import { CreelError, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import { type Feature, requireFeatures } from "@creel/shared/features";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { concerns, Locations, replacementOf } from "../locations/mod.ts";
 import { acceptsTasks, isReady, type StoreView } from "../store/mod.ts";
-import { type Logs, pointFor } from "./continuous/points.ts";
 import { isSystemPath } from "./folders.ts";
 import { type Holding, holdingText } from "./holding.ts";
 import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
-import { dumpOf } from "./labels.ts";
+import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import { momentsOf, requireMoments } from "./moments.ts";
+import type { Catalog } from "./plan/catalog.ts";
+import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
 import { isOwn } from "./recovery.ts";
 import { oneOf, refusal, requireIdle } from "./requests.ts";
 import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
 
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
-/** The restore of one of the repository's snapshots, and of those of the same moment. `request.Node` is a node's id. */
+/** Older managers replay a log only into the first volume of a restore. */
+const SEVERAL_REPLAYS: Feature = { what: "restoring several databases together", level: 4 };
+
+type Planned = VolumePlan & { name: string };
+
+/** The restore of a volume, and of those that go with it. `request.Node` is a node's id. `time`: 0 for the newest data. */
 export function restoreOf(
   view: StoreView,
   request: RestoreVolumeRequest,
-  snapshots: RepositorySnapshot[],
+  catalog: Catalog,
   now: Millis,
-  logs: Logs = { pieces: [], time: 0, note: "" },
+  time: Millis = 0,
 ): Operation {
   const name = request.To || request.Volume;
   checkRestoredName(name);
   requireIdle(view, name);
-  const point = pointFor(view, request, snapshots, logs);
-  // also with a point, since it refuses a name that several nodes have had
-  const last = snapshotFor(view, request, snapshots);
-  const snapshot = point?.snapshot ?? last;
+  if (!request.Snapshot && !time && name === request.Volume) refuseExcluded(view, name);
+  const plan = planVolume(catalog, request, time);
+  const { snapshot } = plan;
   const originals = holdingsNamed(view, request.Volume);
   const existing = holdingsNamed(view, name);
   const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
@@ -46,18 +52,41 @@ export function restoreOf(
     (replaced || needs.services.length === 0 ? usual : "") ||
     (replaced && namesakeOf(view, replaced)) ||
     chooseTarget(view, [needs], now);
-  // the other volumes cannot follow a log: they go back to its base backup only if they are lost
-  const leavesOthers = request.Only || (point && replaced?.state === "present");
-  const isAlone = !replaced || leavesOthers || name !== request.Volume;
-  const others = isAlone ? [] : sameMoment(view, replaced, snapshot, snapshots);
+  const isAlone = !replaced || request.Only || name !== request.Volume;
+  const others = isAlone ? [] : plansBeside(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
+  const volumes = [{ name, ...plan }, ...others].sort((a, b) => Number(!a.replay) - Number(!b.replay));
+  if (volumes[1]?.replay) requireFeatures([SEVERAL_REPLAYS], view.nodes());
+  if (!request.AcceptLoss) requireNewest(volumes, "to restore it anyway, add --accept-loss");
   return Operation.fromPartial({
     kind: "restore",
-    volumes: [{ name }, ...others],
+    volumes,
     fromNodeId: replaced?.nodeId,
     toNodeId,
-    snapshot,
-    replay: point?.replay,
+    snapshot: volumes[0]?.snapshot,
+    replay: volumes[0]?.replay,
+    onlyIfLost: request.OnlyIfLost ?? undefined,
   });
+}
+
+/** The volumes whose logs the request may replay. */
+export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeRequest): string[] {
+  const lost = holdingsNamed(view, Volume).filter(({ state }) => state !== "present");
+  const others = momentsOf(view, lost)
+    .flat()
+    .map(({ name }) => name)
+    .filter((name) => name !== Volume);
+  return Snapshot ? others : [Volume, ...others];
+}
+
+/** A service that keeps its own replica, as with Litestream, would overwrite that with an old backup. */
+function refuseExcluded(view: StoreView, name: string): void {
+  const lost = holdingsNamed(view, name).find(({ state }) => state !== "present");
+  const label = lost && exclusionBy(lost.services, name);
+  if (!label) return;
+  const command = isFolder(name) ? `creel backup run --accept ${name}` : `creel volume adopt ${name} NODE`;
+  throw refusal(
+    `${holdingText(name)} is left out of the backups by ${label}, so any backup of it is outdated: start it empty with ${command}, or choose a backup with --snapshot`,
+  );
 }
 
 /** Throws unless the node of a restore can get its volumes, and their tasks can run there. */
@@ -113,32 +142,6 @@ function checkRestoredName(name: string): void {
     throw refusal(`${name} belongs to the node's system: restore into another folder`);
 }
 
-/** The snapshot with the requested id, or else the volume's last one; of this cluster if it has made any. */
-function snapshotFor(
-  view: StoreView,
-  request: RestoreVolumeRequest,
-  all: RepositorySnapshot[],
-): RepositorySnapshot {
-  const { Volume: name, Snapshot: id, From: from } = request;
-  const missing = (message: string) => new CreelError("no_such_backup", { message });
-  const ofVolume = all.filter(({ volume, hostname }) => volume === name && (!from || hostname === from));
-  if (id) {
-    const [found, ...others] = ofVolume.filter((snapshot) => snapshot.id.startsWith(id));
-    if (!found || others.length > 0)
-      throw missing(`${holdingText(name)} has ${found ? "several backups" : "no backup"} ${id}`);
-    return found;
-  }
-  const own = ofVolume.filter((snapshot) => isOwn(view, snapshot));
-  const last = (own.length > 0 ? own : ofVolume).at(-1);
-  if (!last)
-    throw missing(`the repository has no backup of ${holdingText(name)}${from ? ` from ${from}` : ""}`);
-  if (!from && (isFolder(name) ? holdingsNamed(view, name).length > 1 : last.series !== name))
-    throw refusal(
-      `several nodes have had ${isFolder(name) ? name : `a volume ${name}`}: choose one with --from`,
-    );
-  return last;
-}
-
 /** The other volumes and folders that have to be on the same node, because their tasks are the same. */
 function neighboursOf(view: StoreView, holding: Holding): Holding[] {
   const sharesTasks = (other: Holding) =>
@@ -159,16 +162,30 @@ function namesakeOf(view: StoreView, { name, hostname }: Holding): string | unde
     : undefined;
 }
 
-/** The other volumes of the holding's tasks that were backed up at the same moment, with their snapshots. */
-function sameMoment(
+/**
+ * The other volumes of the holding's tasks. Lost ones get their newest data, unless the user has chosen an earlier moment. A database
+ * with a log is never rewound for another volume's sake, nor another volume to the database's base backup.
+ */
+function plansBeside(
   view: StoreView,
+  catalog: Catalog,
   holding: Holding,
-  { moment }: RepositorySnapshot,
-  all: RepositorySnapshot[],
-): { name: string; snapshot: RepositorySnapshot }[] {
+  plan: VolumePlan,
+  isChosen: boolean,
+): Planned[] {
+  const isLost = holding.state !== "present";
+  if (!isLost && plan.snapshot.base && (plan.replay || !isChosen)) return [];
+  const { moment, hostname } = plan.snapshot;
   const [, ...others] = momentsOf(view, [holding])[0] ?? [];
-  return others.flatMap(({ name }) => {
-    const snapshot = moment !== "" && all.find((each) => each.moment === moment && each.volume === name);
-    return snapshot ? { name, snapshot } : [];
+  return others.flatMap(({ name, series, services }) => {
+    const all = catalog.snapshots.filter(({ volume }) => volume === name);
+    const same = all.find((each) => moment !== "" && each.moment === moment);
+    const isDatabase = continuousOf(services, name) !== undefined;
+    if (isLost && (isDatabase || !isChosen)) {
+      const last =
+        all.findLast((each) => isOwn(view, each) && (series === name || each.hostname === hostname)) ?? same;
+      return last ? { name, ...planVolume(catalog, sourceOf(last)) } : [];
+    }
+    return same && !isDatabase ? { name, ...planVolume(catalog, { Volume: name, Snapshot: same.id }) } : [];
   });
 }

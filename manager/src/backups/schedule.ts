@@ -1,11 +1,16 @@
-// When backups are due: by the cluster's schedule, by a label, or because the last attempt has failed.
+// When backups are due: by the cluster's schedule, by a label, after a deployment, or because the last attempt has failed.
+
+import { createHash } from "node:crypto";
 import { backoff, type Millis, minOf } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
 import type { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
+import { previewOf } from "@creel/shared/kinds/previews";
 import { concerns, operationsIn } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
 import type { Holding } from "./holding.ts";
+import { includedHoldings } from "./inventory.ts";
 import { ownScheduleOf } from "./labels.ts";
 import { recoveryIn } from "./recovery.ts";
 import { OFF, STATE_SERIES } from "./settings.ts";
@@ -14,6 +19,21 @@ import { OFF, STATE_SERIES } from "./settings.ts";
 const RETRY_MS = { first: 5 * 60_000, longest: 4 * 3_600_000 };
 /** A backup may wait for others, and take long itself. */
 const OVERDUE_MS = 3 * 3_600_000;
+/** Deployments in quick succession share a backup of the state. */
+const STATE_EVERY_MS = 60_000;
+
+/** Changes when a recovery needs a new backup of the state: a deployment has ended, or other data is to be restored. */
+export function stateDigest(view: StoreView): string {
+  const deployments = view
+    .of(DEPLOYMENTS)
+    .list()
+    .filter((each) => hasEnded(each) && !previewOf(view, each.stack));
+  const facts = [
+    ...deployments.map(({ id, content }) => `${id} ${content}`),
+    ...includedHoldings(view).map(({ series, nodeId }) => `${series} ${nodeId}`),
+  ];
+  return createHash("sha256").update(facts.sort().join("\n")).digest("hex");
+}
 
 /** When the next backup of a holding, or of the cluster's state, is due apart from the cluster's schedule. */
 export function extraTime(
@@ -22,9 +42,10 @@ export function extraTime(
   holding: Holding | undefined,
 ): Millis | undefined {
   const own = holding && ownScheduleOf(holding.services, holding.name);
-  const { failure } = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES) ?? {};
+  const { failure, covers } = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES) ?? {};
   const isRetried = failure !== undefined && (own ?? config.schedule) !== OFF;
-  if (own === undefined && !isRetried) return undefined;
+  const isOutdated = !holding && !failure && config.schedule !== OFF && covers !== stateDigest(view);
+  if (own === undefined && !isRetried && !isOutdated) return undefined;
   // also one that was cancelled counts
   const last = operationsIn(view).findLast(
     (each) =>
@@ -35,6 +56,7 @@ export function extraTime(
   );
   const triedAt = Math.max(last?.phaseSince ?? 0, failure?.at ?? 0);
   const times: Millis[] = [];
+  if (isOutdated) times.push(Math.max(triedAt, config.meta?.createdAt ?? 0) + STATE_EVERY_MS);
   if (isRetried) times.push(triedAt + backoff(RETRY_MS.first, RETRY_MS.longest, Math.max(1, failure.count)));
   const after = Math.max(triedAt, coveredUntil(view, config, holding));
   const next = own && nextTime({ pattern: own, timeZone: config.timeZone }, after);

@@ -4,7 +4,7 @@ import type { ProblemKind, Risk } from "@creel/shared/api/status";
 import type { Finding } from "../causes/finding.ts";
 import { isActive, operationsIn, replacementOf, replacesData } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
-import { streamProblems } from "./continuous/status.ts";
+import { streamProblems, waitingCommits } from "./continuous/status.ts";
 import { allHoldings, allRecordedHoldings } from "./inventory.ts";
 import { placesOf } from "./places.ts";
 import { type BackupProblem, failures, gaps, twins } from "./problems.ts";
@@ -21,6 +21,7 @@ export function backupFindings(view: StoreView, now: Millis): Finding[] {
   const [failed, missing] = [failures(view), gaps(view, placesOf(view), now)];
   const count = failed.length === 1 ? "a backup has" : `${failed.length} backups have`;
   return [
+    ...waitingCommits(view),
     ...findingOf(failed, "backups", "backup-failed", `${count} failed`),
     ...findingOf(
       missing,

@@ -1,5 +1,6 @@
 import { levelOf } from "@creel/shared/features";
 import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import { isReady, type StoreView } from "../store/mod.ts";
 import { MOMENTS } from "./moments.ts";
@@ -8,8 +9,12 @@ import { doStep } from "./steps.ts";
 
 const TIMEOUT_MS = 15_000;
 
-/** Asks the nodes for the anonymous volumes of their tasks. Of a node that does not answer, the last answer counts. */
-export async function findAnonymous(peers: NodeConnector, view: StoreView): Promise<AnonymousVolume[]> {
+/** Asks the nodes for the anonymous volumes of their tasks. Of a `silent` node, the last answer counts. */
+export async function surveyNodes(
+  peers: NodeConnector,
+  view: StoreView,
+): Promise<{ anonymous: AnonymousVolume[]; silent: string[] }> {
+  const silent: string[] = [];
   const step = { kind: { $case: "listAnonymous", value: {} } } as const;
   const answers = await Promise.all(
     view.nodes().map(async (node) => {
@@ -17,11 +22,14 @@ export async function findAnonymous(peers: NodeConnector, view: StoreView): Prom
       if (!isReady(node) || levelOf(node) < MOMENTS.level) return stored();
       return await doStep(peers, node, step, { timeoutMs: TIMEOUT_MS }).then(
         ({ anonymous }) => anonymous.map((each) => ({ ...each, nodeId: node.id })),
-        stored,
+        () => {
+          silent.push(hostnameOf(node));
+          return stored();
+        },
       );
     }),
   );
   const key = ({ serviceId, nodeId, target, hasContent }: AnonymousVolume) =>
     [serviceId, nodeId, target, hasContent].join();
-  return [...new Map(answers.flat().map((each) => [key(each), each])).values()];
+  return { silent, anonymous: [...new Map(answers.flat().map((each) => [key(each), each])).values()] };
 }

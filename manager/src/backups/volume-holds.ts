@@ -9,6 +9,7 @@ import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOfTasks } from "../causes/task-verdict.ts";
 import { mountsFolder } from "../locations/folder-homes.ts";
 import {
+  concerns,
   createdOn,
   dataVolumes,
   hasUnreportedVolumes,
@@ -26,6 +27,7 @@ import { endedByItself } from "../loops/restart-policy.ts";
 import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { downNodeOf, giveUpAt } from "./down-nodes.ts";
+import type { Holding } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";
 import { switchFolders } from "./switch-folders.ts";
 
@@ -53,6 +55,12 @@ export function stop(view: StoreView, operation: Operation, now: Millis): Next {
   const { kind, fromNodeId, toNodeId, phaseSince } = operation;
   const down = downNodeOf(view, operation);
   if (down) return awaitNode(view, operation, down, now);
+  const isBack = ({ name, nodeId, state }: Holding) =>
+    nodeId === fromNodeId && state === "present" && concerns(operation, name);
+  if (operation.onlyIfLost && allHoldings(view).some(isBack))
+    return {
+      failure: `${nodeName(view, fromNodeId)} is back with newer data than the backup; the data is where it was`,
+    };
   const locations = Locations.of(view);
   const tasks = operation.volumes.flatMap(({ name }) => {
     const nodes = [

@@ -19,6 +19,7 @@ const MAX_WAIT_MS = 5 * 60_000;
 /** After a larger step, jobs with at most this interval continue at once. Others do not repeat a run of the next day. */
 const FREQUENT_MS = 3_600_000;
 const DAY_MS = 24 * 3_600_000;
+const NOT_REPEATED = "the cluster was recovered from a backup, and may have completed this run before";
 
 /**
  * Begins the runs of jobs at the times of their schedules, and records how they end. One action marks a time as handled and begins
@@ -94,10 +95,27 @@ function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis)
   let status = withSchedule(job.jobStatus!, schedule, now);
   const open = openRun(status);
   const end = open && resultOfTasks(view, job, now);
-  if (end) status = withEndedRun(status, end.result, end.message, now);
+  const recovery = view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.ancestors.at(-1)?.until ?? 0;
+  // the clock may have been set back since
+  const recoveredAt = recovery <= now ? recovery : 0;
+  if (open && open.startedAt < recoveredAt && end?.result !== "succeeded")
+    status = withEndedRun(status, "replaced", NOT_REPEATED, now);
+  else if (end) status = withEndedRun(status, end.result, end.message, now);
   else if (open && schedule.timeoutMs > 0 && now >= open.startedAt + schedule.timeoutMs)
     status = withEndedRun(status, "timed out", "it took longer than creel.schedule.timeout allows", now);
-  return isSuspended(view, status) ? status : handleTimes(status, schedule, now);
+  return isSuspended(view, status)
+    ? status
+    : handleTimes(skipUntil(status, schedule, recoveredAt, now), schedule, now);
+}
+
+/** Skips the times between the backup of a recovered cluster and its recovery. */
+function skipUntil(status: JobStatus, schedule: Schedule, recoveredAt: Millis, now: Millis): JobStatus {
+  const record = status.schedule;
+  if (!record || record.handledUntil >= recoveredAt) return status;
+  const scheduledAt = nextTime(schedule, record.handledUntil);
+  if (scheduledAt === undefined || scheduledAt > recoveredAt) return status;
+  const handled = { ...status, schedule: { ...record, handledUntil: recoveredAt } };
+  return withoutRun(handled, { result: "skipped", message: NOT_REPEATED, scheduledAt }, now);
 }
 
 /** Handles the times that have come. Several of them lead to one run. */

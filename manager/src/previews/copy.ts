@@ -70,6 +70,7 @@ export function copyFor(
     kind: "restore",
     volumes: copied.map(({ name, snapshot }) => ({ name, snapshot })),
     snapshot: copied[0].snapshot,
+    unplanned: true,
     toNodeId: chooseTarget(view, copied, now),
   });
   checkRestore(view, restore, copied[0].snapshot, now);
@@ -80,7 +81,7 @@ export function copyFor(
   const copiedVolumes = [...new Set([...preview.copiedVolumes, ...copied.map(({ name }) => name)])];
   const notes = volumes.map(({ name, snapshot }) =>
     snapshot
-      ? `volume ${name} starts as a copy of the backup of ${snapshot.volume} from ${timeText(snapshot.time)}`
+      ? `volume ${name} starts as a copy of the backup of ${snapshot.volume} from ${timeText(snapshot.time)}${snapshot.base?.chainId ? ", with its WAL" : ""}`
       : `volume ${name} starts empty: stack ${request.copyFrom} has no backup of it`,
   );
   return { preview: { ...preview, copyOperation, copiedVolumes }, writes, notes };

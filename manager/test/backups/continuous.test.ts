@@ -3,9 +3,9 @@ import { LogOffered, LogPiece, LogReceived, LogStream } from "@creel/shared/gen/
 import { BackupRecord, Operation, Phase, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { breakIn, lateBaseText } from "../../src/backups/continuous/keeper.ts";
 import { parseTime, pointFor } from "../../src/backups/continuous/points.ts";
 import { isCurrent, receiverFor } from "../../src/backups/continuous/streams.ts";
+import { breakIn, lateBaseText, unstoredText } from "../../src/backups/continuous/troubles.ts";
 import type { Holding } from "../../src/backups/holding.ts";
 import { holdingsNamed } from "../../src/backups/inventory.ts";
 import { checkBackupLabels } from "../../src/backups/labels.ts";
@@ -79,7 +79,7 @@ describe("continuous backups", () => {
       piece("b", 0, 90, 6_000),
     ];
     const point = (time: number, all = bases) =>
-      pointFor(view, { Volume: "v" }, all, { pieces, time, note: "" })?.snapshot.id;
+      pointFor(view, { Volume: "v" }, all, { pieces, time })?.snapshot.id;
     assert.deepEqual(
       [1_000, 1_999, 3_000, 5_500, 0].map((time) => point(time)),
       ["a1", "a1", "a2", "b1", "b1"],
@@ -104,7 +104,7 @@ describe("continuous backups", () => {
       LogPiece.fromPartial({ chainId: `${second}`, to: 20, until: (second + 2) * 1_000 }),
     );
     assert.throws(
-      () => pointFor(cluster("n1").view, { Volume: "v" }, bases, { pieces, time: 15_000, note: "" }),
+      () => pointFor(cluster("n1").view, { Volume: "v" }, bases, { pieces, time: 15_000 }),
       /only to the times from \S+:10Z to \S+:12Z, and from \S+:20Z .* and in 4 other spans/,
     );
   });
@@ -139,6 +139,24 @@ describe("continuous backups", () => {
       ]),
     );
     assert.equal(shown(true, "a"), "base");
+  });
+
+  it("reports a locked repository, unless the cluster's own prune holds the lock", () => {
+    const sim = cluster("n1");
+    const text = (storeError: string, after = 0) =>
+      unstoredText(sim.view, LogReceived.fromPartial({ storeError }), sim.now + after);
+    const locked = "the repository /r is locked: exclusively";
+    assert.match(text(locked), /is locked/);
+    const prune = Operation.fromPartial({
+      id: "1",
+      kind: "prune",
+      phase: Phase.PHASE_RUNNING,
+      phaseSince: sim.now,
+    });
+    sim.apply(write([OPERATIONS.put(prune)]));
+    assert.equal(text(locked, 600_000), "");
+    assert.match(text(locked, 7_200_000), /is locked/);
+    assert.match(text("connection refused"), /refused/);
   });
 
   it("ends a chain when the database is another, has gone back, or has dropped log", () => {

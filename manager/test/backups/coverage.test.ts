@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import {
   BackupRecord,
   Operation,
@@ -8,6 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kinds/backups";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { backupStatus } from "../../src/backups/describe.ts";
@@ -17,10 +19,11 @@ import { excludes } from "../../src/backups/operations/volumes.ts";
 import { twinAmong } from "../../src/backups/recovery.ts";
 import { backupsOf } from "../../src/backups/requests.ts";
 import { restoreOf } from "../../src/backups/restore.ts";
-import { extraTime } from "../../src/backups/schedule.ts";
-import { configIn, defaultConfig } from "../../src/backups/settings.ts";
+import { extraTime, stateDigest } from "../../src/backups/schedule.ts";
+import { configIn, defaultConfig, requireConfig } from "../../src/backups/settings.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { catalogOf } from "./catalog.ts";
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
 const volume = (source: string, more = {}) => ({ type: "volume", source, target: `/${source}`, ...more });
@@ -144,6 +147,21 @@ describe("the times of backups", () => {
     assert.equal(sim.now + wait(), Date.parse("2027-01-01T13:00:00Z"));
   });
 
+  it("the state is due again after a deployment or a new volume", () => {
+    const sim = cluster();
+    const isDue = () => extraTime(sim.view, requireConfig(sim.view), undefined) !== undefined;
+    const deployment = Deployment.fromPartial({ id: "shop/1", stack: "shop", state: "completed" });
+    for (const change of [
+      () => service(sim, "db", [volume("data")]),
+      () => sim.apply(write([DEPLOYMENTS.put(deployment)])),
+    ]) {
+      record(sim, { id: "@cluster", covers: stateDigest(sim.view) });
+      assert.equal(isDue(), false);
+      change();
+      assert.equal(isDue(), true);
+    }
+  });
+
   it("neither a backup nor a restore waits for a verification", () => {
     const of = (kind: Operation["kind"]) => Operation.fromPartial({ kind, volumes: [{ name: "data" }] });
     const waits = (["backup", "restore", "prune", "verify"] as const).map((kind) =>
@@ -176,7 +194,10 @@ describe("a cluster that was restored", () => {
     assert.equal(twinAmong(sim.view, all, sim.now), undefined);
     all.push(snapshot("after", "", sim.now + MINUTE));
     service(sim, "db", [volume("data")]);
-    assert.equal(restoreOf(sim.view, { Volume: "data" }, all, sim.now).snapshot?.id, "before");
+    assert.equal(
+      restoreOf(sim.view, { Volume: "data" }, catalogOf(sim, all), sim.now).snapshot?.id,
+      "before",
+    );
     assert.match(
       twinAmong(sim.view, all, sim.now + HOUR)!.message,
       /^backup after .* another cluster with this id/,

@@ -6,7 +6,7 @@ import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import { StreamKeeper } from "../../src/backups/continuous/keeper.ts";
 import type { StreamNodes } from "../../src/backups/continuous/nodes.ts";
-import { streamProblems } from "../../src/backups/continuous/status.ts";
+import { streamProblems, waitingCommits } from "../../src/backups/continuous/status.ts";
 import { defaultConfig } from "../../src/backups/settings.ts";
 import type { ControllerContext } from "../../src/controllers/controller.ts";
 import { HandClock } from "../support/hand-clock.ts";
@@ -14,10 +14,13 @@ import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 /** Starts the keeper of a new database. The result lets time pass with the receiver connected or not, and returns the problems. */
-function newStream(synchronous: boolean): (seconds: number, streaming: boolean) => Promise<string> {
+function newStream(
+  synchronous: boolean,
+  names = ["n1", "n2"],
+): (seconds: number, streaming: boolean, full?: boolean) => Promise<string> {
   const sim = new Sim();
   sim.cluster();
-  sim.nodes("n1");
+  sim.nodes(...names);
   sim.giveProxies();
   sim.apply(write([BACKUP_CONFIGS.put(defaultConfig(sim.now))]));
   const mounts = [{ type: "volume", source: "v", target: "/data" }];
@@ -45,15 +48,16 @@ function newStream(synchronous: boolean): (seconds: number, streaming: boolean) 
     logger: createLogger("silent"),
   };
   void new StreamKeeper(context, nodes as StreamNodes, "v").run();
-  return async (seconds, streaming) => {
-    received = LogReceived.fromPartial({ streaming });
+  return async (seconds, streaming, full) => {
+    received = LogReceived.fromPartial({ streaming, full });
     for (let i = 0; i < seconds; i++) {
       await setImmediate();
       clock.advance(1000);
     }
-    return streamProblems(sim.view)
-      .map(({ text }) => text)
-      .join();
+    return [
+      ...streamProblems(sim.view).map(({ text }) => text),
+      ...waitingCommits(sim.view).map(({ Summary }) => Summary),
+    ].join();
   };
 }
 
@@ -70,7 +74,18 @@ describe("a continuous backup whose receiver is not connected", () => {
     assert.match(await after(25, false), /it is connecting/);
   });
 
-  it("is a problem after 20 s if commits wait for it", async () => {
-    assert.match(await newStream(true)(25, false), /it is connecting/);
+  it("is an outage after 20 s if commits wait for it", async () => {
+    assert.match(await newStream(true)(25, false), /it is connecting,db cannot commit/);
+  });
+
+  it("holds up no commit on a single node", async () => {
+    assert.match(await newStream(true, ["n1"])(130, false), /it is connecting$/);
+  });
+
+  it("holds up no commit if it has no room, and says so", async () => {
+    assert.match(
+      await newStream(true)(25, false, true),
+      /synchronous commits are off until it has caught up$/,
+    );
   });
 });

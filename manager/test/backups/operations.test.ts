@@ -12,6 +12,7 @@ import { proposalFor } from "../../src/requests.ts";
 import { occupiesNode } from "../../src/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { catalogOf } from "./catalog.ts";
 
 function service(
   sim: Sim,
@@ -175,15 +176,23 @@ describe("backups and restores", () => {
     sim.kill(lost);
     sim.run(5_000);
     const snapshots = [snapshot("data"), snapshot("wal")];
-    start(sim, restoreOf(sim.view, { Volume: "data" }, snapshots, sim.now));
+    start(sim, restoreOf(sim.view, { Volume: "data", Only: true }, catalogOf(sim, snapshots), sim.now));
     const { toNodeId } = current(sim);
     assert.notEqual(toNodeId, lost);
-    assert.equal(restoreOf(sim.view, { Volume: "wal" }, snapshots, sim.now).toNodeId, toNodeId);
+    assert.equal(
+      restoreOf(sim.view, { Volume: "wal", Only: true }, catalogOf(sim, snapshots), sim.now).toNodeId,
+      toNodeId,
+    );
     assert.throws(
       () =>
         start(
           sim,
-          restoreOf(sim.view, { Volume: "wal", Node: elsewhere(lost, toNodeId) }, snapshots, sim.now),
+          restoreOf(
+            sim.view,
+            { Volume: "wal", Only: true, Node: elsewhere(lost, toNodeId) },
+            catalogOf(sim, snapshots),
+            sim.now,
+          ),
         ),
       /also need data/,
     );
@@ -198,7 +207,7 @@ describe("backups and restores", () => {
       snapshot("other", { id: "c3" }),
     ];
     const chosen = (Snapshot?: string) =>
-      restoreOf(sim.view, { Volume: "data", Snapshot }, snapshots, sim.now).snapshot!.id;
+      restoreOf(sim.view, { Volume: "data", Snapshot }, catalogOf(sim, snapshots), sim.now).snapshot!.id;
     assert.deepEqual([chosen(), chosen("b")], ["a1", "b2"]);
     assert.throws(() => chosen("c3"), /volume data has no backup c3/);
   });

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { checkSchedule } from "../../src/jobs/checks.ts";
 import { describeJob } from "../../src/jobs/describe.ts";
 import { pauseJob, runJob } from "../../src/jobs/requests.ts";
@@ -48,6 +51,18 @@ describe("jobs with a schedule", () => {
     for (const { Iteration } of runs(sim))
       assert.ok(tasks(sim).some((task) => task.group.jobIteration === Iteration));
     assert.ok(tasks(sim).length <= 11);
+  });
+
+  it("repeat no run that the lost cluster may have made after its backup", () => {
+    const sim = cluster(spec("0 * * * *", {}, endless()));
+    sim.run(HOUR, 5_000);
+    sim.now += HOUR;
+    const recovery = Recovery.fromPartial({ id: BACKUP_CONFIG_ID, ancestors: [{ until: sim.now }] });
+    sim.apply(write([RECOVERIES.put(recovery)]));
+    sim.run(MINUTE);
+    assert.deepEqual([results(sim), tasks(sim).filter(isLive)], [["replaced", "skipped"], []]);
+    sim.run(HOUR, 5_000);
+    assert.equal(results(sim).at(-1), "running");
   });
 
   const request = (sim: Sim) =>

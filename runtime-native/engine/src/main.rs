@@ -11,7 +11,7 @@ fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
     match arguments.next().as_deref() {
         Some("tunnel") => return run_tunnel(&arguments.collect::<Vec<_>>()),
-        Some("relay") => return run_relay(arguments.next().as_deref()),
+        Some("relay") => return run_relay(arguments.next().as_deref(), arguments.next().as_deref()),
         _ => {}
     }
     let config = match config::parse(lexopt::Parser::from_env()) {
@@ -69,8 +69,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// The process that carries a moving volume between two nodes; creeld starts it. The arguments that rsync adds are ignored.
-fn run_relay(side: Option<&str>) -> ExitCode {
+/// The process that carries a volume or a WAL stream between two nodes; creeld starts it. The arguments that rsync adds are ignored.
+fn run_relay(side: Option<&str>, option: Option<&str>) -> ExitCode {
     // Memory contains keys, so there must be no core dumps.
     // SAFETY: plain calls with a valid string.
     unsafe {
@@ -78,8 +78,8 @@ fn run_relay(side: Option<&str>) -> ExitCode {
         libc::prctl(libc::PR_SET_NAME, c"creel-relay".as_ptr(), 0, 0, 0);
     }
     let ended = match side {
-        Some("client") => relay::run(Side::Client),
-        Some("server") => relay::run(Side::Server),
+        Some("client") => relay::run(Side::Client, option == Some("--batch")),
+        Some("server") => relay::run(Side::Server, false),
         _ => Err(std::io::Error::other("only creeld starts this process")),
     };
     match ended {

@@ -124,6 +124,10 @@ export interface BackupStatus {
   State: BackupResult;
   /** The cluster was restored for practice, and only reads the repository. */
   Rehearsal?: boolean;
+  /** When the cluster was last restored from a backup. */
+  RecoveredAt?: string;
+  /** With `survey`: the host names of the nodes that count as ready, but did not answer. */
+  SilentNodes?: string[];
   /** Absent in the answers of release 0.3.0. */
   Places?: BackupPlace[];
   /** A sentence for each last attempt that failed, and for each gap. */
@@ -141,6 +145,8 @@ export interface BackupSnapshot {
   ClusterID: string;
   /** This cluster has made it, or one that this was restored from, before that. */
   Own?: boolean;
+  /** The cluster was recovered from a state that is older than this volume, and has not restored the volume. */
+  AfterState?: boolean;
   /** Of a base backup: the database can be restored to any time of this span. Several may share one. */
   Span?: { From: string; Until: string };
   /** The bytes of its files, if they are known. */
@@ -173,6 +179,10 @@ export const RestoreVolumeSchema = Type.Object({
   From: maybe(Type.String()),
   /** Without the other volumes of its tasks that were backed up at the same moment. */
   Only: maybe(Type.Boolean()),
+  /** Restores what can be reached, even if newer data is known to exist. */
+  AcceptLoss: maybe(Type.Boolean()),
+  /** The restore fails if the volume's node comes back with the data before it is replaced. */
+  OnlyIfLost: maybe(Type.Boolean()),
 });
 export type RestoreVolumeRequest = Static<typeof RestoreVolumeSchema>;
 

@@ -67,6 +67,8 @@ export interface VolumeOperation {
   PausedMs?: number;
   /** Of a restore: whose backup it takes, and of when. */
   Source?: string;
+  /** Of a restore, for each volume: the time of the restored data, that of the newest known data, and why that is out of reach. */
+  Points?: { Volume: string; Reached: string; Newest: string; Shortfall?: string }[];
 }
 
 /** The answer of routes that start operations. */

@@ -23,6 +23,7 @@ export type ProblemKind =
   | "backup-failed"
   | "backup-missing"
   | "backup-stream"
+  | "commits-waiting"
   | "cluster-twin"
   | "expiring"
   | "route-failed"

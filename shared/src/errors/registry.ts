@@ -389,6 +389,7 @@ export const ERRORS = {
     hint: "wait until they have moved, then try again",
   },
   operation_failed: { ...PRECONDITION, text: "{message}" },
+  database_login_failed: { ...PRECONDITION, text: "{message}" },
   backup_damaged: { ...PRECONDITION, text: "{message}" },
   repository_missing: { ...PRECONDITION, text: "{message}" },
   repository_password_wrong: { ...PRECONDITION, text: "{message}" },

@@ -54,15 +54,16 @@ export async function openLink(
   };
 }
 
-/** Joins the rsync that has the data to the other node. The relay ends with the returned stream, and that with the relay. */
+/** Joins a program or a socket to the other node. The relay ends with the returned stream, and that with the relay. */
 export function startRelay(
   engineBinary: string,
-  rsync: ChildProcessWithoutNullStreams,
+  local: NonNullable<ProgramOptions["joinedTo"]>,
   connection: HandedOver,
+  args: string[] = ["client"],
 ): Duplex {
-  const relay = startProgram([engineBinary, "relay", "client"], {
+  const relay = startProgram([engineBinary, "relay", ...args], {
     descriptor: connection.descriptor,
-    joinedTo: rsync,
+    joinedTo: local,
   });
   const stream = control(relay, connection);
   relay.on("error", () => stream.destroy());

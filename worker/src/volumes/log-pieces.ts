@@ -4,7 +4,8 @@ import type { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { type Repository, RepositorySnapshot, type Retention } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { baseFor, spansOf } from "@creel/shared/log-spans";
 import type { StepContext } from "./environment.ts";
-import { type Listed, list, store, tagOf } from "./repository.ts";
+import { type Listed, store, tagOf, unescaped } from "./repository.ts";
+import { restic } from "./restic.ts";
 
 const LOG = "creel-log";
 const DAY_MS = 24 * 3_600_000;
@@ -54,13 +55,31 @@ export async function listPieces(
   repository: Repository,
   tag = LOG,
 ): Promise<StoredPiece[]> {
-  return (await list(context, repository, [`${LOG},${tag}`], ["--latest", "1"])).map(pieceOf);
+  // without --group-by, restic 0.19.0 returns one snapshot in all
+  const args = [
+    "snapshots",
+    "--json",
+    "--no-lock",
+    "--tag",
+    `${LOG},${tag}`,
+    "--group-by",
+    "host",
+    "--latest",
+    "1",
+  ];
+  const groups: { snapshots: Listed[] }[] = JSON.parse(await restic(context, repository, args)) ?? [];
+  return groups
+    .flatMap(({ snapshots }) => snapshots)
+    .sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
+    .map(pieceOf);
 }
 
 function pieceOf(listed: Listed): StoredPiece {
   const number = (key: string) => Number(tagOf(listed, key));
   const [from, to, sure, until] = [number("from"), number("to"), number("sure"), number("until")];
-  return { id: listed.id, chainId: tagOf(listed, "chain"), from, to, sure, until };
+  const series = unescaped(listed.hostname).split(":").slice(1, -4).join(":");
+  const origin = { series, clusterId: tagOf(listed, "cluster"), writer: tagOf(listed, "writer") };
+  return { origin, id: listed.id, chainId: tagOf(listed, "chain"), from, to, sure, until };
 }
 
 /**

@@ -46,14 +46,12 @@ export class Offers {
 
   /** Returns the ticket with which the node reads the volume, and what it has to know for this pass. */
   async add(context: StepContext, offer: Offer): Promise<Offered> {
-    const { clock, random, runDir } = context;
+    const { clock } = context;
     const volume = await dataVolume(context, offer.volume, offer.createdAt);
     const path = volume.mountpoint;
     requireProgram("rsync");
     if (offer.last) await requireUnused(context, volume);
-    const randomId = () => Buffer.from(random.bytes(TICKET_LENGTH / 2)).toString("hex");
-    const tickets = { ticket: randomId(), relayTicket: randomId() };
-    const offered = Offered.fromPartial({ ...tickets, at: clock.now(), labels: volume.labels });
+    const offered = Offered.fromPartial({ at: clock.now(), labels: volume.labels });
     if (!offer.last) await flush(context, path);
     if (offer.changedSince === 0) {
       offered.bytes =
@@ -65,6 +63,14 @@ export class Offers {
       if (output) offered.changed = output;
       else offered.allChanged = true;
     }
+    return { ...offered, ...this.addFolder(path, offer.toNodeId) };
+  }
+
+  /** Returns the tickets with which the node reads a folder. */
+  addFolder(path: string, nodeId: string): { ticket: string; relayTicket: string } {
+    const { random, runDir } = this.#environment;
+    const randomId = () => Buffer.from(random.bytes(TICKET_LENGTH / 2)).toString("hex");
+    const tickets = { ticket: randomId(), relayTicket: randomId() };
     mkdirSync(runDir, { recursive: true, mode: 0o700 });
     // not named after a ticket, since all users of the machine see rsync's arguments
     const file = join(runDir, `rsyncd-${randomId()}.conf`);
@@ -72,10 +78,10 @@ export class Offers {
     const settings = { path, "use chroot": "yes", "read only": "yes", uid: 0, gid: 0, "numeric ids": "yes" };
     const lines = Object.entries(settings).map(([key, value]) => `${key} = ${value}`);
     writeFileSync(file, ["reverse lookup = no", "[data]", ...lines, "munge symlinks = no", ""].join("\n"));
-    const open = { ...tickets, nodeId: offer.toNodeId, file };
+    const open = { ...tickets, nodeId, file };
     this.#open.add(open);
     this.#renew(open);
-    return offered;
+    return tickets;
   }
 
   /** Serves a connection of another node, which begins with a ticket. `takes` gets those of other kinds. */

@@ -1,6 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { hostname } from "node:os";
-import { isAbsolute } from "node:path";
+import { basename, isAbsolute } from "node:path";
 import { CreelError } from "@creel/shared";
 import { BACKGROUND_RESOURCES } from "@creel/shared/background";
 import { findProgram } from "@creel/shared/local-files";
@@ -11,7 +11,7 @@ const MAX_OUTPUT = 32 << 20;
 const MAX_ERRORS = 16 << 10;
 /** For a program to clean up after it was interrupted. */
 const GRACE_MS = 3_000;
-/** Otherwise a program would inherit creeld's protection from the OOM killer. */
+/** Otherwise a program would inherit creeld's protection from the OOM killer. A relay keeps it: it is small, and commits may wait for it. */
 const KILLED_FIRST = ["choom", "-n", String(BACKGROUND_RESOURCES.oomScoreAdj), "--"];
 const LOW_PRIORITY = ["nice", "-n", "10", "ionice", "-c", "2", "-n", "7"];
 const PATH = process.env.PATH ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -25,7 +25,7 @@ export interface ProgramOptions {
   /** Becomes its descriptor 4. */
   descriptor?: number;
   /** Each of the two programs reads what the other writes, and creeld has no part in that any more. */
-  joinedTo?: ChildProcessWithoutNullStreams;
+  joinedTo?: Pick<ChildProcessWithoutNullStreams, "stdin" | "stdout">;
   /** Gets the standard output, which is not collected then. */
   onOutput?(text: string): void;
   onErrors?(text: string): void;
@@ -47,10 +47,11 @@ export function isInstalled(program: string): boolean {
   return findProgram(program, PATH) !== undefined;
 }
 
-/** Throws unless this node has the program. */
-export function requireProgram(program: string, itsPackage = program): void {
-  if (!isInstalled(program))
-    throw failure(`${program} is not installed on ${hostname()}: install the package ${itsPackage}`);
+/** The path of the program; throws unless this node has it. */
+export function requireProgram(program: string, itsPackage = program): string {
+  const path = findProgram(program, PATH);
+  if (!path) throw failure(`${program} is not installed on ${hostname()}: install the package ${itsPackage}`);
+  return path;
 }
 
 /** Starts a program that ends with creeld, so that it cannot go on writing while the next creeld does. */
@@ -64,7 +65,13 @@ export function startProgram(
   const { descriptor, joinedTo } = options;
   const child = spawn(
     "setpriv",
-    ["--pdeathsig", "KILL", ...KILLED_FIRST, ...(options.lowPriority ? LOW_PRIORITY : []), ...command],
+    [
+      "--pdeathsig",
+      "KILL",
+      ...(joinedTo ? [] : KILLED_FIRST),
+      ...(options.lowPriority ? LOW_PRIORITY : []),
+      ...command,
+    ],
     {
       cwd: options.cwd ?? "/",
       env: { PATH, LC_ALL: "C", ...options.env },
@@ -132,7 +139,7 @@ export async function runProgram(
     });
     signal.throwIfAborted();
     if (child.signalCode === "SIGKILL" && oomKillCount() > oomKillsBefore)
-      throw outOfMemory(command[0] ?? "");
+      throw outOfMemory(basename(command[0] ?? ""));
     return { code, output: size <= MAX_OUTPUT ? Buffer.concat(chunks) : undefined, errors };
   } finally {
     signal.removeEventListener("abort", interrupt);

@@ -146,7 +146,8 @@ export function confirmationTags(snapshots: RepositorySnapshot[]): string[] {
 const sizeKey = (id: string): string => `bytes-${id.slice(0, 8)}`;
 /** restic separates tags by commas, and trims them. */
 const escaped = (text: string): string => text.replace(/[%,\s]/g, encodeURIComponent);
-const unescaped = (text: string): string =>
+/** The text of a tag or host name. */
+export const unescaped = (text: string): string =>
   text.replace(/(%[\dA-F]{2})+/g, (code) => Buffer.from(code.replaceAll("%", ""), "hex").toString());
 
 /** Stores a folder as a snapshot. */
@@ -206,14 +207,9 @@ export async function store(
 }
 
 /** The snapshots that have one of these tags, oldest first. */
-export async function list(
-  context: StepContext,
-  repository: Repository,
-  tags: string[],
-  more: string[] = [],
-): Promise<Listed[]> {
+export async function list(context: StepContext, repository: Repository, tags: string[]): Promise<Listed[]> {
   const filters = tags.flatMap((tag) => ["--tag", tag]);
-  const json = await restic(context, repository, ["snapshots", "--json", "--no-lock", ...filters, ...more]);
+  const json = await restic(context, repository, ["snapshots", "--json", "--no-lock", ...filters]);
   const snapshots: Listed[] = JSON.parse(json) ?? [];
   return snapshots.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
 }

@@ -1,12 +1,27 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { hostname } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { CreelError, sleep } from "@creel/shared";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
-import { shownRepository, sshOptions } from "@creel/shared/repository";
+import { resticMinor, resticProblem, shownRepository, sshOptions } from "@creel/shared/repository";
 import { failure, type StepContext, watched } from "./environment.ts";
-import { type Ended, lastLines, outputOf, type ProgramOptions, runProgram } from "./programs.ts";
+import {
+  type Ended,
+  lastLines,
+  outputOf,
+  type ProgramOptions,
+  requireProgram,
+  runProgram,
+} from "./programs.ts";
 
 /** restic tries a repository that is away for many minutes. It is ended when it has done next to nothing for so long. */
 const STALL_MS = 45_000;
@@ -56,8 +71,24 @@ export async function runRestic(
 
 /** Whether this node's restic is 0.`minor` or newer. */
 export async function isAtLeast(context: StepContext, minor: number): Promise<boolean> {
-  const found = /^restic 0\.(\d+)/.exec(await outputOf(context, ["restic", "version"]));
-  return !found || Number(found[1]) >= minor;
+  return (await findRestic(context)).minor >= minor;
+}
+
+let checked: { file: string; minor: number } | undefined;
+
+/** The restic of Creel's package, or else the system's. Throws unless its version is supported. */
+async function findRestic(context: StepContext): Promise<{ path: string; minor: number }> {
+  const bundled = join(dirname(context.engineBinary), "restic");
+  const path = existsSync(bundled) ? bundled : requireProgram("restic");
+  const { ino, ctimeMs } = statSync(path);
+  const file = `${path} ${ino} ${ctimeMs}`;
+  if (checked?.file !== file) {
+    const version = await outputOf(context, [path, "version"]);
+    const problem = resticProblem(version);
+    if (problem) throw failure(`on ${hostname()}, ${problem}`);
+    checked = { file, minor: resticMinor(version) };
+  }
+  return { path, minor: checked.minor };
 }
 
 async function versionHint(context: StepContext, { env }: Repository): Promise<string> {
@@ -72,6 +103,7 @@ async function attempt(
   args: string[],
   options: ProgramOptions,
 ) {
+  const { path } = await findRestic(context);
   mkdirSync(context.runDir, { recursive: true, mode: 0o700 });
   const keys = mkdtempSync(join(context.runDir, "restic-"));
   const env = {
@@ -94,6 +126,9 @@ async function attempt(
   let said = "";
   let last = { at: context.clock.now(), bytes: 0, time: 0 };
   const check = () => {
+    // newer versions retry this for minutes, although their init creates the bucket
+    if (args[0] !== "init" && /bucket does not exist/.test(said))
+      throw new CreelError("repository_missing", { message: missingText(repository) });
     const now = { at: context.clock.now(), ...activityOf(pid) };
     if (now.bytes - last.bytes > MIN_BYTES || now.time - last.time > MIN_BUSY_MS) last = now;
     if (now.at - last.at < STALL_MS) return;
@@ -108,7 +143,7 @@ async function attempt(
   try {
     // restic reads this variable only from 0.16 on
     const roots = repository.env.RESTIC_CACERT ? ["--cacert", repository.env.RESTIC_CACERT] : [];
-    const command = ["restic", ...sshOptions(repository, file), ...roots, ...args];
+    const command = [path, ...sshOptions(repository, file), ...roots, ...args];
     return await watched(context, LOOK_MS, check, (inner) =>
       runProgram(inner, command, {
         ...options,
@@ -143,7 +178,7 @@ function orElse<T>(read: () => T, otherwise: T): T {
   try {
     return read();
   } catch {
-    // the process has ended
+    // the process has ended, or its line was cut off
     return otherwise;
   }
 }
@@ -152,7 +187,7 @@ type Cause = "operation_failed" | "repository_missing" | "repository_password_wr
 
 function causeOf(repository: Repository, errors: string): [Cause, string] {
   const where = shownRepository(repository.location);
-  const said = withoutSecrets(repository, errors);
+  const said = withoutSecrets(repository, asText(errors));
   const failed = (text: string): [Cause, string] => ["operation_failed", text];
   if (/wrong password/.test(said))
     return ["repository_password_wrong", `the password of the repository ${where} is wrong`];
@@ -166,9 +201,20 @@ function causeOf(repository: Repository, errors: string): [Cause, string] {
     );
   const config = lineWith(said, /unable to open config file/);
   if (/no such file|does not exist|not found/i.test(config))
-    return ["repository_missing", `there is no repository at ${where}, as ${hostname()} sees it`];
+    return ["repository_missing", missingText(repository)];
   return failed(
     `restic failed on ${hostname()}: ${config || lastLines(said.replace(/^(github\.com|main\.|runtime\.|\t).*$/gm, ""))}`,
+  );
+}
+
+function missingText({ location }: Repository): string {
+  return `there is no repository at ${shownRepository(location)}, as ${hostname()} sees it`;
+}
+
+/** With --json, restic 0.18 and newer print their last error as JSON. */
+function asText(errors: string): string {
+  return errors.replace(/^\{"message_type":"exit_error".*$/gm, (line) =>
+    orElse(() => JSON.parse(line).message, line),
   );
 }
 

@@ -12,11 +12,20 @@ const ROOM_CHECK_MS = 200;
 /** Ends the work of {@link whileSpare}. */
 export const DISK_FILLS: Error = failure("the node's disk was filling up");
 
+function roomOf(dir: string): { free: number; reserve: number } {
+  const { bavail, blocks, bsize } = statfsSync(dir);
+  return { free: bavail * bsize, reserve: Math.min((blocks * bsize) / 20, MAX_RESERVE) };
+}
+
+/** The free bytes on the disk of this folder, less those that stay free for tasks. */
+export function spareRoom(dir: string): number {
+  const { free, reserve } = roomOf(dir);
+  return free - reserve;
+}
+
 /** Throws unless so many more bytes fit on the disk of this folder. */
 export function requireRoom(dir: string, bytes: number): void {
-  const { bavail, blocks, bsize } = statfsSync(dir);
-  const free = bavail * bsize;
-  const reserve = Math.min((blocks * bsize) / 20, MAX_RESERVE);
+  const { free, reserve } = roomOf(dir);
   if (free - reserve >= bytes) return;
   const needed = bytes > 0 ? `${megabytes(bytes)} are needed, ` : "";
   throw failure(

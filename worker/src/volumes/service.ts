@@ -5,6 +5,7 @@ import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type NodeVolumesServer,
   NodeVolumesService,
+  Offered,
   type Step,
   StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -184,8 +185,15 @@ class Steps {
       }
       case "offerLog":
         return { logOffered: await this.sources.offer(context, kind.value) };
-      case "receiveLog":
-        return { logReceived: await this.#receivers.do(context, repository(), kind.value) };
+      case "receiveLog": {
+        const { chain, offerTo } = kind.value;
+        const logReceived = await this.#receivers.do(context, repository(), kind.value);
+        const path = offerTo && this.#receivers.stage(chain.id);
+        return {
+          logReceived,
+          offered: path ? Offered.fromPartial(this.offers.addFolder(path, offerTo)) : undefined,
+        };
+      }
       case "backUpVolume":
         return await inTurn(() =>
           backUpVolumes(context, this.#mirrors, repository(), { volumes: [kind.value], keepAll: false }),

@@ -18,8 +18,8 @@ import { DUMP_FILE, readDump, removeRestoreContainer, restorerOf } from "./dump.
 import { failure, type StepContext } from "./environment.ts";
 import { stageOf } from "./folders.ts";
 import { DATA } from "./mirror.ts";
-import { flush, outputOf } from "./programs.ts";
-import { restic } from "./restic.ts";
+import { flush } from "./programs.ts";
+import { isAtLeast, restic } from "./restic.ts";
 import { withinRoom } from "./room.ts";
 import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { STATE_FILE } from "./state.ts";
@@ -47,14 +47,14 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     // on a new machine, the folders above may be missing
     mkdirSync(dirname(target), { recursive: true });
     mkdirSync(target, { recursive: true, mode: 0o700 });
-    const hasHoles = (await outputOf(context, ["restic", "restore", "--help"])).includes("--sparse");
+    const hasHoles = await isAtLeast(context, 15);
     const options = [...(hasHoles ? ["--sparse"] : []), ...(trial ? ["--no-cache"] : [])];
     context.progress("downloading");
     const args = ["restore", id, "--no-lock", "--verify", "--target", target, ...options];
     // a folder may be on another disk than the volumes
     const [files, log] = await Promise.allSettled([
       withinRoom(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target),
-      base && replay ? downloadLog(context, repository, base, replay) : [],
+      base && replay ? downloadLog(context, repository, base, replay, request.tails) : [],
     ]);
     if (files.status === "rejected") throw files.reason;
     if (log.status === "rejected") throw log.reason;

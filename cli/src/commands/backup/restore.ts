@@ -1,5 +1,6 @@
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import { elapsed } from "@creel/shared/clock";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -8,6 +9,7 @@ import { Exit, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 import { dataName } from "./names.ts";
+import { reportUnrestored } from "./unrestored.ts";
 
 interface Options extends FollowOptions {
   snapshot?: string;
@@ -17,7 +19,13 @@ interface Options extends FollowOptions {
   from?: string;
   lost?: boolean;
   only?: boolean;
+  acceptLoss?: boolean;
 }
+
+/** The description of `--accept-loss`. */
+export const ACCEPT_LOSS = "restore what can be reached, even if newer data is known to exist";
+/** For a node that does not answer to come back, or to count as down. */
+const SILENCE_MS = 120_000;
 
 /** `creel backup restore` */
 export function restore(command: Command, bind: Bind): void {
@@ -32,6 +40,7 @@ export function restore(command: Command, bind: Bind): void {
     .option("--node <node>", "default: the volume's node, or if that is gone, one that suits its services")
     .option("--from <node>", "the node whose data is meant, if several have had data under this name")
     .option("--only", "without the other volumes of its tasks, which were backed up at the same moment")
+    .option("--accept-loss", ACCEPT_LOSS)
     .option("--lost", "restore all volumes of services whose data is missing or on a node that is down")
     .action(
       bind(async (context: Context, Volume: string | undefined, o: Options) => {
@@ -77,37 +86,50 @@ export function undo(command: Command, bind: Bind): void {
 /** Starts a restore, and says what it takes while it can still be cancelled. */
 async function start(
   { client, print }: Context,
-  body: RestoreVolumeRequest,
+  request: RestoreVolumeRequest,
   o: Options,
 ): Promise<VolumeOperation[]> {
+  const body = { ...request, AcceptLoss: o.acceptLoss };
   const { Operations } = await (o.time === undefined
     ? client.call("POST /creel/backups/restore", { body })
     : client.call("POST /creel/backups/restore-to-time", { body: { ...body, Time: o.time } }));
-  for (const { Volumes, Source } of o.detach ? [] : Operations)
+  for (const { Volumes, Source, Points = [] } of o.detach ? [] : Operations) {
     if (Source) print(`Restoring ${Volumes.join(" and ")} from ${Source}`);
+    for (const { Volume, Reached, Newest } of Points)
+      print(`  ${Volume}: restores to ${Reached.slice(0, 19)}Z; newest known point: ${Newest.slice(0, 19)}Z`);
+  }
   return Operations;
 }
 
 /** What services have lost, or may have. */
-type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode">;
+type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode"> & { isSilent: boolean };
 
 async function candidates({ client }: Context): Promise<Candidate[]> {
-  const volumes = (await client.call("GET /creel/volumes")).filter(({ Services }) => Services.length > 0);
+  const { SilentNodes = [] } = await client.call("GET /creel/backups", { query: { survey: true } });
+  // the survey may have taken a while
   const { Places = [] } = await client.call("GET /creel/backups");
+  const volumes = (await client.call("GET /creel/volumes")).filter(({ Services }) => Services.length > 0);
   const folders = Places.flatMap(({ Kind, State, ...place }) =>
     Kind === "folder" && State ? { ...place, State } : [],
   );
-  return [...volumes, ...folders];
+  return [...volumes, ...folders].map((each) => ({
+    ...each,
+    isSilent: each.State === "present" && SilentNodes.includes(each.Node),
+  }));
 }
 
 /** `creel backup restore --lost`, without the volumes and folders that are named in `except`. */
 export async function restoreLost(context: Context, o: Options, except: string[] = []): Promise<void> {
+  const { clock } = context.client;
+  const end = elapsed(clock) + SILENCE_MS;
   let said = false;
   const volumes = await follow(context, {
     afterwards: "nothing was restored.",
     states: (signal) => polled(() => candidates(context), { signal, outageMs: OUTAGE_MS }),
     show(all) {
-      const awaited = all.find(({ State }) => State === "unknown");
+      const awaited = all.find(
+        ({ State, isSilent }) => State === "unknown" || (isSilent && elapsed(clock) < end),
+      );
       if (awaited && !said) context.warn(`Waiting to see whether ${awaited.Node} comes back.`);
       said = true;
       return !awaited;
@@ -117,15 +139,22 @@ export async function restoreLost(context: Context, o: Options, except: string[]
     ({ Name, State, PerNode }) =>
       State !== "present" && !except.includes(Name) && !(PerNode && State.startsWith("node")),
   );
-  if (lost.length === 0) return context.print("No service has lost a volume.");
+  const silent = new Set(volumes.filter(({ isSilent }) => isSilent).map(({ Node }) => Node));
+  for (const node of silent)
+    context.warn(`${node} does not answer, but does not count as down yet: its volumes are not restored.`);
+  if (lost.length + silent.size === 0) context.print("No service has lost a volume.");
   const operations: VolumeOperation[] = [];
-  let refused = false;
+  const isStateOutdated = await reportUnrestored(
+    context,
+    volumes.map(({ Name }) => Name),
+  );
+  let refused = silent.size > 0 || (isStateOutdated && !o.acceptLoss);
   const taken = new Set<string>();
   for (const { Name, Node } of lost) {
     // with another volume of its tasks
     if (taken.has(`${Name} ${Node}`)) continue;
     const hasSeveral = volumes.filter((volume) => volume.Name === Name).length > 1;
-    const body = { Volume: Name, Node: o.node, From: hasSeveral ? Node : undefined };
+    const body = { Volume: Name, Node: o.node, From: hasSeveral ? Node : undefined, OnlyIfLost: true };
     try {
       const Operations = await start(context, body, o);
       for (const name of Operations.flatMap(({ Volumes }) => Volumes)) taken.add(`${name} ${Node}`);
@@ -138,6 +167,6 @@ export async function restoreLost(context: Context, o: Options, except: string[]
       refused = true;
     }
   }
-  await followOperations(context, operations, o);
+  if (operations.length > 0) await followOperations(context, operations, o);
   if (refused) throw new Exit(1);
 }

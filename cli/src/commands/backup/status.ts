@@ -12,8 +12,9 @@ const WAITS = {
   log: ", no node receives the log",
 };
 
-function streamText({ Stream, StreamWaitsFor }: BackupResult): string {
+function streamText({ Stream, StreamWaitsFor }: BackupResult, node: string): string {
   if (StreamWaitsFor) return WAITS[StreamWaitsFor];
+  if (Stream?.Receiver === node) return ", log only to the repository, up to a minute behind";
   return Stream ? `, log ${Stream.Synchronous ? "synchronously " : ""}to ${Stream.Receiver}` : "";
 }
 
@@ -24,11 +25,11 @@ const PLACES: ListView<BackupPlace> = {
     Node: ({ Node }) => Node || "-",
     Size: ({ Backup, NotBackedUp }) =>
       Backup?.Size === undefined || NotBackedUp ? "-" : humanSize(Backup.Size),
-    Backup: ({ Backup, NotBackedUp }) => {
+    Backup: ({ Backup, NotBackedUp, Node }) => {
       if (NotBackedUp || !Backup) return `not backed up: ${NotBackedUp}`;
       if (!Backup.At)
         return `not backed up: ${Backup.Error ? "the last try failed" : "its first backup is to come"}`;
-      return `${backupText(Backup)}${streamText(Backup)}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
+      return `${backupText(Backup)}${streamText(Backup, Node)}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
     },
   },
   headings: { Name: "PLACE", Backup: "LAST BACKUP" },

@@ -1,7 +1,7 @@
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { checkRepository, shownRepository, sshOptions } from "@creel/shared/repository";
+import { checkRepository, resticProblem, shownRepository, sshOptions } from "@creel/shared/repository";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -12,7 +12,7 @@ import type { Report } from "../../machines/progress.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import type { Client } from "../../rest/client.ts";
 import { NODE_SOCKET, quote } from "../../ssh/target.ts";
-import { restoreLost } from "../backup/restore.ts";
+import { ACCEPT_LOSS, restoreLost } from "../backup/restore.ts";
 import { type CredentialOptions, credentialOptions, credentialsOf } from "../backup/settings.ts";
 import { REHEARSE } from "./backup.ts";
 import { type CreateOptions, clusterArguments, onMachines } from "./create.ts";
@@ -25,6 +25,7 @@ interface Options extends CreateOptions, CredentialOptions {
   snapshot?: string;
   unlockKeyFile?: string;
   rehearse?: boolean;
+  acceptLoss?: boolean;
 }
 
 /** A backup of a cluster's state, as restic lists it. */
@@ -41,6 +42,7 @@ export function recover(command: Command, bind: Bind): void {
   )
     .option("--snapshot <id>", "a backup of the cluster's state (default: the last)")
     .option("--unlock-key-file <file>", "the unlock key that a locked cluster had at the time of the backup")
+    .option("--accept-loss", ACCEPT_LOSS)
     .option("--rehearse", REHEARSE)
     .action(bind(recoverCluster));
   examples(
@@ -70,6 +72,10 @@ async function recoverCluster(context: Context, name: string, machines: string[]
     replacesContext: !o.rehearse,
     async init(first, report, knownId) {
       report("reading the repository");
+      const problem = resticProblem(
+        await withRestic(first.machine, repository, "run restic", "restic version"),
+      );
+      if (problem) throw invalid(`on ${first.machine.name}, ${problem}`);
       const listed = await withRestic(
         first.machine,
         repository,
@@ -96,7 +102,7 @@ async function recoverCluster(context: Context, name: string, machines: string[]
       try {
         await restoreLost(
           { ...context, client },
-          {},
+          { acceptLoss: o.acceptLoss === true },
           leftOut.map(({ Name }) => Name),
         );
       } finally {
@@ -154,8 +160,7 @@ async function restoreState(
   report("restoring the cluster's state and its images");
   const creel = `"$root/bin/creel" -H unix://${NODE_SOCKET}`;
   const options = `--password-file "$keys/password" --advertise-addr ${quote(candidates[0] ?? "")}`;
-  const script = `${FIND_ROOT}
-    restic restore ${quote(what.snapshot.id)} --target "$files"
+  const script = `restic restore ${quote(what.snapshot.id)} --target "$files"
     [ ! -e "$files/images.tar" ] || ${creel} load -i "$files/images.tar"
     ${creel} cluster restore "$files/cluster.backup" ${options} ${what.rehearse ? "--rehearse" : ""} < "$keys/unlock"`;
   await withRestic(machine, what.repository, "restore the cluster", script, {
@@ -187,7 +192,9 @@ function withRestic(
   const frame = `keys=${keys}; mkdir -m 700 "$keys"; files=$(mktemp -d /var/tmp/creel-recover.XXXXXX)
     trap 'rm -rf "$keys" "$files"' EXIT
     umask 077; eval "$(cat)"
-    restic() { command restic ${options.map(quote).join(" ")} "$@"; }
+    ${FIND_ROOT}
+    program=$root/build/native/restic; [ -x "$program" ] || program=restic
+    restic() { command "$program" ${options.map(quote).join(" ")} "$@"; }
     ${script}`;
   return machine.run(what, frame, { input: Buffer.from(input), timeoutMs: DOWNLOAD_MS });
 }

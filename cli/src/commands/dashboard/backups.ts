@@ -11,8 +11,12 @@ export async function planBackupAction(client: Client, action: Action): Promise<
       Text: "It is backed up with the other volumes of its tasks, which may pause for a moment.",
       Version: 0,
     };
-  const { ID, Time, Node } = await lastBackup(client, action);
-  const text = `Its tasks stop, and start again with backup ${ID.slice(0, 8)} of ${Time.slice(0, 19)}Z, made on ${Node}. Their other volumes of that moment are restored too. creel backup undo ${action.ID} brings the present data back.`;
+  const { ID, Time, Node, Method } = await lastBackup(client, action);
+  const rest =
+    Method === "base"
+      ? "Its WAL is replayed to the end."
+      : "Their other volumes of that moment are restored too, except a database with a continuous backup.";
+  const text = `Its tasks stop, and start again with backup ${ID.slice(0, 8)} of ${Time.slice(0, 19)}Z, made on ${Node}. ${rest} creel backup undo ${action.ID} brings the present data back.`;
   return { Text: text, Version: Date.parse(Time) };
 }
 
@@ -20,10 +24,10 @@ export async function planBackupAction(client: Client, action: Action): Promise<
 export async function startBackupAction(client: Client, action: Action): Promise<void> {
   if (action.Kind === "backup")
     return void (await client.call("POST /creel/backups/run", { body: { Volumes: [action.ID] } }));
-  const { ID, Time } = await lastBackup(client, action);
+  const { Time } = await lastBackup(client, action);
   if (Date.parse(Time) !== action.Version) throw new CreelError("out_of_sequence");
   await client.call("POST /creel/backups/restore", {
-    body: { Volume: action.ID, Snapshot: ID, From: action.From },
+    body: { Volume: action.ID, From: action.From },
   });
 }
 

@@ -1,13 +1,32 @@
+import { spawnSync } from "node:child_process";
+import { dirname } from "node:path";
 import { findProgram } from "@creel/shared/local-files";
+import { resticProblem } from "@creel/shared/repository";
 import { type Finding, finding } from "./finding.ts";
 
 const PURPOSES = { restic: "backed up or restored", rsync: "moved" };
 
 /** Checks the programs that backups and moves of volumes need. */
-export function checkPrograms(path = process.env.PATH ?? ""): Finding[] {
+export function checkPrograms(path = process.env.PATH ?? "", bundled = dirname(process.execPath)): Finding[] {
   return Object.entries(PURPOSES).map(([name, purpose]) => {
-    const found = findProgram(name, path);
+    // a package has its restic beside its Node
+    const found = findProgram(name, `${bundled}:${path}`);
+    if (name === "restic" && found) return checkRestic(found);
     const means = `on this machine, volumes cannot be ${purpose}: install the package ${name}`;
     return finding("programs", name, found !== undefined, found ?? "not installed", "poor", means);
   });
+}
+
+function checkRestic(path: string): Finding {
+  const version = spawnSync(path, ["version"], { encoding: "utf8", timeout: 30_000 }).stdout ?? "";
+  const problem = resticProblem(version);
+  const means = `on this machine, volumes cannot be ${PURPOSES.restic}: ${problem}`;
+  return finding(
+    "programs",
+    "restic",
+    !problem,
+    `${path} ${version.split(" ")[1] ?? ""}`.trimEnd(),
+    "poor",
+    means,
+  );
 }

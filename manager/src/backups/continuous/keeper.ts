@@ -1,11 +1,12 @@
 // The leader's work on one stream. The nodes go on without it; it tells them what is wanted, and records what they report.
 import { isDeepStrictEqual } from "node:util";
-import { backoff, type Millis, messageOf, retryOutOfSequence, sleep } from "@creel/shared";
+import { backoff, isCreelError, type Millis, messageOf, retryOutOfSequence, sleep } from "@creel/shared";
 import {
   type DatabaseAccess,
   type LogOffered,
   type LogReceived,
   LogStream,
+  type Receiver,
 } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
@@ -23,19 +24,18 @@ import { doesMoments } from "../moments.ts";
 import { numbered, operationsOn, refusal } from "../requests.ts";
 import type { StreamNodes } from "./nodes.ts";
 import { hasBase, isCurrent, lastRestoreOf, receiverFor, wantedFor, withReceiver } from "./streams.ts";
+import { breakIn, lateBaseText, unstoredText } from "./troubles.ts";
 
 /** A database that restarts, and a creeld that restarts, are back within this. */
 const GRACE_MS = 20_000;
 /** A receiver that does not get going for so long gives way to another. */
 const GIVE_WAY_MS = 60_000;
-/** A stream lags if it is so far behind on its receiver, or in the repository. */
-const LAG_MS = { receiver: 10_000, repository: 60_000 };
+/** A stream lags if its receiver is so far behind. */
+const LAG_MS = 10_000;
 /** A gap stays a problem for at least this long, so that its alert is sent also if it heals at once. */
 const GAP_SHOWN_MS = 30_000;
 /** How often the database's settings are checked, and the time that the repository reaches is recorded. */
 const REFRESH_MS = 60_000;
-/** A chain may be without a base backup for so long, such as after a restore. */
-const BASE_LATE_MINUTES = 10;
 const WAIT_MS = { first: 500, longest: 10_000 };
 const BASE_RETRY_MS = { first: 60_000, longest: 4 * 3_600_000 };
 
@@ -50,6 +50,8 @@ export class StreamKeeper {
   #report: { key: string; value: LogReceived } | undefined;
   /** The chain is new, and its database may still be initializing, or its receiver pulling the image. */
   #isStarting = false;
+  /** The receiver has run out of room, and the backup has not caught up since. Commits must not wait for that. */
+  #isFull = false;
   #failingSince: Millis | undefined;
   #receiverFailsSince: Millis | undefined;
   #failing: string[] = [];
@@ -106,15 +108,47 @@ export class StreamKeeper {
     if (!holding || !wanted) return stream ? await this.#end(stream, holding) : true;
     if (!stream || !isCurrent(this.#view, stream, holding)) return await this.#beginChain(holding, wanted);
     const { nodeId, createdAt } = holding;
-    await this.#update((old) => ({ ...old, nodeId, createdAt }));
+    await this.#update((old) => ({
+      ...old,
+      nodeId,
+      createdAt,
+      baseless: old.baseless && !hasBase(this.#view, old),
+    }));
     try {
       return await this.#keep(holding, wanted);
     } catch (error) {
       this.#context.signal.throwIfAborted();
       this.#offered = undefined;
-      await this.#record({ streaming: false }, messageOf(error));
+      await this.#record({ streaming: await this.#stillStreams() }, messageOf(error));
       return false;
     }
+  }
+
+  /** A session outlives a failed step, and commits then do not wait. */
+  async #stillStreams(): Promise<boolean> {
+    const stream = this.#stream;
+    if (!stream?.synchronous || !isReady(this.#view.node(stream.receiverId))) return false;
+    const receiver = { nodeId: stream.receiverId, chainId: stream.chain.id };
+    // the caller reports the first error
+    return await this.#nodes.ask(this.#view, receiver, "look").then(
+      ({ streaming }) => streaming,
+      () => false,
+    );
+  }
+
+  /** Records that commits wait until the database's node has confirmed otherwise. Undefined if the database does not run. */
+  async #offer(
+    stream: LogStream,
+    how: { synchronous: boolean; end: boolean },
+  ): Promise<LogOffered | undefined> {
+    const record = () => this.#update((old) => ({ ...old, synchronous: how.synchronous }));
+    const offered = await this.#nodes.offer(this.#view, stream, how).catch(async (error: unknown) => {
+      // the node has switched them off without a login
+      if (!how.synchronous && isCreelError(error, "database_login_failed")) await record();
+      throw error;
+    });
+    if (offered) await record();
+    return offered;
   }
 
   async #keep(holding: Holding, wanted: Continuous): Promise<boolean> {
@@ -135,22 +169,26 @@ export class StreamKeeper {
     const now = this.#context.clock.now();
     const receiverKey = `${stream.chain.id} ${stream.receiverId}`;
     const report = this.#report?.key === receiverKey ? this.#report.value : undefined;
-    const key = `${receiverKey} ${stream.stored} ${wanted.synchronous}`;
+    // a second copy on the database's own node would protect nothing
+    const synchronous = wanted.synchronous && stream.receiverId !== stream.nodeId && !this.#isFull;
+    const key = `${receiverKey} ${stream.stored} ${synchronous}`;
     let access: DatabaseAccess | undefined;
     if (!report?.streaming || this.#offered?.key !== key || now - this.#offered.at > REFRESH_MS) {
-      const offered = await this.#nodes.offer(this.#view, stream, {
-        synchronous: wanted.synchronous,
-        end: false,
-      });
+      const offered = await this.#offer(stream, { synchronous, end: false });
       if (!offered) return await this.#rest();
       const current = this.#holding;
       if (!current || !isCurrent(this.#view, stream, current)) return true;
       const broken = breakIn(stream, offered, report);
       if (broken) return await this.#beginChain(holding, wanted, broken.gap);
-      const { layout, start } = offered;
+      const { layout, start, position } = offered;
+      const seen = { chainId: stream.chain.id, from: position, to: position, sure: 0, until: now };
+      const isNoted =
+        stream.seen?.chainId === seen.chainId &&
+        stream.seen.to > stream.stored &&
+        now - stream.seen.until < REFRESH_MS;
       await this.#update((old) => ({
         ...old,
-        synchronous: wanted.synchronous,
+        ...(!old.streaming && !isNoted && position !== old.seen?.to && { seen }),
         ...(!old.chain.layout && { chain: { ...old.chain, layout }, stored: start }),
       }));
       stream = this.#stream ?? stream;
@@ -166,9 +204,15 @@ export class StreamKeeper {
       this.#noteReceiver(receiverId, false);
       throw refusal(`${nodeName(this.#view, receiverId)} does not receive it: ${messageOf(error)}`);
     });
-    this.#noteReceiver(receiverId, received.streaming);
+    // while the repository is away, another node would only fill up too
+    this.#noteReceiver(receiverId, received.streaming || Boolean(received.full && received.storeError));
+    const trouble = this.#troubleOf(stream, received);
+    this.#isFull =
+      received.full === true || (this.#isFull && (trouble !== "" || !hasBase(this.#view, stream)));
+    const suspended =
+      this.#isFull && wanted.synchronous ? "synchronous commits are off until it has caught up" : "";
     if (received.streaming) await this.#ensureBase(holding);
-    await this.#record(this.#progress(stream, received), this.#troubleOf(stream, received));
+    await this.#record(this.#progress(stream, received), [trouble, suspended].filter(Boolean).join("; "));
     return true;
   }
 
@@ -182,7 +226,10 @@ export class StreamKeeper {
       return false;
     }
     const received = await this.#receive(stream, undefined);
-    await this.#record({ ...this.#progress(stream, received), streaming: false }, unstoredText(received));
+    await this.#record(
+      { ...this.#progress(stream, received), streaming: false },
+      this.#unstoredText(received),
+    );
     return false;
   }
 
@@ -217,13 +264,19 @@ export class StreamKeeper {
     return { streaming, ...(isNews && { stored, storedUntil: Math.max(storedUntil, stream.storedUntil) }) };
   }
 
+  #unstoredText(received: LogReceived): string {
+    return unstoredText(this.#view, received, this.#context.clock.now());
+  }
+
   #troubleOf(stream: LogStream, received: LogReceived): string {
     const view = this.#view;
     const receiver = nodeName(view, stream.receiverId);
+    if (received.full && received.storeError)
+      return `${receiver} has no room for more WAL, which does not get into the repository: ${received.storeError}`;
     if (!received.streaming)
       return `${receiver} does not receive it: ${received.error || "it is connecting"}`;
-    if (received.lag > LAG_MS.receiver) return `${receiver} is ${Math.round(received.lag / 1000)} s behind`;
-    const unstored = unstoredText(received);
+    if (received.lag > LAG_MS) return `${receiver} is ${Math.round(received.lag / 1000)} s behind`;
+    const unstored = this.#unstoredText(received);
     if (unstored) return unstored;
     if (stream.receiverId === stream.nodeId && view.nodes().length > 1)
       return "no other node can receive it, so only the repository has a copy";
@@ -244,7 +297,7 @@ export class StreamKeeper {
     if (change.streaming) this.#isStarting = false;
     await this.#update((old) => {
       const grace = this.#isStarting && !old.synchronous ? START_MS : GRACE_MS;
-      const isShown = since !== undefined && (old.trouble || now - since >= grace);
+      const isShown = since !== undefined && (old.trouble || this.#isFull || now - since >= grace);
       const isHealed =
         change.streaming && hasBase(this.#view, old) && now - (old.gap?.since ?? 0) > GAP_SHOWN_MS;
       return {
@@ -263,11 +316,18 @@ export class StreamKeeper {
   ): Promise<boolean> {
     const { random, clock, propose } = this.#context;
     const old = this.#stream;
+    const isUseless = ({ chainId }: Receiver) =>
+      gap !== "" && old?.baseless && !hasBase(this.#view, old) && chainId === old.chain.id;
     const stream = LogStream.fromPartial({
       ...{ id: this.#series, volume: name, nodeId, createdAt },
       chain: { id: Buffer.from(random.bytes(8)).toString("hex"), database },
       afterOperation: lastRestoreOf(this.#view, name),
-      formers: old && withReceiver(old, "").formers,
+      formers:
+        old &&
+        withReceiver(old, "").formers.map((each) => (isUseless(each) ? { ...each, discards: true } : each)),
+      baseless: true,
+      seen: gap ? old?.seen : undefined,
+      synchronous: gap !== "" && old?.synchronous,
       trouble: old?.trouble,
       gap: gap ? { since: clock.now(), message: gap } : old?.gap,
     });
@@ -296,12 +356,21 @@ export class StreamKeeper {
 
   /** The record stays until the database has dropped what it keeps for the stream, or its volume is gone. */
   async #end(stream: LogStream, holding: Holding | undefined): Promise<boolean> {
-    const off = { streaming: false, synchronous: false, trouble: undefined, gap: undefined };
-    await this.#update((old) => ({ ...withReceiver(old, ""), ...off }));
+    await this.#update((old) => ({ ...withReceiver(old, ""), streaming: false, gap: undefined }));
     if (holding && stream.nodeId !== "") {
-      if (holding.state !== "present" || holding.services.length === 0) return false;
-      const there = { ...stream, nodeId: holding.nodeId };
-      if (!(await this.#nodes.offer(this.#view, there, { synchronous: false, end: true }))) return false;
+      let trouble = "";
+      const hasEnded =
+        holding.state === "present" &&
+        holding.services.length > 0 &&
+        (await this.#offer({ ...stream, nodeId: holding.nodeId }, { synchronous: false, end: true }).catch(
+          (error: unknown) => {
+            trouble = `it cannot be switched off: ${messageOf(error)}`;
+          },
+        ));
+      this.#context.signal.throwIfAborted();
+      // a slot that stays behind has its limit
+      await this.#record({}, this.#stream?.synchronous ? trouble : "");
+      if (!hasEnded) return false;
       // the chain is of no data any more, also if the label comes back
       await this.#update((old) => ({ ...old, nodeId: "" }));
     }
@@ -337,37 +406,4 @@ export class StreamKeeper {
         await this.#context.propose([write([next])]);
     });
   }
-}
-
-function unstoredText({ unstoredFor, storeError }: LogReceived): string {
-  if (storeError) return `it does not get into the repository: ${storeError}`;
-  return unstoredFor > LAG_MS.repository ? "the repository is more than a minute behind" : "";
-}
-
-/** Empty unless the base backup without which the log is of no use has waited or run for long. */
-export function lateBaseText(view: StoreView, stream: LogStream, now: Millis): string {
-  if (hasBase(view, stream)) return "";
-  const backup = operationsIn(view).find(
-    (each) => each.kind === "backup" && isActive(each) && concerns(each, stream.volume),
-  );
-  return backup?.meta && now - backup.meta.createdAt > BASE_LATE_MINUTES * 60_000
-    ? `new commits have no backup, as its base backup is not done after ${BASE_LATE_MINUTES} minutes (creel operation ls shows it as ${backup.id})`
-    : "";
-}
-
-/** Whether the chain cannot go on, and with which gap; a new database has none. `report`: of the receiver, if it has answered. */
-export function breakIn(
-  { chain, stored }: LogStream,
-  { layout, keepsChain, oldest, position }: LogOffered,
-  report: LogReceived | undefined,
-): { gap: string } | undefined {
-  if (!chain.layout) return undefined;
-  if (layout.system !== chain.layout.system) return { gap: "" };
-  const reached = Math.max(stored, report?.piece?.to ?? 0);
-  if (!keepsChain || !isDeepStrictEqual({ ...layout }, { ...chain.layout }) || position < reached)
-    return { gap: "the database's files were exchanged, or its replication slot was dropped" };
-  // a receiver that is connected may be further than it has said
-  if (report && !report.streaming && reached < oldest)
-    return { gap: "the database has dropped log that no receiver had, to save its disk" };
-  return undefined;
 }

@@ -15,7 +15,7 @@ import { writerOf } from "../recovery.ts";
 import { requireConfig } from "../settings.ts";
 import { doStep } from "../steps.ts";
 
-const TIMEOUT_MS = { offer: 90_000, receive: 30_000, look: 10_000, store: 600_000, close: 3_600_000 };
+const TIMEOUT_MS = { offer: 90_000, receive: 30_000, look: 30_000, store: 600_000, close: 3_600_000 };
 
 /** Asks the nodes of databases and their receivers. */
 export class StreamNodes {
@@ -48,11 +48,22 @@ export class StreamNodes {
   /** `until`: as `ReceiveLog.until`. */
   ask(
     view: StoreView,
-    { nodeId, chainId }: Receiver,
+    { nodeId, chainId, discards }: Receiver,
     action: "look" | "store" | "close",
     until = 0,
   ): Promise<LogReceived> {
-    return this.#ask(view, nodeId, ReceiveLog.fromPartial({ action, chain: { id: chainId }, until }));
+    return this.#ask(
+      view,
+      nodeId,
+      ReceiveLog.fromPartial({ action, chain: { id: chainId }, until, discards }),
+    );
+  }
+
+  /** Lets a node read the log that a receiver has. */
+  offerTail(view: StoreView, { nodeId, chainId }: Receiver, offerTo: string): Promise<StepResult> {
+    const value = ReceiveLog.fromPartial({ action: "look", chain: { id: chainId }, offerTo });
+    const { repository } = requireConfig(view);
+    return this.#do(view, nodeId, { repository, kind: { $case: "receiveLog", value } }, TIMEOUT_MS.offer);
   }
 
   async #ask(view: StoreView, nodeId: string, value: ReceiveLog): Promise<LogReceived> {

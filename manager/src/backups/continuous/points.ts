@@ -1,5 +1,5 @@
 // To which times a database can be restored, and from which base backup.
-import { type Clock, CreelError, invalid, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import { CreelError, invalid, type Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
@@ -7,8 +7,7 @@ import type { LogPiece, LogStream, Receiver, Replay } from "@creel/shared/gen/cl
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { baseFor, type Span, spansOf } from "@creel/shared/log-spans";
-import { isDown, isReady, type StoreView } from "../../store/mod.ts";
-import { nodeName } from "../../task-texts.ts";
+import { isReady, type StoreView } from "../../store/mod.ts";
 import { holdingText } from "../holding.ts";
 import { isOwn, isRehearsal } from "../recovery.ts";
 import type { StreamNodes } from "./nodes.ts";
@@ -16,7 +15,6 @@ import type { StreamNodes } from "./nodes.ts";
 const DAY_MS = 24 * 3_600_000;
 /** So many spans are named on each side of a time that none has. */
 const NAMED_SPANS = 2;
-const UNREACHABLE_MS = 90_000;
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/;
 
 /** A base backup, and how far its log is replayed. */
@@ -30,8 +28,6 @@ export interface Logs {
   pieces: LogPiece[];
   /** 0: the last that can be reached. */
   time: Millis;
-  /** Why the last moments may be missing. */
-  note: string;
 }
 
 /** "2027-03-02 14:05" in a time zone, unless it names its own offset. */
@@ -58,13 +54,13 @@ export function parseTime(text: string, timeZone: string): Millis {
 }
 
 /** The nodes that may have log of the stream's chain that the repository has not. */
-function receiversOf({ chain, receiverId, formers }: LogStream): Receiver[] {
+export function receiversOf({ chain, receiverId, formers }: LogStream): Receiver[] {
   const all = [...formers, ...(receiverId ? [{ nodeId: receiverId, chainId: chain.id }] : [])];
   return chain.layout ? all : formers;
 }
 
 /** That nothing was committed since the last upload: only the record knows it. */
-function recordedPieces(view: StoreView): LogPiece[] {
+export function recordedPieces(view: StoreView): LogPiece[] {
   return view
     .of(LOG_STREAMS)
     .list()
@@ -89,54 +85,8 @@ export async function receivedPieces(view: StoreView, nodes: StreamNodes): Promi
   ];
 }
 
-/** What {@link storeLogs} has done. */
-export interface Stored extends Pick<Logs, "pieces" | "note"> {
-  /** Of a receiver that is up, and has log that the repository lacks. */
-  error: string;
-}
-
-/** Has the receivers of a volume store all that they have, up to `until` if the database still runs. */
-export async function storeLogs(
-  { view, clock }: { view(): StoreView; clock: Clock },
-  nodes: StreamNodes,
-  volume: string,
-  until: Millis,
-): Promise<Stored> {
-  const stored: Stored = { pieces: recordedPieces(view()), note: "", error: "" };
-  const store = async (stream: LogStream, receiver: Receiver) => {
-    const isOfChain = receiver.chainId === stream.chain.id;
-    // one that does not answer either comes back, or counts as down
-    for (
-      const end = clock.now() + UNREACHABLE_MS;
-      !isDown(view().node(receiver.nodeId));
-      await sleep(clock, 1_000)
-    ) {
-      try {
-        return void (await nodes.ask(
-          view(),
-          receiver,
-          "store",
-          isReady(view().node(stream.nodeId)) ? until : 0,
-        ));
-      } catch (error) {
-        if (!isOfChain) return;
-        if (isCreelError(error, "remote_unreachable") && clock.now() < end) continue;
-        stored.error = messageOf(error);
-        return;
-      }
-    }
-    if (isOfChain && receiver.nodeId === stream.receiverId)
-      stored.note = `what only ${nodeName(view(), receiver.nodeId)} had received is missing, as it is down`;
-  };
-  const streams = streamsIn(view()).filter((each) => each.volume === volume);
-  await Promise.all(
-    streams.flatMap((stream) => receiversOf(stream).map((receiver) => store(stream, receiver))),
-  );
-  return stored;
-}
-
 /** A rehearsal has the records of the real cluster, whose nodes it must not ask. */
-function streamsIn(view: StoreView): LogStream[] {
+export function streamsIn(view: StoreView): LogStream[] {
   return isRehearsal(view) ? [] : view.of(LOG_STREAMS).list();
 }
 
@@ -155,7 +105,7 @@ export function pointFor(
   view: StoreView,
   { Volume: name, From: from, Snapshot: id }: RestoreVolumeRequest,
   all: RepositorySnapshot[],
-  { pieces, time, note }: Logs,
+  { pieces, time }: Logs,
 ): Point | undefined {
   if (id && time) throw invalid("give either a snapshot or a time");
   if (id) return undefined;
@@ -172,7 +122,7 @@ export function pointFor(
   const snapshot = span && baseFor(span, time || Number.POSITIVE_INFINITY);
   if (span && snapshot) {
     const until = time || Math.max(span.until, snapshot.time);
-    return { snapshot, replay: { time, until, to: span.log.to, note: time ? "" : note } };
+    return { snapshot, replay: { time, until, to: span.log.to, note: "", tails: [] } };
   }
   if (!time) return undefined;
   const message =

@@ -2,10 +2,12 @@
 import type { BackupResult } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
-import type { StoreView } from "../../store/mod.ts";
+import { type Finding, serviceSubject } from "../../causes/finding.ts";
+import { isLive, type StoreView } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
 import { holdingText } from "../holding.ts";
 import { allHoldings, includedHoldings } from "../inventory.ts";
+import { continuousOf, hasContinuousLabel, writersOf } from "../labels.ts";
 import type { BackupProblem } from "../problems.ts";
 import { hasBase, isCurrent, wantedFor } from "./streams.ts";
 
@@ -47,4 +49,33 @@ export function streamOf(view: StoreView, series: string): Pick<BackupResult, "S
       ...(stream.storedUntil > 0 && { StoredUntil: timeText(stream.storedUntil) }),
     },
   };
+}
+
+/** The running databases whose commits wait for a receiver that is not there. */
+export function waitingCommits(view: StoreView): Finding[] {
+  return view
+    .of(LOG_STREAMS)
+    .list()
+    .flatMap(({ id, volume, synchronous, streaming, trouble }): Finding[] => {
+      if (!synchronous || streaming || !trouble) return [];
+      const holding = allHoldings(view).find(({ series, state }) => series === id && state === "present");
+      const writers = writersOf(holding?.services ?? [], volume);
+      const service = writers.find(hasContinuousLabel) ?? writers[0];
+      if (!service || !view.recordsOfService(service.id).some(isLive)) return [];
+      const advice = continuousOf([service], volume)?.synchronous
+        ? "to go on without a receiver, remove the label creel.backup.synchronous"
+        : "run in the database: ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf()";
+      return [
+        {
+          ID: `backups/commits/${id}`,
+          Kind: "commits-waiting",
+          Severity: "critical",
+          Summary: `${service.spec.name} cannot commit: no node receives its WAL`,
+          Subject: serviceSubject(service),
+          since: trouble.since,
+          alertDelay: 10_000,
+          causes: () => [trouble.message, advice],
+        },
+      ];
+    });
 }

@@ -12,6 +12,7 @@ import { mountsOf, restorerOf } from "../labels.ts";
 import { momentsOf } from "../moments.ts";
 import { snapshotText } from "../recovery.ts";
 import { keptEarlier, nodeLeftBy } from "../undo.ts";
+import { planNewest, unpack } from "./unpack.ts";
 import type { Work } from "./work.ts";
 
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
@@ -22,14 +23,17 @@ const INSTALLED_FOLDER = -1;
 
 /** Fills scratch volumes on the new node while the tasks run. */
 export async function fill(work: Work): Promise<Partial<Operation>> {
+  if (work.operation.unplanned) await work.persist(() => plan(work));
   const { kind, toNodeId, volumes } = work.operation;
   const { clock } = work.context;
-  for (const { name, take, snapshot = work.operation.snapshot } of kind === "restore" ? volumes : []) {
+  for (const { name, take, replay: own, snapshot = work.operation.snapshot } of kind === "restore"
+    ? volumes
+    : []) {
     if (take !== "" || !snapshot) continue;
     const dump = restorerOf(servicesOf(work.view, snapshot.volume), snapshot.volume);
-    const replay = name === volumes[0]?.name ? work.operation.replay : undefined;
+    const replay = name === volumes[0]?.name ? work.operation.replay : own;
     const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
-    await work.persist(() => work.step(toNodeId, { $case: "unpack", value }));
+    await work.persist(() => unpack(work, toNodeId, value));
   }
   for (let passes = 0, before = Number.POSITIVE_INFINITY; kind === "move" && passes < MAX_PASSES; passes++) {
     const began = clock.now();
@@ -39,6 +43,23 @@ export async function fill(work: Work): Promise<Partial<Operation>> {
     before = took;
   }
   return { stoppedAt: clock.now() };
+}
+
+/** A preview's copy replaces no data, so it takes what can be reached. */
+async function plan(work: Work): Promise<void> {
+  const { toNodeId, volumes } = work.operation;
+  const plans = await planNewest(
+    work,
+    toNodeId,
+    volumes.flatMap(({ snapshot }) => snapshot ?? []),
+  );
+  await work.update((operation) => ({
+    ...operation,
+    volumes: volumes.map((volume, i) => ({ ...volume, ...plans[i] })),
+    snapshot: plans[0]?.snapshot,
+    replay: plans[0]?.replay,
+    unplanned: undefined,
+  }));
 }
 
 /** Copies what has changed in each volume. */
@@ -137,6 +158,8 @@ export async function release(work: Work): Promise<void> {
   if (undone) notes.push(`creel backup undo ${left ? undone.kept : undone.name} brings that back`);
   const others = snapshot ? leftOut(work.view, work.operation) : [];
   if (others.length > 0) notes.push(`its tasks also write to what was not restored: ${others.join(", ")}`);
+  for (const { name, points } of volumes)
+    if (points?.shortfall) notes.push(`${name} may lack newer data: ${points.shortfall}`);
   const earlier = keptEarlier(work.view, work.operation);
   if (earlier) notes.push(`to undo the restore before that too, run creel backup undo ${earlier}`);
   if (kind === "move") {

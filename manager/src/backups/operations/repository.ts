@@ -11,8 +11,9 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { isReady, type StoreView, stackOf } from "../../store/mod.ts";
 import { doesMoments } from "../moments.ts";
 import { twinAmong, writerOf } from "../recovery.ts";
+import { stateDigest } from "../schedule.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
-import { findAnonymous } from "../survey.ts";
+import { surveyNodes } from "../survey.ts";
 import { failure, type Outcome, type Work } from "./work.ts";
 
 /** Backs up the state with the images of its services and of the deployments in their history. */
@@ -36,8 +37,10 @@ export async function backUpState(work: Work): Promise<Outcome> {
   const before = view.of(BACKUP_RECORDS).get(STATE_SERIES);
   const had = new Set([...(before?.images ?? []), ...(before?.lostImages ?? [])]);
   const lostImages = wanted.filter((image) => had.has(image) && !images.includes(image));
-  const anonymous = await findAnonymous(work.peers, view);
-  const records = new Map([[STATE_SERIES, { last, images, lostImages, anonymous }]]);
+  const { anonymous } = await surveyNodes(work.peers, view);
+  const records = new Map([
+    [STATE_SERIES, { last, images, lostImages, anonymous, covers: stateDigest(view) }],
+  ]);
   const message = `backed up as ${last.id.slice(0, 8)}, with the images that may be in no registry`;
   try {
     await checkPassword(work);

@@ -1,21 +1,19 @@
-// Restores backups on trial, and starts their services on the copies.
-import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { type Service, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
-import { spansOf } from "@creel/shared/log-spans";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { joinedServices, sentParts } from "@creel/shared/stack";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { assignedData } from "../../dispatcher/secrets.ts";
 import { isJob, isReady, type StoreView } from "../../store/mod.ts";
-import { StreamNodes } from "../continuous/nodes.ts";
-import { secondText, storeLogs } from "../continuous/points.ts";
+import { secondText } from "../continuous/points.ts";
 import { isNodeInterface } from "../folders.ts";
 import { type Holding, holdingText } from "../holding.ts";
 import { mayBeTried, restorerOf, writersOf } from "../labels.ts";
 import { doesMoments } from "../moments.ts";
+import { requireNewest } from "../plan/planner.ts";
 import { STATE_SERIES } from "../settings.ts";
 import { aManager, checkPassword } from "./repository.ts";
+import { planNewest, unpack } from "./unpack.ts";
 import { failure, type Outcome, type Work } from "./work.ts";
 
 /** Without holdings: the cluster's state. `given`: their snapshots, if not the recorded ones. */
@@ -32,9 +30,11 @@ export async function verify(
   // stored first, for the node to tidy up after a failure
   const toNodeId = work.operation.toNodeId || (isReady(work.view.node(home)) ? home : aManager(work.view).id);
   await work.update((operation) => ({ ...operation, toNodeId }));
+  const planned = holdings.length > 0 ? await planNewest(work, toNodeId, snapshots) : undefined;
+  requireNewest(planned ?? []);
+  const plans = planned ?? snapshots.map((snapshot) => ({ snapshot, replay: undefined }));
   let recovered = "";
-  for (const [i, snapshot] of snapshots.entries()) {
-    const replay = await replayFor(work, toNodeId, snapshot);
+  for (const [i, { snapshot, replay }] of plans.entries()) {
     if (replay) recovered = `, and recovers to ${secondText(replay.until)}`;
     const holding = holdings[i];
     const dump = holding && restorerOf(holding.services, holding.name);
@@ -46,7 +46,7 @@ export async function verify(
       trial: true,
       prefetch: [],
     };
-    await work.step(toNodeId, { $case: "unpack", value });
+    await unpack(work, toNodeId, value);
   }
   const hadStarted = records.some((record) => record?.hasStarted);
   const trial =
@@ -60,28 +60,8 @@ export async function verify(
   };
   return {
     records: new Map(ids.map((id) => [id, record])),
-    message: `backup ${snapshots.map(({ id }) => id.slice(0, 8)).join(", ")} restores${recovered}; ${trial.text}`,
+    message: `backup ${plans.map(({ snapshot }) => snapshot.id.slice(0, 8)).join(", ")} restores${recovered}; ${trial.text}`,
   };
-}
-
-/** For a base backup: the replay up to the last time that its log reaches. */
-async function replayFor(
-  work: Work,
-  nodeId: string,
-  snapshot: RepositorySnapshot,
-): Promise<Replay | undefined> {
-  const { base, series, volume } = snapshot;
-  if (!base?.chainId) return undefined;
-  const nodes = new StreamNodes(work.peers, work.signal);
-  const stored = await storeLogs(work.context, nodes, volume, work.context.clock.now());
-  const { pieces } = await work.step(nodeId, { $case: "listSnapshots", value: {} });
-  const [span] = spansOf([snapshot], [...pieces, ...stored.pieces]);
-  if (span)
-    return { time: span.until < span.from ? 0 : span.until, until: span.until, to: span.log.to, note: "" };
-  if (work.view.of(LOG_STREAMS).get(series)?.chain.id !== base.chainId) return undefined;
-  throw failure(
-    `the repository lacks the log that follows its base backup${stored.error && `: ${stored.error}`}`,
-  );
 }
 
 /** How far a backup was tried. */

@@ -2,6 +2,7 @@ import { type Millis, messageOf } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import { UNDO_MS } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
@@ -43,6 +44,7 @@ export class VolumeController implements Controller {
   concerns(changes: ChangeSet): boolean {
     if (this.#awaitsNodes && changes.nodes.size > 0) return true;
     if (this.#isSetUp && changes.services.size + changes.volumes.size > 0) return true;
+    if (this.#isSetUp && changesOf(DEPLOYMENTS, changes).length > 0) return true;
     return (
       changes.objects.size > 0 &&
       changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length > 0
@@ -144,11 +146,19 @@ async function admit(context: ControllerContext, working: ReadonlyMap<string, Wo
   );
   const waiting = all.filter(({ phase }) => phase === Phase.PHASE_WAITING);
   const admitted: Operation[] = [];
+  const isRestoreWaiting = waiting.some(({ kind }) => kind === "restore");
+  const prune = busy.find(({ kind, phase }) => kind === "prune" && phase === Phase.PHASE_RUNNING);
+  if (isRestoreWaiting && prune) {
+    // restic can be interrupted at any point of a prune
+    const postponed = { ...prune, phase: Phase.PHASE_WAITING, phaseSince: context.clock.now(), message: "" };
+    return await context.propose([write([OPERATIONS.put(postponed, prune.meta?.version)])]);
+  }
   // somebody waits for a restore or a move
   for (const operation of [
     ...waiting.filter(replacesData),
     ...waiting.filter((each) => !replacesData(each)),
   ]) {
+    if (isRestoreWaiting && operation.kind === "prune") continue;
     const others = [...busy, ...admitted];
     if (others.some((other) => excludes(operation, other))) continue;
     if (!replacesData(operation) || others.filter(replacesData).length < MAX_REPLACEMENTS)

@@ -4,7 +4,7 @@
 //!
 //! | descriptor | is |
 //! |---|---|
-//! | 0, 1 | UNIX sockets from and to the program |
+//! | 0, 1 | stream sockets from and to the program |
 //! | 3 | a UNIX socket of creeld, which sends the secret and gets lines with the bytes received so far. The relay ends with it |
 //! | 4 | the connection |
 
@@ -27,9 +27,14 @@ pub use tls::Side;
 const BUFFER: usize = 256 << 10;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 const REPORT_EVERY: Duration = Duration::from_millis(500);
+const BATCH_EVERY: Duration = Duration::from_millis(100);
+/// After a batch of this size there is no pause, so that batching does not limit the throughput.
+const FULL_BATCH: usize = 1 << 20;
 
 /// Relays until the other node or creeld closes its connection. Call it first in a process, as it takes descriptors by number.
-pub fn run(side: Side) -> io::Result<()> {
+///
+/// With `batch`, the program's small writes collect in its socket and are sent together, which saves both nodes many wake-ups.
+pub fn run(side: Side, batch: bool) -> io::Result<()> {
     let [input, output, control, connection] = [0, 1, 3, 4].map(inherited);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -45,7 +50,7 @@ pub fn run(side: Side) -> io::Result<()> {
         let remote = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
         let received = AtomicU64::new(0);
         tokio::select! {
-            ended = join(input, output, remote, &received) => {
+            ended = join(input, output, remote, &received, batch) => {
                 // Only the program knows whether it has all that it needs, so this is no failure of the relay.
                 if let Err(error) = ended {
                     eprintln!("the connection to the other node has ended: {error}");
@@ -75,18 +80,19 @@ async fn join(
     output: UnixStream,
     remote: impl AsyncRead + AsyncWrite,
     received: &AtomicU64,
+    batch: bool,
 ) -> io::Result<()> {
     let (mut from_remote, mut to_remote) = tokio::io::split(remote);
     let send = async {
         // An error means that the program or the other node has gone; the other direction reports the latter.
-        let _ = pump(input, &mut to_remote, &AtomicU64::new(0)).await;
+        let _ = pump(input, &mut to_remote, &AtomicU64::new(0), batch).await;
         let _ = to_remote.shutdown().await;
         std::future::pending().await
     };
     let receive = async {
-        match pump(&mut from_remote, output, received).await {
+        match pump(&mut from_remote, output, received, false).await {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-                pump(from_remote, tokio::io::sink(), received).await
+                pump(from_remote, tokio::io::sink(), received, false).await
             }
             ended => ended,
         }
@@ -102,8 +108,10 @@ async fn pump(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     copied: &AtomicU64,
+    batch: bool,
 ) -> io::Result<()> {
     let mut buffer = vec![0; BUFFER];
+    let mut batched = 0;
     loop {
         let mut length = from.read(&mut buffer).await?;
         if length == 0 {
@@ -118,6 +126,11 @@ async fn pump(
         to.flush().await?;
         copied.fetch_add(length as u64, Ordering::Relaxed);
         more?;
+        batched += length;
+        if batch && length < BUFFER && std::mem::take(&mut batched) < FULL_BATCH {
+            // Blocks the runtime on purpose: in an async sleep, epoll would still wake the process for each write.
+            std::thread::sleep(BATCH_EVERY);
+        }
     }
 }
 

@@ -43,6 +43,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a [gap in the backups](../backup.md#what-is-backed-up) that nobody has chosen, an overdue backup, or a volume that is suddenly nearly empty; all are one problem",
     "10 s",
   ],
+  "commits-waiting": [
+    "a database with [synchronous commits](../continuous-backup.md#lose-nothing) has had no receiver for 20 s",
+    "10 s",
+  ],
   "backup-stream": [
     "a [continuous backup](../continuous-backup.md#when-something-goes-wrong) has lagged for 20 s (a new one has two minutes to start, unless commits wait for it), or has a gap; all are one problem",
     "10 s",

@@ -147,11 +147,11 @@ export class LogFolder {
     return piece;
   }
 
-  /** Notes that the repository has a piece, and begins the next if that is full. */
-  stored({ from, to, until }: LogPiece): void {
+  /** Notes that the repository has a piece, and begins the next if that is full or the room is tight. */
+  stored({ from, to, until }: LogPiece, isTight = false): void {
     const { state } = this;
     const next = to - (to % state.owner.chain.layout.segmentBytes);
-    const isFull = next - from >= PIECE_BYTES;
+    const isFull = next - from >= (isTight ? 1 : PIECE_BYTES);
     state.stored = { to: Math.max(to, state.stored.to), until };
     if (isFull) state.piece.from = next;
     this.save();

@@ -27,16 +27,37 @@ export const FIND = `${LOGIN}
 pwd -P
 printf '%s\\n%s\\n%s' "$PGPORT" "$PGUSER" "$PGPASSWORD"`;
 
-/** Its arguments are psql's. */
+/**
+ * Its arguments are psql's. A replication connection takes none of max_connections, which waiting commits may have used up. The
+ * official image trusts its UNIX socket, whatever the password is. With wal_level=minimal, only an ordinary login works.
+ */
 export const SQL = `${LOGIN}
-psql -XAtqw -v ON_ERROR_STOP=1 "$@"`;
+for way in replication=database "replication=database host='$(sed -n 5p postmaster.pid)'" replication=false; do
+  if PGCONNECT_TIMEOUT=10 psql -Xqw -d "$way" </dev/null 2>/dev/null; then break; fi
+done
+psql -XAtqw -d "$way" -v ON_ERROR_STOP=1 "$@"`;
+
+const WAITS = `^synchronous_standby_names = '${RECEIVER}'`;
+
+/** Prints the owner of the database's files. */
+export const OWNER = `stat -c %u:%g "$PGDATA/postmaster.pid"`;
+
+/** As that owner: switches synchronous commits off without a login. */
+export const RELEASE_COMMITS = `cd "$PGDATA"
+if grep -qs "${WAITS}" postgresql.auto.conf; then
+  sed "/${WAITS}/d" postgresql.auto.conf > postgresql.auto.conf.creel
+  chmod "$(stat -c %a postgresql.auto.conf)" postgresql.auto.conf.creel
+  sync postgresql.auto.conf.creel
+  mv postgresql.auto.conf.creel postgresql.auto.conf
+fi
+kill -HUP "$(sed -n 1p postmaster.pid)"`;
 
 /** Into $1. Prints whether the server has the slot $2, and the manifest's range of log. A restored copy has no receiver to wait for. */
 export const BACK_UP = `${PASSWORD}
 pg_basebackup -w -D "$1" -Fp -X stream -c fast --no-sync --manifest-checksums=none
 cd "$1"
-[ ! -f postgresql.auto.conf ] || sed -i "/^synchronous_standby_names = '${RECEIVER}'/d" postgresql.auto.conf
-psql -XAtqw -c "select 'slots: ' || count(*) from pg_replication_slots where slot_name = '$2'"
+[ ! -f postgresql.auto.conf ] || sed -i "/${WAITS}/d" postgresql.auto.conf
+psql -XAtqw -d replication=database -c "select 'slots: ' || count(*) from pg_replication_slots where slot_name = '$2'"
 tail -n 5 backup_manifest`;
 
 /**
@@ -54,14 +75,22 @@ export const VERSION = `postgres -V | sed 's/^[^0-9]*\\([0-9]*\\).*/\\1/'`;
 
 /**
  * In $1, up to the time $2 if that is not empty. Prints the last line of the new timeline's history. The server gets none of the user's
- * settings, which may name files and libraries that only the service has. PostgreSQL fails if no commit follows the time: then all of
+ * settings, which may name files and libraries that only the service has; those that a recovery depends on come from the
+ * control file. PostgreSQL fails if no commit follows the time: then all of
  * the log is before it.
  */
 export const REPLAY = `export LC_ALL=C PGDATA="$1"
 cd "$1"
 : > /tmp/postgresql.conf
 echo 'local all all reject' > /tmp/pg_hba.conf
-tracks=$(pg_controldata | sed -n 's/^track_commit_timestamp setting: *//p')
+control() { pg_controldata | sed -n "s/^$1: *//p"; }
+tracks=$(control 'track_commit_timestamp setting')
+wal=$(($(control 'Bytes per WAL segment') / 1048576 * 2))
+prepared=$(control 'max_prepared_xacts setting')
+locks=64
+[ "$prepared" = 0 ] || locks=$((64 + $(control 'max_locks_per_xact setting') * ($(control 'max_connections setting') + prepared) / (1000 + prepared)))
+[ "$(cat PG_VERSION)" -lt 18 ] || echo 'max_active_replication_origins = 1000' > /tmp/postgresql.conf
+[ ! -f postgresql.auto.conf ] || mv postgresql.auto.conf postgresql.auto.conf.aside
 recover() {
   : > recovery.signal
   rm -f postmaster.pid
@@ -69,7 +98,8 @@ recover() {
     -c listen_addresses= -c unix_socket_directories=/tmp -c ssl=off -c hot_standby=off -c archive_mode=off -c autovacuum=off \\
     -c shared_preload_libraries= -c synchronous_standby_names= -c shared_buffers=128MB -c huge_pages=off -c fsync=off \\
     -c logging_collector=off -c log_destination=stderr -c log_min_messages=warning -c lc_messages=C \\
-    -c max_prepared_transactions=1000 -c track_commit_timestamp="\${tracks:-off}" \\
+    -c min_wal_size=$wal -c max_wal_size=$((wal + 1024)) -c max_replication_slots=1000 -c max_locks_per_transaction=$locks \\
+    -c max_prepared_transactions=$((prepared + 1000)) -c track_commit_timestamp="\${tracks:-off}" \\
     -c restore_command='cp ${PATHS.log}/%f %p 2>/dev/null' -c recovery_end_command= -c archive_cleanup_command= \\
     -c recovery_target_timeline=current -c recovery_target_action=promote -c recovery_target_inclusive=on \\
     -c recovery_target_time="$1" 2>/tmp/log &
@@ -84,6 +114,7 @@ recover "$2" || { grep -q 'recovery ended before configured recovery target' /tm
   grep -E 'FATAL|PANIC' /tmp/log >&2 || tail -n 3 /tmp/log >&2
   exit 1
 }
+[ ! -f postgresql.auto.conf.aside ] || mv postgresql.auto.conf.aside postgresql.auto.conf
 rm -f backup_manifest backup_label.old
 for history in pg_wal/*.history; do :; done
 grep . "$history" | tail -n 1`;

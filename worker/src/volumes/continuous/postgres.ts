@@ -1,8 +1,20 @@
 // Continuous backups of PostgreSQL 13 and newer, in an image that has the official one's variables.
+
+import { CreelError, messageOf } from "@creel/shared";
 import { LogOffered, type OfferLog } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { failure, type StepContext } from "../environment.ts";
 import { type Database, PATHS, type Server } from "./database.ts";
-import { BACK_UP, FIND, RECEIVE, RECEIVER, REPLAY, SQL, VERSION } from "./postgres-scripts.ts";
+import {
+  BACK_UP,
+  FIND,
+  OWNER,
+  RECEIVE,
+  RECEIVER,
+  RELEASE_COMMITS,
+  REPLAY,
+  SQL,
+  VERSION,
+} from "./postgres-scripts.ts";
 import { execute } from "./programs.ts";
 
 const MIN_VERSION = 130_000;
@@ -64,6 +76,12 @@ function sql(context: StepContext, { container }: Server, statements: string[]):
     script: SQL,
     args: statements.flatMap((statement) => ["-c", statement]),
   });
+}
+
+async function releaseCommits(context: StepContext, { container }: Server): Promise<void> {
+  const name = "switching synchronous commits off";
+  const owner = await execute(context, container.id, { name, script: OWNER });
+  await execute(context, container.id, { name, script: RELEASE_COMMITS }, owner.trim());
 }
 
 /** Why the server cannot have a stream; empty if it can. */
@@ -128,7 +146,10 @@ export const postgres: Database = {
   async keepLog(context, server, request, free) {
     const read = async (before: string[]): Promise<State> =>
       JSON.parse((await sql(context, server, [...before, STATE])).trim().split("\n").at(-1) ?? "");
-    let state = await read([]);
+    let state = await read([]).catch(async (error: unknown) => {
+      if (!request.synchronous) await releaseCommits(context, server);
+      throw new CreelError("database_login_failed", { message: messageOf(error) });
+    });
     const obstacle = request.end ? "" : obstacleOf(state, request.synchronous);
     if (obstacle) {
       // without a stream, a slot would only take room, and commits would wait for nothing

@@ -52,13 +52,24 @@ export interface Sandbox {
 }
 
 /** Runs a program in a running container; returns its output. */
-export async function execute(outer: StepContext, containerId: string, program: Program): Promise<string> {
+export async function execute(
+  outer: StepContext,
+  containerId: string,
+  program: Program,
+  user = "",
+): Promise<string> {
   const timeout = () => {
     throw failure(`${program.name} has timed out after ${EXEC_TIMEOUT_MS / 1000} s`);
   };
   return await watched(outer, EXEC_TIMEOUT_MS, timeout, async ({ engine, signal }) => {
     const { id } = await engine.containers.execCreate(
-      ExecCreateRequest.fromPartial({ containerId, cmd: commandOf(program), stdout: true, stderr: true }),
+      ExecCreateRequest.fromPartial({
+        containerId,
+        user,
+        cmd: commandOf(program),
+        stdout: true,
+        stderr: true,
+      }),
     );
     const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
     return await outputOn(socket, signal, program);

@@ -1,7 +1,7 @@
 // The side of a stream that gets the log, and stores it in the repository. It goes on while there is no leader.
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { backoff, CreelError, invalid, messageOf, Semaphore, sleep } from "@creel/shared";
+import { backoff, CreelError, elapsed, invalid, messageOf, Semaphore, sleep } from "@creel/shared";
 import {
   type DatabaseAccess,
   LogReceived,
@@ -13,6 +13,7 @@ import type { StepContext, VolumeEnvironment } from "../environment.ts";
 import { storePiece } from "../log-pieces.ts";
 import { LogFolder } from "./log-folder.ts";
 import { runSession } from "./session.ts";
+import { SPOOL_FULL, spoolUse } from "./spool.ts";
 
 /** From the start of one upload to the next, and after one has failed. */
 const STORE_MS = { every: 30_000, again: 5_000 };
@@ -51,6 +52,13 @@ export class Receivers {
     return receiver.report();
   }
 
+  /** A folder with all that this node has of a chain, for another node to read. */
+  stage(chainId: string): string | undefined {
+    const folder = this.#receivers.get(chainId)?.folder;
+    folder?.stage();
+    return folder?.outgoing;
+  }
+
   /** What they have stays on the disk. */
   async stop(): Promise<void> {
     await Promise.all([...this.#receivers.values()].map((receiver) => receiver.stop()));
@@ -81,7 +89,7 @@ export class Receivers {
     receiver ??= new Receiver(this.#environment, folder, repository);
     receiver.repository = repository;
     if (action === "close") {
-      await receiver.store();
+      if (!request.discards) await receiver.store();
       await removeTree(path);
       return undefined;
     }
@@ -112,6 +120,7 @@ class Receiver {
   /** A session has ended, and may have got more than its last mark says. */
   #hasTail = true;
   #unstoredSince: number | undefined;
+  #isFull = false;
   #error = "";
   #storeError = "";
 
@@ -169,7 +178,7 @@ class Receiver {
             { ...state.owner, folderId: state.id, path, lockMarker },
             piece,
           );
-          this.folder.stored(piece);
+          this.folder.stored(piece, this.#isTight());
         }
         this.#unstoredSince = this.#hasUnstored() ? began : undefined;
         this.#storeError = "";
@@ -194,7 +203,17 @@ class Receiver {
       lag: this.folder.lag,
       unstoredFor: now - (this.#unstoredSince ?? now),
       storeError: this.#storeError,
+      full: this.#isFull,
     };
+  }
+
+  /** Whether the folder has whole files that an upload should free now. */
+  #isTight(): boolean {
+    const { piece, owner } = this.folder.state;
+    return (
+      piece.to - piece.from >= owner.chain.layout.segmentBytes &&
+      (this.#isFull || spoolUse(this.folder) > 0.5)
+    );
   }
 
   #hasUnstored(): boolean {
@@ -207,11 +226,13 @@ class Receiver {
     for (let failures = 1; !signal.aborted && this.#access; failures++) {
       const onStream = () => {
         this.streaming = !signal.aborted;
+        this.#isFull = false;
         failures = 1;
         if (this.#hasUnstored()) this.#unstoredSince ??= clock.now();
       };
       await runSession(context, this.folder, this.#access, onStream).catch((error: unknown) => {
         if (!signal.aborted) this.#error = messageOf(error);
+        this.#isFull = error === SPOOL_FULL;
       });
       this.#hasTail ||= this.streaming || signal.aborted;
       this.streaming = false;
@@ -221,17 +242,19 @@ class Receiver {
 
   async #keepStoring(): Promise<void> {
     const { clock, signal, logger } = this.#context;
-    await sleep(clock, STORE_MS.again, signal);
-    while (!signal.aborted) {
-      let next = clock.now() + STORE_MS.every;
+    for (let next = 0; ; ) {
+      await sleep(clock, STORE_MS.again, signal);
+      if (signal.aborted) return;
       try {
-        if (this.#hasUnstored()) await this.store();
+        const isTight = this.#isTight();
+        if (elapsed(clock) < next && !isTight) continue;
+        next = elapsed(clock) + STORE_MS.every - STORE_MS.again / 2;
+        if (this.#hasUnstored() || isTight) await this.store();
         else this.folder.save();
       } catch (error) {
         if (!signal.aborted) logger.warn({ error: messageOf(error) }, "could not store a database's log");
-        next = clock.now() + STORE_MS.again;
+        next = 0;
       }
-      await sleep(clock, Math.max(0, next - clock.now()), signal);
     }
   }
 }

@@ -2,11 +2,12 @@
 import { chmodSync, lstatSync, mkdirSync, renameSync, truncateSync } from "node:fs";
 import { join, posix } from "node:path";
 import type { BaseBackup, LogLayout, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
-import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { LogTail, Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { covers, joinPieces } from "@creel/shared/log-spans";
 import { failure, type StepContext, watched } from "../environment.ts";
 import { listPieces, type StoredPiece } from "../log-pieces.ts";
 import { restic } from "../restic.ts";
+import { rsync } from "../rsync.ts";
 import { type Recipe, recipeIn } from "./base.ts";
 import { type Database, PATHS } from "./database.ts";
 import { readPauses } from "./log-folder.ts";
@@ -39,11 +40,23 @@ export async function downloadLog(
   repository: Repository,
   base: BaseBackup,
   replay: Replay,
+  tails: LogTail[],
 ): Promise<Downloaded> {
-  const pieces = piecesFor(await listPieces(context, repository, `chain=${base.chainId}`), base, replay);
+  // before the listing: a receiver removes only files that it has stored
+  const received: StoredPiece[] = [];
+  for (const { piece, copy } of tails) {
+    if (!piece || !copy) continue;
+    const id = `tail-${received.length}`;
+    mkdirSync(join(context.tempDir, id));
+    await rsync(context, copy, [], join(context.tempDir, id));
+    received.push({ ...piece, id });
+  }
+  const stored = await listPieces(context, repository, `chain=${base.chainId}`);
+  const pieces = piecesFor([...stored, ...received], base, replay);
   const downloaded = pieces.map((piece) => ({ ...piece, folder: join(context.tempDir, piece.id) }));
   for (const { id, folder } of downloaded)
-    await restic(context, repository, ["restore", id, "--no-lock", "--target", folder]);
+    if (!received.some((each) => each.id === id))
+      await restic(context, repository, ["restore", id, "--no-lock", "--target", folder]);
   return downloaded;
 }
 

@@ -1,17 +1,18 @@
-// One run of a receiver's programs: they reach the database by a socket that creeld joins to the database's node.
+// One run of a receiver's programs: they reach the database by a socket that a relay joins to the database's node.
 import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync } from "node:fs";
-import { createServer } from "node:net";
+import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
-import type { Duplex } from "node:stream";
+import { addAbortSignal, type Duplex } from "node:stream";
 import type { DatabaseAccess } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
-import { connectForTransfer } from "@creel/shared/tls";
+import { connectForHandOver, connectForTransfer } from "@creel/shared/tls";
 import { failure, type StepContext, watched } from "../environment.ts";
-import { requireRoom } from "../room.ts";
+import { startRelay } from "../link.ts";
 import { PATHS } from "./database.ts";
 import { type LogFolder, RECEIVER_OWNER } from "./log-folder.ts";
 import { runBeside } from "./programs.ts";
+import { requireSpoolRoom } from "./spool.ts";
 
 const SILENCE_MS = 30_000;
 const MAX_CONNECTIONS = 4;
@@ -25,11 +26,11 @@ export async function runSession(
 ): Promise<void> {
   const { database, state } = folder;
   const { image, registryAuth } = access.container;
-  requireRoom(folder.path, 0);
+  requireSpoolRoom(folder);
   await outer.ensureImage(image, registryAuth, outer.signal);
   let heardAt = outer.clock.now();
   const check = () => {
-    requireRoom(folder.path, 0);
+    requireSpoolRoom(folder);
     if (outer.clock.now() - heardAt > SILENCE_MS)
       throw failure(`the database has not answered within the timeout of ${SILENCE_MS / 1000} s`);
   };
@@ -49,18 +50,14 @@ export async function runSession(
   try {
     await watched(scope, 500, check, async (context) => {
       // before a container is made in vain
-      let ready: Duplex | undefined = await dial(context, access);
-      listener.maxConnections = MAX_CONNECTIONS;
+      (await dial(context, access)).destroy();
+      const links = new Set<Socket>();
       listener.on("connection", (client) => {
-        const remote = ready ? Promise.resolve(ready) : dial(context, access);
-        ready = undefined;
         client.on("error", () => client.destroy());
-        remote.then(
-          (socket) => {
-            client.pipe(socket).pipe(client);
-            client.once("close", () => socket.destroy());
-            socket.once("close", () => client.end());
-          },
+        if (links.size >= MAX_CONNECTIONS) return void client.destroy();
+        links.add(client);
+        link(context, access, client).then(
+          (stream) => stream.once("close", () => links.delete(client)),
           (error: unknown) => {
             client.destroy();
             ended.abort(error);
@@ -81,12 +78,32 @@ export async function runSession(
         database.receive(access),
       );
     });
+  } catch (error) {
+    // the programs report only that their connections have ended
+    requireSpoolRoom(folder);
+    throw error;
   } finally {
     ended.abort();
     listener.close();
     removeTreeSync(sockets);
     folder.endSession();
   }
+}
+
+/** Joins a client to the database, until the context ends. creeld carries the bytes itself only for a node of 0.4.0. */
+async function link(context: StepContext, access: DatabaseAccess, client: Socket): Promise<Duplex> {
+  const { identity, engineBinary, signal } = context;
+  if (access.relayTicket !== undefined) {
+    const connection = await connectForHandOver(access.addr, identity, access.nodeId, access.relayTicket);
+    return addAbortSignal(
+      signal,
+      startRelay(engineBinary, { stdin: client, stdout: client }, connection, ["server"]),
+    );
+  }
+  const socket = await dial(context, access);
+  client.pipe(socket).pipe(client);
+  client.once("close", () => socket.destroy());
+  return socket.once("close", () => client.end());
 }
 
 /** A connection to the database, which ends with the context. */

@@ -1,23 +1,25 @@
 // The side of a stream that has the database: it lets one node reach the server at its own loopback, where it trusts replication.
 import { statfsSync } from "node:fs";
 import type { Duplex } from "node:stream";
-import { messageOf, type Timer } from "@creel/shared";
+import type { TLSSocket } from "node:tls";
+import { messageOf } from "@creel/shared";
 import { connectWithin } from "@creel/shared/connect-within";
 import { DatabaseAccess, type LogOffered, type OfferLog } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import { acceptHandOver, type HandedOver } from "@creel/shared/tls";
 import type { StepContext, VolumeEnvironment } from "../environment.ts";
 import { placeNamed } from "../folders.ts";
+import { startRelay } from "../link.ts";
 import { TICKET_LENGTH } from "../offers.ts";
 import { databaseOf, serverIn } from "./servers.ts";
 
 /** The first byte of a connection that has reached the database. */
 export const CONNECTED = "+";
-/** Unless commits wait for it, log is sent in batches: each costs both nodes a wake-up, and the receiver a write to its disk. */
-const BATCH_MS = 100;
 /** pg_receivewal and the marks have one each, and those of a broken session may not have ended yet. */
 const MAX_CONNECTIONS = 8;
 
 interface Source {
   ticket: string;
+  relayTicket: string;
   /** A ticket is for one node, one chain and one run of the server: the next run may have other data. */
   key: string;
   toNodeId: string;
@@ -49,31 +51,41 @@ export class Sources {
     const { bavail, bsize } = statfsSync(place.mountpoint);
     const offered = await database.keepLog(context, server, request, bavail * bsize);
     const { id: containerId, state } = server.container;
-    const key = [chain.id, toNodeId, containerId, state.pid].join();
+    const key = [chain.id, toNodeId, containerId, state.pid, synchronous].join();
     if (this.#sources.get(volume)?.key !== key) this.#withdraw(volume);
     if (request.end || toNodeId === "" || !offered.keepsChain) return offered;
+    const newTicket = () => Buffer.from(context.random.bytes(TICKET_LENGTH / 2)).toString("hex");
     const source = this.#sources.get(volume) ?? {
       ...{ key, toNodeId, containerId, synchronous },
-      ticket: Buffer.from(context.random.bytes(TICKET_LENGTH / 2)).toString("hex"),
+      ticket: newTicket(),
+      relayTicket: newTicket(),
       pid: state.pid,
       port: server.port,
       sockets: new Set<Duplex>(),
     };
-    source.synchronous = synchronous;
     this.#sources.set(volume, source);
     const { user, password } = server;
-    return { ...offered, access: DatabaseAccess.fromPartial({ ticket: source.ticket, user, password }) };
+    return {
+      ...offered,
+      access: DatabaseAccess.fromPartial({
+        ticket: source.ticket,
+        relayTicket: source.relayTicket,
+        user,
+        password,
+      }),
+    };
   }
 
   /** Takes a connection of another node, if the ticket is one of its own. */
-  serve(socket: Duplex, nodeId: string, ticket: string): boolean {
-    const source = [...this.#sources.values()].find((each) => each.ticket === ticket);
+  serve(socket: TLSSocket, nodeId: string, ticket: string): boolean {
+    const source = [...this.#sources.values()].find((each) =>
+      [each.ticket, each.relayTicket].includes(ticket),
+    );
     if (source?.toNodeId !== nodeId) return false;
     const [oldest] = source.sockets;
     if (source.sockets.size >= MAX_CONNECTIONS) oldest?.destroy();
-    source.sockets.add(socket);
-    socket.once("close", () => source.sockets.delete(socket));
-    this.#relay(socket, source).catch((error: unknown) => {
+    track(source, socket);
+    this.#relay(socket, source, ticket === source.relayTicket).catch((error: unknown) => {
       this.#environment.logger.debug({ error: messageOf(error) }, "a receiver does not reach its database");
       socket.destroy();
     });
@@ -84,40 +96,32 @@ export class Sources {
     for (const volume of this.#sources.keys()) this.#withdraw(volume);
   }
 
-  async #relay(socket: Duplex, source: Source): Promise<void> {
-    const { engine, clock } = this.#environment;
+  async #relay(socket: TLSSocket, source: Source, handsOver: boolean): Promise<void> {
+    const { engine, engineBinary } = this.#environment;
     const { name, state } = await engine.containers.inspect({ id: source.containerId });
     if (state.pid !== source.pid) return void socket.destroy();
     const server = await connectWithin(source.pid, source.port, ["127.0.0.1"], name);
     if (socket.destroyed) return void server.destroy();
-    let batch: Timer | undefined;
-    const send = () => {
-      batch = undefined;
-      socket.uncork();
-    };
-    socket.write(CONNECTED);
     socket.once("close", () => server.destroy());
     server.once("error", () => socket.destroy());
-    server.once("end", () => socket.end());
-    server.on("data", (chunk: Buffer) => {
-      const isFirst = !batch && !source.synchronous;
-      const hasRoom = socket.write(chunk);
-      if (isFirst) {
-        socket.cork();
-        batch = clock.after(BATCH_MS, send);
-      }
-      if (hasRoom) return;
-      // a full batch does not wait
-      batch?.cancel();
-      send();
-      server.pause();
-    });
-    socket.on("drain", () => server.resume());
-    socket.pipe(server);
+    if (!handsOver) {
+      socket.write(CONNECTED);
+      socket.pipe(server).pipe(socket);
+      return;
+    }
+    // Unless commits wait for it, log is sent in batches: each costs both nodes a wake-up, and the receiver a write to its disk.
+    const args = source.synchronous ? ["client"] : ["client", "--batch"];
+    const connection = await new Promise<HandedOver>((resolve) => acceptHandOver(socket, resolve));
+    track(source, startRelay(engineBinary, { stdin: server, stdout: server }, connection, args));
   }
 
   #withdraw(volume: string): void {
     for (const socket of this.#sources.get(volume)?.sockets ?? []) socket.destroy();
     this.#sources.delete(volume);
   }
+}
+
+function track({ sockets }: Source, stream: Duplex): void {
+  sockets.add(stream);
+  stream.once("close", () => sockets.delete(stream));
 }

@@ -1,0 +1,24 @@
+import type { Context } from "../../context.ts";
+
+/** For so long after a recovery, `restore --lost` counts as a part of it. */
+const RECOVERY_MS = 24 * 3_600_000;
+
+/** During a recovery, names the backups of volumes that no service uses. Returns whether one is newer than the recovered state. */
+export async function reportUnrestored({ client, warn }: Context, used: string[]): Promise<boolean> {
+  const { RecoveredAt, Repository } = await client.call("GET /creel/backups");
+  if (!Repository || !RecoveredAt || client.clock.now() - Date.parse(RecoveredAt) > RECOVERY_MS) return false;
+  const present = (await client.call("GET /creel/volumes")).filter(({ State }) => State === "present");
+  const known = new Set([...used, ...present.map(({ Name }) => Name)]);
+  const unused = (await client.call("GET /creel/backups/snapshots")).filter(
+    ({ Volume, Own }) => Own && Volume !== "" && !known.has(Volume),
+  );
+  for (const { Volume, Time, Span, AfterState } of new Map(
+    unused.map((each) => [each.Volume, each]),
+  ).values()) {
+    const cause = AfterState
+      ? `It is newer than the recovered state: run creel backup restore ${Volume}, and then deploy your current compose file`
+      : "No service uses it";
+    warn(`Not restored: ${Volume}, backed up until ${(Span?.Until ?? Time).slice(0, 19)}Z. ${cause}.`);
+  }
+  return unused.some(({ AfterState }) => AfterState);
+}
