@@ -21,7 +21,7 @@ export function df(command: Command, bind: Bind): void {
     .option("-v, --verbose", "list each image, container, volume and entry of the build cache")
     .action(
       bind(async ({ client, print }: Context, o: ListOptions & { verbose?: boolean }) => {
-        const usage = await client.call("GET /system/df", { query: { ownFiles: !o.verbose } });
+        const usage = await client.call("GET /system/df", { query: { ownFiles: !o.verbose && !o.format } });
         for (const line of await (o.verbose ? detailLines(usage, o) : formatList(rows(usage), view, o)))
           print(line);
       }),
