@@ -80,7 +80,7 @@ describe("a node with 1 GB of memory and a 10 GB disk", () => {
     await shop.ok("stack", "rollback", "-q", "shop", String(DEPLOYMENTS - 9));
     assert.equal(await shop.sh("web", "cat /public/index.html"), `release ${DEPLOYMENTS - 9}`);
     await eventually("system df accounts for the data root", async () => {
-      const rows = (await shop.ok("system", "df", "--format={{.Size}}")).matchAll(/([\d.]+)([kMG]?)B/g);
+      const rows = (await shop.ok("system", "df")).matchAll(/^.*? ([\d.]+)([kMG]?)B/gm);
       const shown = rows.reduce(
         (sum, [, size, unit = ""]) => sum + Number(size) * 1000 ** " kMG".indexOf(unit),
         0,
