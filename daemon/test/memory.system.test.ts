@@ -20,3 +20,21 @@ describe("a calm creeld", () => {
     assert.ok(before - after > 40e6, stdout);
   });
 });
+
+/** Makes such holes only after its start, on a machine that stays overloaded. */
+const BUSY_PROGRAM = `
+  const { returnMemory } = await import(${JSON.stringify(import.meta.resolve("../src/memory.ts"))});
+  const clock = { after: (ms, fn) => { const timer = setTimeout(fn, Math.min(ms, 500)); return { cancel: () => clearTimeout(timer) }; } };
+  const debug = (fields) => { console.log(JSON.stringify({ ...fields, kept: kept.length })); process.exit(); };
+  returnMemory(clock, { debug }, new AbortController().signal, () => 10);
+  const kept = Array.from({ length: 2_000 }, () => Buffer.allocUnsafeSlow(50_000).fill(1)).filter((_, i) => i % 10 === 0);
+`;
+
+describe("a creeld that never gets calm", () => {
+  it("does not stay at its peak", async () => {
+    const args = ["--no-concurrent-array-buffer-sweeping", "--input-type=module", "-e", BUSY_PROGRAM];
+    const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 100_000 });
+    const { before, after } = JSON.parse(stdout);
+    assert.ok(before - after > 40e6, stdout);
+  });
+});
