@@ -7,6 +7,7 @@ import { cancelDeployments } from "./cancel.ts";
 import { cleanup } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
 import { changeStackEnv } from "./env.ts";
+import { exitedServerFindings } from "./exited-servers.ts";
 import { findPaths } from "./find-paths.ts";
 import { keptImages } from "./kept-images.ts";
 import { recordManualChange } from "./manual-changes.ts";
@@ -44,6 +45,7 @@ export const stacks = {
   }),
   serviceCauses: deploymentCauses,
   firstFindings: deploymentFindings,
+  findings: exitedServerFindings,
   serve: ({ replica, peers }) => ({
     findPaths: (paths: string[]) => findPaths(replica.view(), peers, paths),
     compareVolumes: (volumes: WantedVolume[]) => compareVolumes(replica.view(), peers, volumes),

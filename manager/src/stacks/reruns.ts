@@ -7,13 +7,8 @@ import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { currentTasks } from "../causes/progress.ts";
-import { endedWithin } from "../loops/restart-policy.ts";
-import { slotsOf } from "../loops/slots.ts";
 import { isJob, isLive, type StoreView } from "../store/mod.ts";
-import { checksOfService } from "./probes/judgement.ts";
-
-/** A service without a port, a route or a needed health check counts as a server if it has run for this long. */
-const SERVER_LIFE_MS = { withDependents: 60_000, alone: 3_600_000 };
+import { exitedTasks } from "./exited-servers.ts";
 
 const nameOf = ({ spec }: StackService): string => spec?.name ?? "";
 
@@ -28,7 +23,9 @@ export function rerunsOf(
 ): Map<string, string> {
   const byName = new Map(services.map((each) => [nameOf(each), each]));
   const jobs = new Set(services.filter((each) => runsOnce(view, each)).map(nameOf));
-  const stopped = services.filter((each) => isStoppedServer(view, each, services));
+  const stopped = services.filter(
+    (each) => exitedTasks(view, view.serviceByName(nameOf(each)), services).length > 0,
+  );
   const reasons = new Map(stopped.map((each) => [nameOf(each), "is not running"]));
   if (jobs.size === 0) return reasons;
 
@@ -55,26 +52,6 @@ export function rerunsOf(
         replaced.add(other);
   }
   return reasons;
-}
-
-/** Whether a server has exited with 0, and its restart policy has left it so. A one-time command is not run again. */
-function isStoppedServer(view: StoreView, { spec }: StackService, all: StackService[]): boolean {
-  const current = view.serviceByName(spec.name);
-  if (!current || isJob(current) || restartConditionOf(spec) === "any") return false;
-  const conditions = all.flatMap(({ dependsOn }) =>
-    dependsOn.filter(({ service }) => service === spec.name).map(({ condition }) => condition),
-  );
-  if (conditions.includes("completed")) return false;
-  const serves = checksOfService(spec).length > 0 || conditions.includes("healthy");
-  const minLife = serves ? 0 : conditions.length > 0 ? SERVER_LIFE_MS.withDependents : SERVER_LIFE_MS.alone;
-  return slotsOf(view, current)
-    .values()
-    .some((slot) => {
-      const last = slot.at(-1);
-      const hasExited =
-        last?.state === TaskState.TASK_STATE_COMPLETE && last.desiredState !== TaskState.TASK_STATE_REMOVE;
-      return hasExited && !slot.some(isLive) && !endedWithin(last, minLife);
-    });
 }
 
 /** A job without a schedule, or a service that has ended well and is not restarted. */

@@ -35,7 +35,7 @@ export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
     ...addressFindings(view),
     ...sources.flatMap((source) => source.firstFindings?.(facts, services) ?? []),
     ...services.flatMap((each) => each.findings),
-    ...oomFindings(view, services),
+    ...oomFindings(view, services, now),
     ...expiryFindings(facts),
     ...sources.flatMap((source) => source.findings?.(facts, services) ?? []),
   ]);

@@ -5,7 +5,7 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import { hasLeft, isDown, isDrained, isReady, isShuttingDown, type StoreView } from "../store/mod.ts";
+import { hasLeft, isDown, isDrained, isReady, isRebooting, type StoreView } from "../store/mod.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
 import { clusterName } from "./cluster-name.ts";
 
@@ -13,9 +13,6 @@ import { clusterName } from "./cluster-name.ts";
 const ALERT_DELAY_MS = 5_000;
 /** For a manager that Raft misses while its node is not down: it may be restarting. */
 const MANAGER_ALERT_DELAY_MS = 60_000;
-
-/** After an announced shutdown, a node has this long to come back before it is a problem. */
-const REBOOT_MS = 5 * 60_000;
 
 /** What a manager knows of the Raft group besides the store. */
 export interface RaftFacts {
@@ -50,7 +47,7 @@ export function nodeFindings(facts: Facts): Finding[] {
     const Subject = nodeSubject(node);
     const findings: Finding[] = [];
     if (!isReady(node)) {
-      const isExpected = isShuttingDown(node) && now < (node.status?.since ?? 0) + REBOOT_MS;
+      const isExpected = isRebooting(node, now);
       findings.push({
         ID: nodeDownId(node.id),
         Kind: "node-down",

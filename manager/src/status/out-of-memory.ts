@@ -1,18 +1,18 @@
 import { isDeepStrictEqual } from "node:util";
-import { minOf } from "@creel/shared";
+import { type Millis, minOf } from "@creel/shared";
 import type { OomKill, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { type Finding, serviceSubject } from "../causes/finding.ts";
-import { isReady, type StoreView, stackOf } from "../store/mod.ts";
+import { isReady, isRebooting, type StoreView, stackOf } from "../store/mod.ts";
 import type { ServiceHealth } from "./services.ts";
 
 const MAX_NODES_NAMED = 3;
 
 /** Services in whose tasks the OOM killer has recently taken a process, whether or not the task survived. */
-export function oomFindings(view: StoreView, services: ServiceHealth[]): Finding[] {
+export function oomFindings(view: StoreView, services: ServiceHealth[], now: Millis): Finding[] {
   const reported = view
     .nodes()
-    .filter(isReady)
+    .filter((node) => isReady(node) || isRebooting(node, now))
     .flatMap((node) => node.description?.oomKills?.kills.map((kill) => ({ ...kill, node })) ?? []);
   const byService = Map.groupBy(reported, ({ serviceId }) => serviceId);
   return services.flatMap(({ service }): Finding | [] => {
@@ -44,7 +44,6 @@ export function oomFindings(view: StoreView, services: ServiceHealth[]): Finding
 function isOfCurrentVersion(view: StoreView, service: Service, { taskId, time }: OomKill): boolean {
   const task = view.record(taskId);
   const versionOf = ({ container, limits, forceUpdate }: TaskSpec) => [container, limits, forceUpdate];
-  return task
-    ? isDeepStrictEqual(versionOf(task.spec), versionOf(service.spec.task))
-    : time > (service.updateStatus?.startedAt ?? 0);
+  const isSame = !task || isDeepStrictEqual(versionOf(task.spec), versionOf(service.spec.task));
+  return isSame && time > (service.updateStatus?.startedAt ?? 0);
 }

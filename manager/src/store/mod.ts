@@ -23,6 +23,7 @@ export {
   isDrained,
   isPaused,
   isReady,
+  isRebooting,
   isShuttingDown,
   isUnavailable,
   LEFT,

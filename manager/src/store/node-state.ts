@@ -1,3 +1,4 @@
+import type { Millis } from "@creel/shared";
 import { levelOf, PROBATION } from "@creel/shared/features";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 
@@ -29,6 +30,13 @@ export function isDrained(node: Node | undefined): boolean {
 /** Also true once it is down, until it is back. */
 export function isShuttingDown(node: Node | undefined): boolean {
   return node?.status?.shuttingDown === true;
+}
+
+/** After an announced shutdown, a node has this long to come back before it is a problem. */
+const REBOOT_MS = 5 * 60_000;
+
+export function isRebooting(node: Node | undefined, now: Millis): boolean {
+  return isShuttingDown(node) && now < (node?.status?.since ?? 0) + REBOOT_MS;
 }
 
 export function isPaused(node: Node | undefined): boolean {

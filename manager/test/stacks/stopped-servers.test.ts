@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { RestartPolicy, TaskState, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { FEATURES } from "../../src/all-features.ts";
+import { healthOf } from "../../src/status/health.ts";
 import { Cluster, service } from "./cluster.ts";
 
 describe("up without a change, after an exit with 0 under restart: on-failure,", () => {
@@ -21,7 +23,34 @@ describe("up without a change, after an exit with 0 under restart: on-failure,",
       sim.apply({ kind: { $case: "statusBatch", value: { nodeId, updates } } });
       sim.run(30_000);
       assert.equal(sim.running("db").length, 0);
+      const raft = { selfId: "a", leaderId: "a", leaderlessSince: 0, isReachable: () => true };
+      const problems = () =>
+        healthOf({ view: sim.view, now: sim.now, sources: FEATURES }, raft).findings.map(
+          ({ Summary }) => Summary,
+        );
+      assert.deepEqual(problems(), running ? ["s_db has exited with code 0, and is not restarted"] : []);
       sim.up(stack);
+      assert.deepEqual(problems(), []);
       assert.deepEqual([sim.last.state, sim.running("db").length], ["completed", running]);
     });
+});
+
+describe("up while the node of an unchanged database reboots", () => {
+  it("waits for the node", () => {
+    const sim = new Cluster();
+    const stack = (version: number) => [
+      service("db", "db:1", { task: { placement: { constraints: ["node.id==a"] } } }),
+      service("web", `web:${version}`, { after: { db: "started" } }),
+    ];
+    sim.up(stack(1));
+    sim.kill("a");
+    sim.setNode("a", { ...sim.view.node("a")!.status!, shuttingDown: true });
+    sim.run(5_000);
+    sim.start(stack(2));
+    sim.run(90_000);
+    assert.equal(sim.last.state, "running", sim.last.error);
+    sim.revive("a");
+    sim.runUntil(() => sim.last.state !== "running");
+    assert.equal(sim.last.state, "completed", sim.last.error);
+  });
 });

@@ -1,9 +1,11 @@
 // Observes a service for the state machine.
+
 import type { Millis } from "@creel/shared";
+import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { spareReplicas } from "../../scaling/give-way.ts";
-import { isLive, isUpdating } from "../../store/mod.ts";
+import { isFinished, isLive, isReady, isRebooting, isUpdating } from "../../store/mod.ts";
 import { failsAsBefore, lastNodeOutage } from "../excuses.ts";
 import { baselineTasks } from "../probes/baseline.ts";
 import { serviceIn } from "../round.ts";
@@ -111,5 +113,12 @@ function waitOf(
     return "WaitingForPort";
   if (stuckCode !== "no-place" && stuckCode !== "node-down") return undefined;
   if (room.isComing || deferred.length > 0 || spareReplicas(view, service) > 0) return "WaitingForCapacity";
-  return lastNodeOutage(view, deployment) === undefined ? undefined : "WaitingForNode";
+  const awaitsBoot = view.recordsOfService(service.id).some((task) => {
+    const node = view.node(task.nodeId);
+    // the scheduler may not have seen yet that it is back
+    const hasJustReturned =
+      isReady(node) && !isFinished(task) && task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN;
+    return hasJustReturned || isRebooting(node, round.now);
+  });
+  return awaitsBoot || lastNodeOutage(view, deployment) !== undefined ? "WaitingForNode" : undefined;
 }

@@ -1,0 +1,67 @@
+// `restart: on-failure` leaves a server stopped that exits with 0. Nothing declares whether a service is a server or a one-time command.
+import { minOf } from "@creel/shared";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { restartConditionOf } from "@creel/shared/stack";
+import { type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
+import { endedWithin } from "../loops/restart-policy.ts";
+import { slotsOf } from "../loops/slots.ts";
+import { ALERT_DELAY_MS, type ServiceHealth } from "../status/services.ts";
+import { isJob, isLive, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import { checksOfService } from "./probes/judgement.ts";
+
+/** A service without a port, a route or a needed health check counts as a server if it has run for this long. */
+const SERVER_LIFE_MS = { withDependents: 60_000, alone: 3_600_000 };
+
+const restartsOnFailure = ({ spec }: Service): boolean => spec.task.restart?.condition === "on-failure";
+
+/** The tasks of a server that have exited with 0 and were not replaced. `stack`: the services that may depend on it. */
+export function exitedTasks(
+  view: StoreView,
+  service: Service | undefined,
+  stack: StackService[],
+): TaskRecord[] {
+  if (!service || isJob(service) || restartConditionOf(service.spec) === "any") return [];
+  const conditions = stack
+    .flatMap(({ dependsOn }) => dependsOn.filter((each) => each.service === service.spec.name))
+    .map(({ condition }) => condition);
+  const serves = checksOfService(service.spec).length > 0 || conditions.includes("healthy");
+  if (conditions.includes("completed") || !(serves || restartsOnFailure(service))) return [];
+  const minLife = serves ? 0 : conditions.length > 0 ? SERVER_LIFE_MS.withDependents : SERVER_LIFE_MS.alone;
+  return [...slotsOf(view, service).values()].flatMap((slot) => {
+    const last = slot.at(-1);
+    const hasExited =
+      last?.state === TaskState.TASK_STATE_COMPLETE && last.desiredState !== TaskState.TASK_STATE_REMOVE;
+    return hasExited && !slot.some(isLive) && !endedWithin(last, minLife) ? last : [];
+  });
+}
+
+/** Marks these services as down or degraded. */
+export function exitedServerFindings({ view }: Facts, services: ServiceHealth[]): Finding[] {
+  return services.flatMap((health): Finding[] => {
+    const { service, replicas, findings } = health;
+    if (replicas.completed === 0 || findings.length > 0 || isJob(service) || !restartsOnFailure(service))
+      return [];
+    const deployment = deploymentsOf(view, stackOf(service)).at(-1);
+    const exited = exitedTasks(view, service, deployment ? contentOf(view, deployment.content).services : []);
+    if (exited.length === 0) return [];
+    health.state = replicas.running === 0 ? "down" : "degraded";
+    const { name } = service.spec;
+    return [
+      {
+        ID: `service/${service.id}`,
+        Kind: "replicas-missing",
+        Severity: replicas.running === 0 ? "critical" : "warning",
+        Subject: serviceSubject(service),
+        Summary: `${replicas.running === 0 ? "" : "a replica of "}${name} has exited with code 0, and is not restarted`,
+        since: minOf(exited.map(({ updatedAt }) => updatedAt)),
+        alertDelay: ALERT_DELAY_MS,
+        silencedWith: [stackOf(service) ?? name],
+        causes: () => [
+          `its restart policy is on-failure: start it with ${deployment ? "creel up" : `creel service update --force ${name}`}, or scale it to 0 if its work is done`,
+        ],
+      },
+    ];
+  });
+}
