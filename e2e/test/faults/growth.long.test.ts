@@ -66,11 +66,11 @@ describe("a node with 1 GB of memory and a 10 GB disk", () => {
 
     for (const kind of ["disk", "memory"] as const) {
       // the Raft log and the heap rise and fall
-      const lowest = (from: number): number =>
-        samples.slice(from, from + 100).reduce((least, sample) => Math.min(least, sample[kind]), Infinity);
-      const summary = `${kind}: from ${lowest(100) >> 20} to ${lowest(200) >> 20} MiB`;
+      const mean = (from: number): number =>
+        samples.slice(from, from + 100).reduce((sum, sample) => sum + sample[kind], 0) / 100;
+      const summary = `${kind}: from ${mean(100) >> 20} to ${mean(200) >> 20} MiB`;
       console.log(`      ${summary}`);
-      assert.ok(lowest(200) - lowest(100) < TOLERANCE[kind], summary);
+      assert.ok(mean(200) - mean(100) < TOLERANCE[kind], summary);
     }
     assert.doesNotMatch(
       await shop.ok("service", "ps", "-q", "shop_db"),
