@@ -12,15 +12,15 @@ describe("the programs for volumes", () => {
     assert.match(means, /install the package restic/);
   });
 
-  it("a restic of an untested version is refused", () => {
+  it("a restic that is too old is refused, and a newer one than tested gets a warning", () => {
     const dir = mkdtempSync(join(tmpdir(), "restic-"));
-    const statuses = ["0.12.1", "0.14.0", "0.19.1", "0.20.0", "1.0.0"].map((version) => {
+    const verdicts = ["0.12.1", "0.14.0", "0.19.1", "0.20.0", "1.0.0"].map((version) => {
       writeFileSync(join(dir, "restic"), `#!/bin/sh\necho restic ${version} compiled with go\n`, {
         mode: 0o755,
       });
-      return checkPrograms(undefined, dir)[0]?.status;
+      return checkPrograms(undefined, dir)[0]?.means.match(/cannot|tested|^$/)?.[0];
     });
     rmSync(dir, { recursive: true });
-    assert.deepEqual(statuses, ["poor", "ok", "ok", "poor", "poor"]);
+    assert.deepEqual(verdicts, ["cannot", "", "", "tested", "tested"]);
   });
 });

@@ -62,15 +62,16 @@ export function sshOptions(
 /** The minor versions of restic that Creel is tested with. Its output and options change between them. */
 export const RESTIC_MINORS = { oldest: 14, newest: 19 };
 
-/** The minor version in the output of `restic version`; NaN if there is none. */
+/** The minor version in the output of `restic version`; infinite from 1.0 on, and NaN if there is none. */
 export function resticMinor(output: string): number {
-  return Number(/^restic 0\.(\d+)\./m.exec(output)?.[1]);
+  const [, major, minor] = /^restic (\d+)\.(\d+)\./m.exec(output) ?? [];
+  return Number(major) > 0 ? Number.POSITIVE_INFINITY : Number(minor);
 }
 
-/** Why Creel does not use the restic that prints this version; undefined if it does. */
+/** Why Creel does not use the restic that prints this version; undefined if it does. An update of the system must not stop backups. */
 export function resticProblem(output: string): string | undefined {
-  const [{ oldest, newest }, minor] = [RESTIC_MINORS, resticMinor(output)];
-  if (minor >= oldest && minor <= newest) return undefined;
+  const { oldest } = RESTIC_MINORS;
+  if (resticMinor(output) >= oldest) return undefined;
   const found = /^restic \S+/m.exec(output)?.[0] ?? "a restic of unknown version";
-  return `${found} is installed, but Creel needs 0.${oldest} to 0.${newest}: install one of these, or a release of Creel, which includes it`;
+  return `${found} is installed, but Creel needs 0.${oldest} or newer: upgrade it, or install a release of Creel, which includes it`;
 }

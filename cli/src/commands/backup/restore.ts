@@ -93,10 +93,14 @@ async function start(
   const { Operations } = await (o.time === undefined
     ? client.call("POST /creel/backups/restore", { body })
     : client.call("POST /creel/backups/restore-to-time", { body: { ...body, Time: o.time } }));
-  for (const { Volumes, Source, Points = [] } of o.detach ? [] : Operations) {
+  for (const { Volumes, Source, From, Points = [] } of o.detach ? [] : Operations) {
     if (Source) print(`Restoring ${Volumes.join(" and ")} from ${Source}`);
     for (const { Volume, Reached, Newest } of Points)
       print(`  ${Volume}: restores to ${Reached.slice(0, 19)}Z; newest known point: ${Newest.slice(0, 19)}Z`);
+    if (From && !request.OnlyIfLost)
+      print(
+        "This replaces the current data. Later writes, also those during this restore, stay only in the replaced copy.",
+      );
   }
   return Operations;
 }

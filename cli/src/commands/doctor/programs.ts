@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { dirname } from "node:path";
 import { findProgram } from "@creel/shared/local-files";
-import { resticProblem } from "@creel/shared/repository";
+import { RESTIC_MINORS, resticMinor, resticProblem } from "@creel/shared/repository";
 import { type Finding, finding } from "./finding.ts";
 
 const PURPOSES = { restic: "backed up or restored", rsync: "moved" };
@@ -20,11 +20,13 @@ export function checkPrograms(path = process.env.PATH ?? "", bundled = dirname(p
 function checkRestic(path: string): Finding {
   const version = spawnSync(path, ["version"], { encoding: "utf8", timeout: 30_000 }).stdout ?? "";
   const problem = resticProblem(version);
-  const means = `on this machine, volumes cannot be ${PURPOSES.restic}: ${problem}`;
+  const means = problem
+    ? `on this machine, volumes cannot be ${PURPOSES.restic}: ${problem}`
+    : `Creel is tested with restic up to 0.${RESTIC_MINORS.newest}: check your backups with creel backup verify`;
   return finding(
     "programs",
     "restic",
-    !problem,
+    !problem && resticMinor(version) <= RESTIC_MINORS.newest,
     `${path} ${version.split(" ")[1] ?? ""}`.trimEnd(),
     "poor",
     means,

@@ -188,7 +188,7 @@ export class StreamKeeper {
         now - stream.seen.until < REFRESH_MS;
       await this.#update((old) => ({
         ...old,
-        ...(!old.streaming && !isNoted && position !== old.seen?.to && { seen }),
+        ...((!old.streaming || old.trouble) && !isNoted && position !== old.seen?.to && { seen }),
         ...(!old.chain.layout && { chain: { ...old.chain, layout }, stored: start }),
       }));
       stream = this.#stream ?? stream;
