@@ -139,7 +139,7 @@ export function describeSnapshot(
     Method: snapshot.method as BackupMethod,
     ClusterID: snapshot.clusterId,
     Own: isOwn(view, snapshot),
-    ...(isAfterState(view, snapshot) && { AfterState: true }),
+    ...(isAfterState(view, snapshot, span?.until) && { AfterState: true }),
     ...(hasSize(snapshot) && { Size: snapshot.bytes }),
   };
 }

@@ -65,7 +65,10 @@ export async function restoreCluster(
       writer: newId(random).slice(0, 10),
       // the state of a rehearsal has lost its alerts and certificates, so it stays one
       rehearsal: replaced.rehearsal === true || before?.rehearsal === true,
-      ancestors: [...(before?.ancestors ?? []), { writer: before?.writer ?? "", until: clock.now() }],
+      ancestors: [
+        ...(before?.ancestors ?? []),
+        { writer: before?.writer ?? "", until: clock.now(), stateTime: store.view().time },
+      ],
     }),
   };
 }

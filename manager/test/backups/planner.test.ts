@@ -103,7 +103,11 @@ describe("the plan of a restore", () => {
       /volume new is newer than the recovered state/,
       { snapshots: [...SNAPSHOTS, snapshot("new", 6_000, "b")] },
       RECOVERIES.put(
-        Recovery.fromPartial({ id: BACKUP_CONFIG_ID, writer: "w", ancestors: [{ until: 9_000 }] }),
+        Recovery.fromPartial({
+          id: BACKUP_CONFIG_ID,
+          writer: "w",
+          ancestors: [{ until: 9_000, stateTime: 4_000 }],
+        }),
       ),
     ],
   ];
@@ -115,6 +119,25 @@ describe("the plan of a restore", () => {
       assert.match(plan(sim, { AcceptLoss: true }, catalog).join(), /^data2000/);
       assert.match(plan(sim, { Snapshot: "data1" }, catalog).join(), /^data1000 1000/);
     });
+
+  it("is refused after a recovery if the service had gone back to an earlier volume", () => {
+    const sim = database();
+    const last = snapshot("earlier", 500, "b");
+    const recovery = { id: BACKUP_CONFIG_ID, writer: "w", ancestors: [{ until: 9_000, stateTime: 4_000 }] };
+    sim.apply(
+      write([
+        RECOVERIES.put(Recovery.fromPartial(recovery)),
+        BACKUP_RECORDS.put(BackupRecord.fromPartial({ id: "earlier", last })),
+      ]),
+    );
+    const usedUntil = (until: number) => ({
+      snapshots: [last, ...SNAPSHOTS],
+      pieces: [LOG, { ...piece("b", 0, 50, until), origin: undefined }],
+    });
+    assert.equal(plan(sim, {}, usedUntil(900))[0], "data2000 5000/5000");
+    assert.throws(() => plan(sim, {}, usedUntil(8_000)), /volume earlier is newer than the recovered state/);
+    assert.deepEqual(plan(sim, { Volume: "earlier" }, usedUntil(8_000)), ["earlier500 8000/8000"]);
+  });
 
   it("uses the WAL that only a receiver has, and ignores one that was replaced", () => {
     const receivers: ReceiverReport[] = [

@@ -1,5 +1,5 @@
 // Finds the evidence that a volume had newer data than a restore can reach.
-import type { Millis } from "@creel/shared";
+import { type Millis, maxOf } from "@creel/shared";
 import type { LogPiece, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
@@ -7,7 +7,7 @@ import type { StoreView } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
 import { holdingText } from "../holding.ts";
 import { holdingsNamed } from "../inventory.ts";
-import { isOwn, recoveryIn } from "../recovery.ts";
+import { isOwn, recoveryIn, writerOf } from "../recovery.ts";
 import type { Catalog } from "./catalog.ts";
 
 /** The newest point that can be restored. */
@@ -31,16 +31,18 @@ export function newerData(catalog: Catalog, reach: Reach): Newer[] {
   return [missingBackup, missingLog, silentReceivers, laterVolumes].flatMap((find) => find(catalog, reach));
 }
 
-/** Whether the snapshot is of a volume that the lost cluster got after the state from which this one was recovered. */
-export function isAfterState(view: StoreView, snapshot: RepositorySnapshot): boolean {
-  const { volume, writer } = snapshot;
-  if (volume === "" || writer !== recoveryIn(view)?.ancestors.at(-1)?.writer || !isOwn(view, snapshot))
-    return false;
-  const isRecorded = view
-    .of(BACKUP_RECORDS)
-    .list()
-    .some(({ last }) => last?.volume === volume);
-  return !isRecorded && holdingsNamed(view, volume).length === 0;
+/**
+ * Whether the lost cluster used the snapshot's volume after the recovered state, in which no service does, and it is not restored yet.
+ * `until`: the end of the snapshot's log.
+ */
+export function isAfterState(view: StoreView, snapshot: RepositorySnapshot, until: Millis = 0): boolean {
+  const { volume, writer, time } = snapshot;
+  const lost = recoveryIn(view)?.ancestors.at(-1);
+  if (volume === "" || writer !== lost?.writer || !isOwn(view, snapshot)) return false;
+  return (
+    Math.max(time, until) > (lost.stateTime ?? Number.POSITIVE_INFINITY) &&
+    !holdingsNamed(view, volume).some(({ services, state }) => services.length > 0 || state === "present")
+  );
 }
 
 function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: Reach): Newer[] {
@@ -88,13 +90,17 @@ function silentReceivers({ view, receivers }: Catalog, { snapshot, at }: Reach):
   });
 }
 
-/** A stream that ends before another database's first backup suggests that the service got a new volume. */
-function laterVolumes({ view, snapshots }: Catalog, { snapshot, at }: Reach): Newer[] {
-  if (!snapshot.base || isAfterState(view, snapshot)) return [];
-  return snapshots
-    .filter((each) => each.base && each.time > at && isAfterState(view, each))
-    .map(({ time, volume }) => ({
-      at: time,
-      cause: `${holdingText(volume)} is newer than the recovered state, and may have replaced it`,
-    }));
+/** A stream that ends before that of an unused volume suggests that the service had switched to that volume. */
+function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: Reach): Newer[] {
+  if (!snapshot.base || snapshot.writer === writerOf(view) || isAfterState(view, snapshot, at)) return [];
+  const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
+  return snapshots.flatMap((each) => {
+    if (!each.base) return [];
+    const end = maxOf(
+      (byChain.get(each.base.chainId) ?? []).map(({ until }) => until),
+      each.time,
+    );
+    const cause = `${holdingText(each.volume)} is newer than the recovered state, and may have replaced it`;
+    return end > at && isAfterState(view, each, end) ? { at: end, cause } : [];
+  });
 }
