@@ -6,6 +6,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
+import { compileRestic, RESTIC } from "../../tools/src/package/restic.ts";
 import { writeCertificates } from "../../tools/src/vm/certificates.ts";
 import { program } from "./cli.ts";
 import { installed } from "./clients.ts";
@@ -17,6 +18,16 @@ const PACKAGES = ["rclone=1.73", "restic=0.18"];
 /** The folder with rclone and a newer restic, from conda-forge, which needs micromamba. */
 export function newerPrograms(): string {
   return join(condaPackages(...PACKAGES), "bin");
+}
+
+/** Gives nodes the restic of Creel's packages, the newest that is accepted, until they reboot. */
+export function useNewestRestic(lab: Lab, ...nodes: string[]): void {
+  const architecture = process.arch === "arm64" ? "arm64" : "amd64";
+  const folder = installed(`restic-${RESTIC.version}`, (path) =>
+    compileRestic(architecture, join(path, "restic")),
+  );
+  const command = ["mount", "--bind", join(folder, "restic"), program("which", ["restic"]).stdout.trim()];
+  for (const node of nodes) assert.equal(lab.exec(node, command).code, 0);
 }
 
 /** The folder in which these packages of conda-forge are installed. */
@@ -50,10 +61,10 @@ export class StorageServer {
     this.initArguments = initArguments;
   }
 
-  /** rclone's S3 server, with an empty bucket. */
+  /** rclone's S3 server, without the bucket, which `creel backup init` creates. */
   static s3(lab: Lab): Promise<StorageServer> {
     const [dir, host, port] = [join(lab.dir, "s3"), hostOf(lab), 9000];
-    mkdirSync(join(dir, "backups"), { recursive: true });
+    mkdirSync(dir, { recursive: true });
     const credentials = join(lab.dir, "credentials");
     writeFileSync(credentials, "export AWS_ACCESS_KEY_ID=creel\r\nAWS_SECRET_ACCESS_KEY='se cret'\r\n");
     const options = ["--addr", `${host}:${port}`, "--auth-key", "creel,se cret", "--config", ""];

@@ -97,6 +97,10 @@ describe("a release and its npm package", function () {
     );
     const named = (wanted: string) => (each: { name: string }) => each.name === wanted;
     assert.equal(
+      components.find(named("restic")).version,
+      program(installed("lib/node_modules/creel/build/native/restic"), ["version"]).stdout.split(" ")[1],
+    );
+    assert.equal(
       components.find(named("node")).components.find(named("openssl")).version,
       program(installed("lib/node_modules/creel/build/native/node"), [
         "-p",

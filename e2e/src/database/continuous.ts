@@ -45,7 +45,9 @@ export class Shop {
   }
 
   /** Deploys it, with these further keys of the service. */
-  async up(service: { labels?: object; environment?: object; [key: string]: unknown } = {}): Promise<void> {
+  async up(
+    service: { labels?: object; environment?: object; volumes?: string[]; [key: string]: unknown } = {},
+  ): Promise<void> {
     const dir = join(this.lab.dir, "shop");
     const db = {
       image: "postgres:test",
@@ -66,7 +68,8 @@ export class Shop {
     };
     mkdirSync(dir, { recursive: true });
     writeFileSync(join(dir, "password"), PASSWORD);
-    const file = { services: { db }, volumes: { data: {} }, secrets: { password: { file: "password" } } };
+    const volumes = Object.fromEntries(db.volumes.map((each) => [each.split(":")[0], {}]));
+    const file = { services: { db }, volumes, secrets: { password: { file: "password" } } };
     writeFileSync(join(dir, "compose.yaml"), JSON.stringify(file));
     await this.creel("up", "-d", "-f", join(dir, "compose.yaml"));
     await until("the database answers", () => this.sql("select 1"), WAIT_MS, 300);

@@ -19,7 +19,7 @@ import { FolderRepository, operationsEnded } from "../../src/database/backups.ts
 import { type Fixture, useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
-import { newerPrograms, StorageServer } from "../../src/storage-servers.ts";
+import { newerPrograms, StorageServer, useNewestRestic } from "../../src/storage-servers.ts";
 import { until } from "../../src/wait.ts";
 
 const NEVER = ["--schedule", "off", "--verify-schedule", "off"];
@@ -133,13 +133,7 @@ describe("repositories of backups", function () {
     server = await StorageServer.withOwnAuthority(lab);
     await assert.rejects(init(server.initArguments[0]!), /certificate signed by unknown authority/);
     await init(...server.initArguments);
-    const upgrade = [
-      "mount",
-      "--bind",
-      join(newerPrograms(), "restic"),
-      execFileSync("which", ["restic"]).toString().trim(),
-    ];
-    assert.equal(lab.exec("node1", upgrade).code, 0);
+    useNewestRestic(lab, "node1");
     writeFileSync(join(lab.dir, "password"), "another horse");
     await ok("backup", "password", "--password-file", join(lab.dir, "password"));
     assert.equal(readdirSync(join(lab.dir, "tls/files/keys")).length, 2, "the former keys are removed");
@@ -186,7 +180,7 @@ describe("volumes on a small ext4", function () {
 
     leave(0.5);
     // on node1, the next restic never ends
-    const hanging = `#!/bin/sh\nrm ${dir}/hang 2>&- && exec sleep 999\nexec ${newerPrograms()}/restic "$@"\n`;
+    const hanging = `#!/bin/sh\n[ "$1" != version ] && rm ${dir}/hang 2>&- && exec sleep 999\nexec ${newerPrograms()}/restic "$@"\n`;
     writeFileSync(join(dir, "restic"), hanging, { mode: 0o755 });
     writeFileSync(join(dir, "hang"), "");
     const replace = `mount --bind ${dir}/restic "$(which restic)"`;
