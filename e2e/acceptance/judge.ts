@@ -4,6 +4,7 @@ import {
   failedVisits,
   falseAlarms,
   lostWrites,
+  REPORT_WITHIN_MS,
   staleAlerts,
   steadyGrowth,
   unreportedOutages,
@@ -50,7 +51,8 @@ export async function judgeStep(
     timeline.log(`a visit at ${new Date(visit.began).toISOString()} failed: ${visit.error}`);
   world.report("visitors", failedVisits(visits, allowed));
   world.report("exit codes", wrongVersions(visits));
-  world.report("status", unreportedOutages(visits, samples, alerts));
+  const watched = samples.filter(({ at }) => at >= world.restoredAt + REPORT_WITHIN_MS);
+  world.report("status", unreportedOutages(visits, watched, alerts));
   world.report("growth", steadyGrowth(world.usage));
   if (!world.settings.busyMachine) {
     world.report("status", staleAlerts(samples, alerts, Date.now()));

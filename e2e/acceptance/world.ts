@@ -64,6 +64,8 @@ export class World {
   /** The versions of production's completed deployments, oldest first. */
   readonly deployed: number[] = [];
   readonly lossWindows: LossWindow[] = [];
+  /** When the cluster was restored after the loss of all nodes. Nothing could send an alert before that. */
+  restoredAt = 0;
   readonly usage: Usage[] = [];
   /** Those of the current step. */
   readonly violations: Violation[] = [];

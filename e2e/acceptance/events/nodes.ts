@@ -117,6 +117,7 @@ export async function loseCluster(world: World): Promise<void> {
     `--advertise-addr=${lab.node("node1").address}`,
   ];
   await world.ok(["cluster", "restore", join(recovered, "cluster.backup"), ...options]);
+  world.restoredAt = Date.now();
   await rm(recovered, { recursive: true });
   for (const node of nodes.slice(1)) await joinCluster(world, node);
   await restore(world, "--lost", walUntil);
