@@ -218,15 +218,9 @@ describe("a newly deployed database with a continuous backup", function () {
     await shop.creel("backup", "update", "--schedule=0 0 29 2 *");
     await shop.creel("preview", "update", "--allow-copy", "shop-preview=shop");
     const project = new Project(lab, "copy").write({
-      "creel.yaml": JSON.stringify({
-        environments: { staging: { context: "lab", stack: "shop" } },
-        previews: {
-          context: "lab",
-          stack: "shop-preview",
-          host: "{name}.preview.internal",
-          copy_from: "staging",
-        },
-      }),
+      "creel.yaml": `environments:
+  staging: {context: lab, files: compose.yaml, stack: shop}
+previews: {context: lab, files: compose.yaml, stack: shop-preview, host: "{name}.preview.internal", copy_from: staging}`,
       "compose.yaml": JSON.stringify({
         services: { db: { image: "postgres:test", volumes: [`data:${PGDATA}`] } },
         volumes: { data: {} },
