@@ -359,7 +359,8 @@ describe("backups that succeed can be relied on", function () {
     await service("hurt", ["--label", "creel.backup.verify=files"]);
     const content = randomBytes(300_000);
     writeFileSync(fileOf("hurt"), content);
-    await ok("backup", "run", "hurt");
+    // by the second one the file is old, so restic will take it from that snapshot without reading it
+    for (let i = 0; i < 2; i++) await ok("backup", "run", "hurt");
     const files = readdirSync(join(repository.path, "data"), { recursive: true, encoding: "utf8" });
     const pack = files
       .map((name) => join(repository.path, "data", name))

@@ -18,6 +18,8 @@ export const DRAFT = "creel-unfinished";
 
 /** What restic says if the previous snapshot refers to data that a repair has taken out. */
 const LOST_PARTS = /not found in the repository index|could not be loaded/;
+/** restic 0.14 prints that, and many other errors, without their text. */
+const UNNAMED_ERROR = '"error":{},"during":"archival"';
 
 /** A snapshot as restic lists it. */
 export interface Listed {
@@ -190,7 +192,7 @@ export async function store(
   const backUp = async () => {
     let hasLostParts = false;
     const onErrors = (text: string) => {
-      hasLostParts ||= LOST_PARTS.test(text);
+      hasLostParts ||= LOST_PARTS.test(text) || (!draft && text.includes(UNNAMED_ERROR));
     };
     await restic(context, repository, args, { ...run, onErrors }).catch((error: unknown) => {
       if (!hasLostParts) throw error;
