@@ -200,7 +200,7 @@ describe("a continuous backup in trouble", function () {
 
   it("it goes on with a new major version, and the old one's times can still be reached", async () => {
     const { lab } = fixture;
-    const prefix = condaPackages("postgresql=17");
+    const prefix = condaPackages("postgresql=18");
     // its programs look for their files where they were installed, before that folder got its name
     const first = dirname(program(join(prefix, "bin/pg_config"), ["--sharedir"]).stdout.trim());
     const links = [{ path: first.slice(1), link: prefix }];
@@ -211,7 +211,7 @@ describe("a continuous backup in trouble", function () {
     const before = await spansUntilNow(shop);
     await shop.up({
       image: "postgres:newer",
-      environment: { PGDATA: "/var/lib/postgresql/data/17/db" },
+      environment: { PGDATA: "/var/lib/postgresql/data/18/db" },
       deploy: OFF_NODE1,
     });
     await until("a new span", async () => (await shop.spans()).length > before.length, WAIT_MS, 1_000);
@@ -226,7 +226,7 @@ describe("a continuous backup in trouble", function () {
     );
     assert.match(
       refused.stdout + refused.stderr,
-      /the backup is of version 15 .* has version 17.*the data is where it was/,
+      /the backup is of version 15 .* has version 18.*the data is where it was/,
     );
     shop.assertRows(await shop.askAt(old, "select id from rows", "15/db"), old);
     await shop.creel("backup", "restore", "shop_data", "--time", new Date(time).toISOString());

@@ -3,6 +3,8 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, constants, openSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { root } from "../../../tools/src/root.ts";
+import { install, useRelease } from "../../release/releases.ts";
 import { creel } from "../../src/cli.ts";
 import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
@@ -238,5 +240,29 @@ previews: {context: lab, files: compose.yaml, stack: shop-preview, host: "{name}
       WAIT_MS,
       2_000,
     );
+  });
+});
+
+describe("a cluster whose manager is upgraded, and whose workers still have 0.4.0", function () {
+  this.timeout(1_800_000);
+  const fixture = useLab({ nodes: 3, managers: 1, installation: useRelease("b7a72e95") });
+
+  it("restores a lost database with two volumes to its last row", async () => {
+    const { lab } = fixture;
+    const shop = new Shop(lab);
+    takeOffline(lab);
+    await install(lab, "node1", root, "creeld");
+    await Promise.all([loadEverywhere(lab, [await officialImage()]), new FolderRepository(lab).init()]);
+    await shop.up({
+      volumes: [`data:${PGDATA}`, "backups:/backups"],
+      labels: METHODS.synchronous,
+      deploy: { placement: { constraints: ["node.hostname != node1"] } },
+    });
+    const { Node } = await shop.streams();
+    await shop.creel("backup", "run", "shop_backups");
+    for (let i = 0; i < 5; i++) await shop.commit();
+    await lab.kill(Node);
+    await shop.creel("backup", "restore", "--lost");
+    assert.deepEqual(await shop.rows(), [1, 2, 3, 4, 5]);
   });
 });
