@@ -21,15 +21,7 @@ export interface KnownFailure {
   replay?: { events: string; nodes?: number };
 }
 
-export const KNOWN_FAILURES: KnownFailure[] = [
-  {
-    subject: "a deployer cannot make a preview of a database with a continuous backup",
-    apps: ["notes"],
-    event: /^ci-preview$/,
-    symptom: ["exit codes", /may not give the service \S+ the label creel\.backup\.continuous$/],
-    replay: { events: "ci-preview" },
-  },
-];
+export const KNOWN_FAILURES: KnownFailure[] = [];
 
 /** The subject of the known failure that explains one of a step's findings. */
 export function knownAs(finding: Finding, ofStep: Finding[], list = KNOWN_FAILURES): string | undefined {

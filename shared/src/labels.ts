@@ -215,20 +215,30 @@ export const labelGroups = (): LabelGroup[] => [
     title: "Labels that Creel sets",
     about: "You can read them and filter by them. Do not change them.",
     labels: {
-      "creel.addresses": ["On a service: the virtual addresses that its compose file asks for."],
+      "creel.addresses": [
+        "On a service: the virtual addresses that its compose file asks for. Only an admin can set it.",
+      ],
       "creel.anonymous": ["On a volume that `creel up` has named: where it is mounted."],
-      "creel.cluster": ["On the cluster: the name that `creel cluster create` has given it."],
+      "creel.cluster": [
+        "On the cluster: the name that `creel cluster create` has given it. Only an admin can set it.",
+      ],
       "creel.container-name": ["On a service: its `container_name`."],
-      "creel.continuous-backup": ["On a container that works for a continuous backup."],
-      "creel.copy": ["On a container by which files are copied into or out of a volume."],
+      "creel.continuous-backup": [
+        "On a container that works for a continuous backup. Only an admin can set it.",
+      ],
+      "creel.copy": [
+        "On a container by which files are copied into or out of a volume. Only an admin can set it.",
+      ],
       "creel.implied-job": ["On a service that has become a job without `deploy.mode`."],
       "creel.path": ["On a volume: the path of the compose file whose data it keeps."],
       "creel.pre-start": ["On a job: the service whose `pre_start` hook it is."],
       "creel.project": ["On a service: the project's name in `.env`, if its stack has kept another."],
-      "creel.replaced": ["On a volume: the volume whose former content it has."],
+      "creel.replaced": ["On a volume: the volume whose former content it has. Only an admin can set it."],
       "creel.run": ["On the service of a one-off task: the service that it runs."],
-      "creel.scratch-for": ["On a temporary volume: the volume that it is for."],
-      "creel.ssh": ["On a node: how `creel cluster create` or `creel node add` has reached it."],
+      "creel.scratch-for": ["On a temporary volume: the volume that it is for. Only an admin can set it."],
+      "creel.ssh": [
+        "On a node: how `creel cluster create` or `creel node add` has reached it. Only an admin can set it.",
+      ],
     },
   },
 ];
