@@ -166,6 +166,36 @@ describe("the paths of a stack, from one deployment to the next", () => {
     );
   });
 
+  it("keep a writable file in a volume, and send it only when it changes", () => {
+    const file = (text: string) =>
+      deploy(folder("p", { "users.yml": text }), "./users.yml:/u")["./users.yml"];
+    const first = file("1");
+    assert.deepEqual(
+      [first?.record.Kind, first?.record.Volume],
+      ["mixed", volumeName("s", "./users.yml", true)],
+    );
+    assert.equal(file("1")?.tree, undefined);
+    assert.equal(`${file("2")?.tree?.entries[0]?.data}`, "2");
+    assert.throws(
+      () => deploy(folder("q", { "users.yml/a": "" }), "./users.yml:/u"),
+      /a folder here, but a file/,
+    );
+  });
+
+  it("share a writable file with the writable folder around it", () => {
+    const places = deploy(folder("p", { "app/users.yml": "1" }), "./app/users.yml:/u", {}, "./app:/app");
+    const { Volume, Subpath } = places["./app/users.yml"]?.record ?? {};
+    assert.deepEqual([Volume, Subpath], [places["./app"]?.record.Volume, "content/users.yml"]);
+  });
+
+  it("leave a writable file that is deployed as a copy, until it is reset", () => {
+    const dir = folder("p", { "a.conf": "1" });
+    deploy(dir, long("./a.conf", "x-creel-kind: configuration"));
+    cluster.isSentWritable = () => true;
+    assert.match(deploy(dir, "./a.conf:/t")["./a.conf"]?.note ?? "", /ends with the task .*--reset-path/);
+    assert.equal(deploy(dir, "./a.conf:/t", { resetPath: ["a.conf"] })["./a.conf"]?.record.Kind, "mixed");
+  });
+
   it("stay configuration when a folder around them becomes data", () => {
     deploy(folder("p", { "data/conf/a": "1" }), "./data/conf:/c:ro");
     const { kind, record } = deploy(folder("q"), "./data/conf:/c:ro", {}, "./data:/d")["./data/conf"]!;

@@ -5,7 +5,7 @@ services:
     image: programs:1
     command: [nginx, -e, stderr, -c, /etc/nginx.conf]
     ports: ["${WEB_PORT}:80"]
-    volumes: [./nginx.conf:/etc/nginx.conf]
+    volumes: [./nginx.conf:/etc/nginx.conf:ro]
     depends_on: [app]
     restart: unless-stopped
     stop_signal: SIGQUIT # as in the official image: nginx then finishes its requests

@@ -112,6 +112,25 @@ describe("the data of a stack", function () {
     await tied.ok("down");
   });
 
+  it("in a writable file outlives its task, and is replaced only on request", async () => {
+    const project = new Project(fixture.lab, "settings").write({
+      "compose.yaml": `services:
+  app: {image: busybox, command: sleep 1000, user: "1000", stop_signal: SIGKILL, restart: always, volumes: ["./users.yml:/app/users.yml"]}`,
+      "users.yml": "ann\n",
+    });
+    const up = ["up", "--probation=0s"];
+    await project.ok(...up);
+    await project.write({ "users.yml": "bob\n" }).ok(...up);
+    await project.sh("app", "echo saved >>/app/users.yml");
+    await project.ok("down");
+    await project.ok(...up);
+    assert.match(await project.write({ "users.yml": "eve\n" }).fails(...up), /users\.yml: changed both/);
+    assert.equal(await project.sh("app", "cat /app/users.yml"), "bob\nsaved");
+    await project.ok(...up, "--overwrite=./users.yml");
+    assert.equal(await project.sh("app", "cat /app/users.yml"), "eve");
+    await project.ok("down", "--volumes", "--yes");
+  });
+
   it("in anonymous volumes goes to the next task, also from one that had them without a name", async () => {
     const files = project("anonymous", {
       Dockerfile: "FROM busybox\nRUN mkdir /image; echo image > /image/file\nVOLUME /image\n",

@@ -13,12 +13,11 @@ export function clusterPaths(
     services
       .filter(({ Spec }) => key === undefined || Spec.Name === clusterName(stack, key))
       .map(({ Spec }) => Spec.TaskTemplate.ContainerSpec);
+  const sent = containersOf().flatMap(({ SentFiles }) => SentFiles ?? []);
   return {
+    isSentWritable: (shown) => sent.some(({ Source, ReadOnly }) => Source === shown && !ReadOnly),
     ...paths,
     mountsOf: (key) => containersOf(key).flatMap(({ Mounts }) => Mounts ?? []),
-    partsOf: (shown) =>
-      containersOf()
-        .flatMap(({ SentFiles }) => SentFiles ?? [])
-        .find(({ Source, Parts }) => Source === shown && Parts.length > 0)?.Parts,
+    partsOf: (shown) => sent.find(({ Source, Parts }) => Source === shown && Parts.length > 0)?.Parts,
   };
 }

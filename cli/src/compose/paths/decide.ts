@@ -48,8 +48,8 @@ export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]):
   const staysCopy =
     !isReset &&
     facts.cluster.partsOf(mounted.shown) &&
-    (!mounted.hasContent || mounted.guess() === "configuration");
-  const part = outer && !staysCopy && partOf(outer, mounted);
+    (!mounted.hasContent || kindOf(facts, mounted) === "configuration");
+  const part = outer && !staysCopy && partOf(facts, outer, mounted);
   if (part) return { mounted, record: part, isNew: false, ...(root && { outer: root }) };
   const record = { Path: mounted.shown, ...placeAnew(facts, mounted, isReset) };
   return {
@@ -57,6 +57,17 @@ export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]):
     record: mounted.isAbsolute ? { ...record, Absolute: mounted.path } : record,
     isNew: true,
   };
+}
+
+/**
+ * What a path without data is. A writable file that is deployed as a copy stays one, because a volume would tie running replicas to one
+ * node. So does one for managers that keep no record, without which its volume would later count as data.
+ */
+function kindOf({ cluster, reset }: Facts, mounted: MountedPath): RecordedPath["Kind"] {
+  const kind = mounted.guess();
+  if (kind !== "mixed" || !mounted.isLocalFile) return kind;
+  const isCopy = cluster.isSentWritable?.(mounted.shown) && !reset.includes(mounted.shown);
+  return isCopy || !cluster.Memory?.Recording ? "configuration" : kind;
 }
 
 /** A file that was missing at first has become an empty folder, which is of no use. */
@@ -83,12 +94,12 @@ function confirmed({ declared, shown }: MountedPath, known: RecordedPath): Recor
 }
 
 /** The place of a path within a folder that has data; undefined if it needs one of its own. */
-function partOf(outer: Decision, mounted: MountedPath): RecordedPath | undefined {
+function partOf(facts: Facts, outer: Decision, mounted: MountedPath): RecordedPath | undefined {
   const { Kind, Volume, Subpath, NodePath, NodeIDs } = outer.record;
   if (mounted.declared === "configuration") return undefined;
   if (isConfigurationFile(mounted)) {
     const isTracked = trackedFiles(posix.dirname(mounted.path))?.includes(posix.basename(mounted.path));
-    if (Kind === "mixed" || (isTracked && Volume)) return undefined;
+    if (Kind === "mixed" ? kindOf(facts, mounted) !== "mixed" : isTracked && Volume) return undefined;
   }
   const isData = Kind === "data" || mounted.guess() === "data";
   // so that the image can prepare it, as it does with a volume
@@ -144,7 +155,7 @@ function placeAnew(facts: Facts, mounted: MountedPath, isReset: boolean): Omit<R
   }
   if (isMissing && uses.every(({ mount }) => mount.bind?.create_host_path === false))
     throw new Error("it exists nowhere, and create_host_path is false");
-  const Kind = mounted.guess();
+  const Kind = kindOf(facts, mounted);
   if (Kind === "configuration" && !isMissing) return { Kind };
   if (mounted.declared === "configuration")
     throw new Error("it is configuration, but this machine does not have it");

@@ -29,6 +29,8 @@ export interface ClusterPaths extends Pick<StackPaths, "Nodes" | "Volumes" | "Me
   mountsOf(service?: string): DeployedMount[];
   /** The values with the files that a service has of a path. */
   partsOf(shown: string): string[] | undefined;
+  /** Whether a service can write to what was sent of a path. */
+  isSentWritable?(shown: string): boolean;
 }
 
 /** The name of the volume for a path. That of one with sent files has them in {@link SENT_SUBPATH}. */

@@ -104,7 +104,7 @@ export class MountedPath {
     if (this.declared) return this.declared;
     if (!this.isWritten || (!this.isLocal && isSystemPath(this.path))) return "configuration";
     if (this.local === "other") return "configuration";
-    if (this.local === "file") return isLocalData(this.path) ? "data" : "configuration";
+    if (this.local === "file") return isLocalData(this.path) ? "data" : "mixed";
     if (this.local !== "folder") return "data";
     const tracked = trackedFiles(this.path);
     if (tracked?.some((name) => !isPlaceholder(name))) return "mixed";

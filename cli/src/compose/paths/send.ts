@@ -91,7 +91,9 @@ class Sender {
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && hadFiles && !this.#overwrites))
       return this.#unchanged();
     const entries = this.#read((name) => this.#isElsewhere(name));
-    const lost = mounted.isWritten ? "; what a task writes to it ends with the task" : "";
+    const canKeep = !mounted.declared && this.#o.cluster.Memory?.Recording;
+    const advice = canKeep ? ` (to keep that from now on, use --reset-path ${this.#shown})` : "";
+    const lost = mounted.isWritten ? `; what a task writes to it ends with the task${advice}` : "";
     const tree = encode({ entries });
     const files = isInFixedChunks(tree, this.#deployed) ? this.#deployed : tree;
     return { files, note: sentText(entries) + lost, notices: [] };
@@ -129,14 +131,16 @@ class Sender {
     };
   }
 
-  /** A folder in a volume, whose sent files follow the client's. */
+  /** A file or folder in a volume, whose sent files follow the client's. */
   #mixed(): Sending {
     const { mounted, record } = this.#decision;
     const { Memory, Volumes } = this.#o.cluster;
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && !this.#overwrites))
       return this.#unchanged();
-    if (mounted.isLocalFile)
-      throw new WouldDestroy(`it is a file here, but a folder in volume ${record.Volume}`);
+    const here = mounted.isLocalFile ? "file" : "folder";
+    const there = this.#listing?.Entries[0]?.Digest.split(" ")[0] ?? here;
+    if (here !== there)
+      throw new WouldDestroy(`it is a ${here} here, but a ${there} in volume ${record.Volume}`);
     const isFirst = !Volumes.includes(record.Volume ?? "");
     const declared = this.#inner().flatMap(({ name, each }) =>
       each.outer && each.record.Kind === "data" ? name : [],
@@ -154,7 +158,7 @@ class Sender {
     const entries = this.#read(
       (name) => isLeftOut(name) || (!isFirst && Memory !== undefined && isKept(name)),
     );
-    const tracked = new Set(trackedFiles(mounted.path));
+    const tracked = new Set(mounted.isLocalFile ? [] : trackedFiles(mounted.path));
     for (const entry of entries) entry.tracked = tracked.has(entry.path);
 
     const names = new Set(entries.map(({ path }) => path));
