@@ -17,7 +17,7 @@ const NODE_KINDS: ObjectKind[] = ["build", "container", "exec", "image"];
 /** They change nothing, but give away secrets. */
 const RECORDED_READS = /^GET \/(creel\/backup|swarm\/unlockkey|debug\/heap)$/;
 /** Parts of something that has an entry already. */
-const NOT_RECORDED = /^POST \/(session|exec\/.*|containers\/:id\/(wait|resize))$/;
+const NOT_RECORDED = /^POST \/(session|exec\/.*|containers\/:id\/(wait|resize)|creel\/services\/:id\/wake)$/;
 /** Where the path does not say it as `creel` does. */
 const ACTIONS: Record<string, string> = {
   "POST /build": "build",

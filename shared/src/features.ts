@@ -79,6 +79,9 @@ export const ACME_REQUESTS: Feature = { what: "this request about certificates",
 
 /** Routes whose visitors get status 503 on purpose. */
 export const ROUTE_MAINTENANCE: Feature = { what: "the maintenance of a route", level: 3, everywhere: true };
+/** Leases that keep a service awake. */
+export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
+
 /** Proxies that count the requests of each service, and hold those for one that sleeps. */
 export const SLEEPING: Feature = { what: "a service that sleeps", level: 3, everywhere: true };
 /** Nodes that tell load balancers to stay away. */

@@ -5,7 +5,7 @@ import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
-import { sleepsSoundly } from "@creel/shared/kinds/sleep";
+import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -145,6 +145,13 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
     const { id } = findService(await currentView(), request.params.id);
     await cluster.control({ kind: { $case: "restartService", value: id } });
     return reply.code(204).send();
+  });
+
+  rest.add("POST /creel/services/:id/wake", "deploy:service", async (request) => {
+    const { id } = findService(await currentView(), request.params.id);
+    await cluster.control({ kind: { $case: "wakeService", value: id } });
+    const phase = (await currentView()).of(SLEEPS).get(id)?.phase;
+    return { State: phase === undefined ? "awake" : phase === "failed" ? "failed" : "waking" } as const;
   });
 
   rest.add("DELETE /services/:id", "deploy:service", async (request, reply) => {

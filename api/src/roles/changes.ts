@@ -43,6 +43,8 @@ export async function checkChange(
       return checkServiceAmongPreviews(scope, kind.value.spec, view.service(kind.value.id)?.spec);
     case "restartService":
       return scope.checkOwns("restart the service", view.service(kind.value)?.spec);
+    case "wakeService":
+      return scope.checkOwns("wake the service", view.service(kind.value)?.spec);
     case "removeService":
       return scope.checkOwns("remove the service", view.service(kind.value)?.spec);
     case "runJob":

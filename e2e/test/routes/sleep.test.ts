@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { killProgram, leader, note } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { Project } from "../../src/project.ts";
 import { startPebble } from "../../src/sites/pebble.ts";
 import {
@@ -112,6 +113,39 @@ describe("a service that sleeps", () => {
     await asleep("docs");
   });
 
+  it("wakes for exec, cp, port-forward and run, and outlasts a long import [long]", async () => {
+    await loadEverywhere(fixture.lab, [await busyboxImage()]);
+    const keys = ["import", "copy", "forward", "once"];
+    const site = (key: string): object => ({
+      image: "busybox",
+      command: ["sh", "-c", "echo hello >/index.html; exec busybox httpd -f"],
+      stop_signal: "SIGKILL",
+      labels: { ...SLEEPS, "creel.http.hosts": `${key}.internal`, "creel.http.port": "80" },
+    });
+    const services = Object.fromEntries(keys.map((key) => [key, site(key)]));
+    const project = new Project(fixture.lab, "idle").write({ "compose.yaml": JSON.stringify({ services }) });
+    await project.ok("up", "--probation=0s");
+    for (const key of keys) await asleep(`idle_${key}`);
+
+    const forward = project.start("port-forward", "forward", "0:80");
+    try {
+      const [line] = await once(forward.stdout ?? assert.fail(), "data");
+      const [imported, copied, fetched] = await Promise.all([
+        // longer than a lease
+        project.sh("import", "sleep 75; echo imported"),
+        project.ok("cp", "idle_copy:/etc/hosts", "-"),
+        project.ok("stack", "run", "once", "sh", "-c", "sleep 15; busybox wget -qO- once"),
+      ]);
+      assert.deepEqual([imported, fetched], ["imported", "hello"]);
+      assert.match(copied, /localhost/);
+      await asleep("idle_copy");
+      assert.ok(!(await isAsleep("idle_forward")));
+      assert.equal(await (await fetch(`http://${/127\S+/.exec(`${line}`)?.[0]}`)).text(), "hello\n");
+    } finally {
+      forward.kill("SIGKILL");
+    }
+  }).timeout(900_000);
+
   it("loses no request at the moment of stopping, and none that outlasts the time for stopping [long]", async () => {
     await create("edge", {}, "--stop-grace-period", "1s");
     await asleep("edge");
@@ -209,7 +243,7 @@ describe("a service that sleeps", () => {
       "node.hostname!=node2",
     );
     assert.match(
-      (await own().fails("exec", "rare", "true")).stderr,
+      (await own().fails("container", "top", "rare")).stderr,
       /service rare sleeps: wake it with a request/,
     );
     await worker.ok("volume", "create", "stray");

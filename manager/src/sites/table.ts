@@ -131,7 +131,8 @@ function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boole
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
   const sleep = view.of(SLEEPS).get(service.id);
-  const serving = sleep && sleep.phase !== "starting" ? [] : addressedTasks(view, service);
+  const serving =
+    sleep && (sleep.phase !== "starting" || sleep.awaitsPreview) ? [] : addressedTasks(view, service);
   const { counting, keptTask, abort } = updatePlanOf(view, service);
   const active = new Set(serving);
   // of members, those without traffic must not get any

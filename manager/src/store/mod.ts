@@ -38,7 +38,14 @@ export {
   isUpdating,
   stackOf,
 } from "./service-state.ts";
-export { awaitedByJob, expectedReplicas, isAsleep, sleepsEndedBy, wantedReplicas } from "./sleep-state.ts";
+export {
+  awaitedByJob,
+  expectedReplicas,
+  isAsleep,
+  isWokenByJob,
+  sleepsEndedBy,
+  wantedReplicas,
+} from "./sleep-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";

@@ -2,8 +2,10 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
+import { previewOf } from "@creel/shared/kinds/previews";
 import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { scaleLabels } from "@creel/shared/scale-labels";
+import { factsIn } from "@creel/shared/service-facts";
 import { WITH_LABEL } from "@creel/shared/sleep-labels";
 import { isUpdating, stackOf } from "./service-state.ts";
 import type { StoreView } from "./view.ts";
@@ -42,9 +44,18 @@ export function sleepsEndedBy(view: StoreView, { steps, content }: Deployment): 
   });
 }
 
+/** A job wakes the services of its stack that sleep with others, such as its database; all of a preview; and the one that it is a one-off task of. */
+export function isWokenByJob(view: StoreView, service: Service, job: Service): boolean {
+  const stack = stackOf(job);
+  if (stack === undefined || stackOf(service) !== stack) return false;
+  if (scaleLabels(service.spec)[WITH_LABEL] || previewOf(view, stack)) return true;
+  const { runOf } = factsIn(job.spec.labels);
+  return runOf !== undefined && service.spec.name === `${stack}_${runOf}`;
+}
+
 /**
- * The services that have to wake before a run of the job begins: those of its stack that sleep with others, such as its database. One
- * that has failed to wake holds nothing back, as the job may be its repair. A deployment has its own order, and a wake in it or in an
+ * The services that have to wake before a run of the job begins.
+ * One that has failed to wake holds nothing back, as the job may be its repair. A deployment has its own order, and a wake in it or in an
  * update has no time limit.
  */
 export function awaitedByJob(view: StoreView, job: Service): Service[] {
@@ -54,5 +65,5 @@ export function awaitedByJob(view: StoreView, job: Service): Service[] {
   return sleeps
     .list()
     .flatMap(({ id, failure }) => (failure ? [] : (view.service(id) ?? [])))
-    .filter((each) => stackOf(each) === stack && scaleLabels(each.spec)[WITH_LABEL] && !isUpdating(each));
+    .filter((each) => isWokenByJob(view, each, job) && !isUpdating(each));
 }

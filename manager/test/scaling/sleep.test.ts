@@ -5,7 +5,6 @@ import { Availability, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts
 import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { hasEnded } from "@creel/shared/kinds/deployment";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { RaftStatus } from "node-raft-server";
 import { verdictOf } from "../../src/causes/verdict.ts";
@@ -18,46 +17,7 @@ import { service } from "../stacks/cluster.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { aReference, aSecret, putSecret } from "../support/specs.ts";
 import { SleepingCluster } from "./sleeping-cluster.ts";
-
-type Options = NonNullable<Parameters<typeof service>[2]>;
-type Labels = Record<string, string>;
-const IDLE_MS = 60_000;
-const labelled = (labels: Labels): Options => ({ labels: { "com.docker.stack.namespace": "s", ...labels } });
-const site = (key: string, image = `${key}:1`, labels: Labels = {}, more: Options = {}) =>
-  service(key, image, {
-    ...labelled({
-      "creel.http.hosts": `${key}.internal`,
-      "creel.scale.min": "0",
-      "creel.scale.idle": "1m",
-      ...labels,
-    }),
-    ...more,
-  });
-const follower = (key: string, names: string, image = `${key}:1`) =>
-  service(key, image, labelled({ "creel.scale.with": names }));
-
-async function deploy(sim: SleepingCluster, ...services: ReturnType<typeof service>[]): Promise<string> {
-  sim.start(services);
-  await sim.until("the deployment ends", () => {
-    // nothing here asks tasks, so their probation is left to time and to their ends
-    sim.admitAll();
-    return sim.history.every(hasEnded);
-  });
-  return sim.history.at(-1)?.state ?? "";
-}
-
-async function deployed(...services: ReturnType<typeof service>[]): Promise<SleepingCluster> {
-  const sim = new SleepingCluster();
-  assert.equal(await deploy(sim, ...services), "completed");
-  return sim;
-}
-
-async function sleeping(...services: ReturnType<typeof service>[]): Promise<SleepingCluster> {
-  const sim = await deployed(...services);
-  await sim.asleep(...services.map(({ spec }) => spec.name.slice(2)));
-  sim.log.length = 0;
-  return sim;
-}
+import { deploy, deployed, follower, IDLE_MS, labelled, site, sleeping } from "./sleeping-stack.ts";
 
 function update(
   sim: SleepingCluster,

@@ -95,6 +95,8 @@ export interface ServiceApi {
   };
   /** Replaces the service's tasks, and changes nothing else. */
   "POST /creel/services/:id/restart": { status: 204 };
+  /** Wakes a service that sleeps, and keeps it awake for at least a minute. Repeat it to wait for the service, or to keep it longer. */
+  "POST /creel/services/:id/wake": { response: { State: "awake" | "waking" | "failed" } };
   "DELETE /services/:id": { status: 200 };
   "GET /services/:id/logs": { query: LogQuery; media: Output };
   /**

@@ -1,10 +1,13 @@
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
-import { Sleep } from "../gen/creel/cluster/v1/sleep.ts";
+import { Sleep, WakeLease } from "../gen/creel/cluster/v1/sleep.ts";
 import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
 import { isRollingOut } from "./rollout.ts";
 
 /** The services that are not awake, by their ids. */
 export const SLEEPS: Kind<Sleep> = defineKind("sleep", Sleep);
+
+/** The services that a client's command keeps awake, by their ids. */
+export const WAKE_LEASES: Kind<WakeLease> = defineKind("wake-lease", WakeLease);
 
 /** Whether the service sleeps and all is well with that: nothing is about to wake it, and its latest wake has not failed. */
 export function sleepsSoundly(

@@ -1,29 +1,39 @@
 import type { ResponseOf } from "@creel/shared/api/rest";
 import type { Task } from "@creel/shared/api/tasks";
-import { invalid } from "@creel/shared/errors";
+import { SERVICE_LABEL } from "@creel/shared/task-template";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
+import { keepAwakeByName, refuseSleeper } from "../../sleep/wake.ts";
+
+const LOOKUP_MS = 5_000;
 
 /**
  * Finds a container by its name: one of this node, or else that of a running task on any node, by the name of its service
  * (`web`), of the task (`web.2`), or by the task's id. Requests about it have to use the returned client.
+ * `wakes`: its service is woken, and stays awake until the command exits.
  */
 export async function locateContainer(
   { client }: Context,
   name: string,
+  { wakes = true } = {},
 ): Promise<{ client: Client; container: string }> {
   try {
-    await inspectContainer(client, name);
+    const service = (await inspectContainer(client, name)).Config.Labels?.[SERVICE_LABEL];
+    // not awaited: a node's own containers can be entered without a leader
+    if (wakes && service) void keepAwakeByName(client, service, AbortSignal.timeout(LOOKUP_MS));
     return { client, container: name };
   } catch (error) {
     if (!(error instanceof DaemonError) || error.status !== 404) throw error;
+    const serviceName = name.replace(/\.\d+$/, "");
+    const service = wakes ? await keepAwakeByName(client, serviceName) : undefined;
     const task = await findTask(client, name);
     const container = task?.Status.ContainerStatus?.ContainerID;
     if (!task || !container) {
-      await refuseSleeper(client, name.replace(/\.\d+$/, ""));
+      await refuseSleeper(client, serviceName);
       throw error;
     }
+    if (wakes && !service) await keepAwakeByName(client, task.ServiceID);
     return { client: client.ofTask(task.ID), container };
   }
 }
@@ -43,15 +53,6 @@ export async function inspectContainer(
   const service = await client.call("GET /services/:id", { params }).catch(() => undefined);
   if (service?.Spec.Name === name) throw new DaemonError(404, `service ${name} has no running task`);
   return await inspecting;
-}
-
-/** Throws if the service of this name sleeps, and says how to wake it. */
-export async function refuseSleeper(client: Client, name: string): Promise<void> {
-  const query = { filters: JSON.stringify({ name: [name] }), status: true };
-  // a node that is no manager knows no services
-  const services = await client.call("GET /services", { query }).catch(() => []);
-  if (services.some(({ Spec, ServiceStatus }) => Spec.Name === name && ServiceStatus?.Asleep))
-    throw invalid(`service ${name} sleeps: wake it with a request, or with creel service restart ${name}`);
 }
 
 /** The first task that runs, or else the first that has started and is not ready yet. With `slot`, only one of that slot. */

@@ -13,7 +13,7 @@ export function top(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, name: string | undefined, options: string[]) => {
         if (name === undefined) return await (await import("../top/top.ts")).topOfCluster(context);
-        const { client, container } = await locateContainer(context, name);
+        const { client, container } = await locateContainer(context, name, { wakes: false });
         const query = options.length > 0 ? { ps_args: options.join(" ") } : {};
         const found = await client.call("GET /containers/:id/top", { params: { id: container }, query });
         context.print(formatTable([found.Titles, ...(found.Processes ?? [])]));

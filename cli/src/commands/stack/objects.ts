@@ -6,7 +6,8 @@ import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
 import { didYouMean } from "../../compose/problems.ts";
 import type { Client } from "../../rest/client.ts";
-import { firstStarted, refuseSleeper } from "../container/locate.ts";
+import { keepAwake, refuseSleeper } from "../../sleep/wake.ts";
+import { firstStarted } from "../container/locate.ts";
 
 /** The API's filter for a stack's objects. */
 export const stackFilter = (name: string) => ({
@@ -82,6 +83,7 @@ export async function runningTask(
   const isDeployed = all.some(({ Spec }) => Spec.Name === clusterName(stack, key));
   const oneOffs = isDeployed ? [] : all.filter(({ Spec }) => factsIn(Spec.Labels).runOf === key);
   const services = oneOffs.length > 0 ? oneOffs : await findServices(client, stack, [key]);
+  for (const service of services) await keepAwake(client, service);
   // a job's task runs in order to complete
   const desired = oneOffs.length > 0 ? {} : { "desired-state": ["running"] };
   const filters = JSON.stringify({ service: services.map(({ ID }) => ID), ...desired });

@@ -1,15 +1,21 @@
+import { WAKING } from "@creel/shared/features";
 import type { ManagerFeature } from "../../feature.ts";
 import { ProxyActivity } from "../activity.ts";
 import { DemandWatch } from "./demand-watch.ts";
 import { IdleWatch } from "./idle-watch.ts";
+import { expireLeases, wakeService } from "./leases.ts";
 import { sleeps } from "./loop.ts";
 import { checkSleep } from "./sleepers.ts";
 import { judgeSleeper, sleepCauses } from "./why.ts";
 
 /** Services that sleep while nobody calls them. */
 export const sleep = {
+  requests: { wakeService: { propose: wakeService, needs: WAKING } },
   checkService: (spec, existing, { view }) => checkSleep(spec, existing, view),
-  loops: (options) => [{ name: "sleeps", run: sleeps(options) }],
+  loops: (options) => [
+    { name: "sleeps", run: sleeps(options) },
+    ...(options.planning ? [] : [{ name: "wake leases", run: expireLeases() }]),
+  ],
   controllers: ({ peers }) => ({
     "idle services": new IdleWatch(new ProxyActivity(peers)),
     wakes: new DemandWatch(peers),

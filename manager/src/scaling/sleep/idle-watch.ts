@@ -1,4 +1,4 @@
-import { type Millis, minOf, unless } from "@creel/shared";
+import { type Millis, maxOf, minOf, unless } from "@creel/shared";
 import { humanDuration } from "@creel/shared/duration";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
@@ -6,10 +6,11 @@ import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import type { ChangeSet, StoreView } from "../../store/mod.ts";
 import type { Activity, ProxyActivity } from "../activity.ts";
+import { unlessLeased } from "./leases.ts";
 import { DOZE_MS } from "./loop.ts";
 import { Needs } from "./needs.ts";
-import { change, fallAsleep } from "./phases.ts";
-import { type Sleeper, sleepersOf } from "./sleepers.ts";
+import { change, fallAsleep, isStopped } from "./phases.ts";
+import { isSite, type Sleeper, sleepersOf } from "./sleepers.ts";
 
 /** How often the proxies are asked whether they know of a doze. */
 const CONFIRM_MS = 50;
@@ -47,12 +48,16 @@ export class IdleWatch implements Controller {
       const { services } = await this.#activity.read(context, asked);
       const [view, now] = [context.view(), clock.now()];
       const due = this.#dueTimes(view, now);
-      const writes = asked.flatMap((id) => {
+      const writes = new Map<Sleeper, ObjectWrite>();
+      for (const id of asked) {
         const sleeper = (due.get(id) ?? Infinity) <= now ? sleepersOf(view).get(id) : undefined;
-        return (sleeper && this.#judge(view, sleeper, services.get(id), now)) ?? [];
-      });
-      // a request has come first
-      await context.propose(writes.map((each) => write([each]))).catch(unless("out_of_sequence"));
+        const next = sleeper && this.#judge(view, sleeper, services.get(id), now);
+        if (sleeper && next) writes.set(sleeper, next);
+      }
+      // a request or a command has come first
+      await context
+        .propose(inGroups(view, writes).map((group) => write(group)))
+        .catch(unless("out_of_sequence"));
     }
     const next = minOf([...this.#dueTimes(context.view(), clock.now()).values()]);
     return Number.isFinite(next) ? Math.max(next, clock.now() + CONFIRM_MS) : undefined;
@@ -76,6 +81,15 @@ export class IdleWatch implements Controller {
       const known = this.#notBefore.get(id);
       times.set(id, Math.max(calmSince + idleMs, known?.idleMs === idleMs ? known.at : 0));
     }
+    for (const [id, sleeper] of sleepers)
+      if (times.has(id))
+        times.set(
+          id,
+          maxOf(
+            groupOf(view, sleeper).map(({ service }) => times.get(service.id) ?? Infinity),
+            0,
+          ),
+        );
     return times;
   }
 
@@ -99,4 +113,20 @@ export class IdleWatch implements Controller {
     if (pause > 0) return undefined;
     return fallAsleep(view, sleeper, `it had no request for ${humanDuration(idleMs).toLowerCase()}`, now);
   }
+}
+
+/** The sites that fall asleep together: those of a preview that still run, or else one alone. */
+function groupOf(view: StoreView, site: Sleeper): Sleeper[] {
+  return [site, ...site.companions.filter((other) => isSite(other) && !isStopped(view, other))];
+}
+
+/** The writes of each group whose sites all take the same step. */
+function inGroups(view: StoreView, writes: Map<Sleeper, ObjectWrite>): ObjectWrite[][] {
+  const phaseOf = ({ service }: Sleeper): string | undefined => view.of(SLEEPS).get(service.id)?.phase;
+  return [...writes.keys()].flatMap((site) => {
+    const group = groupOf(view, site);
+    const isFirst = group.every(({ service }) => service.id >= site.service.id);
+    if (!isFirst || !group.every((each) => writes.has(each) && phaseOf(each) === phaseOf(site))) return [];
+    return [group.flatMap((each) => [writes.get(each) ?? [], unlessLeased(each.service.id)].flat())];
+  });
 }

@@ -11,6 +11,7 @@ import type { LoopOptions } from "../../feature.ts";
 import type { Loop } from "../../loops/mod.ts";
 import { endedByItself, restartsBefore } from "../../loops/restart-policy.ts";
 import { isWanted, type StoreView } from "../../store/mod.ts";
+import { unlessLeased } from "./leases.ts";
 import { Needs } from "./needs.ts";
 import { awaitedBy, change, end, fail, fallAsleep, isUp, wake } from "./phases.ts";
 import { type Sleeper, sleepersOf } from "./sleepers.ts";
@@ -31,8 +32,8 @@ interface Round {
   leadsSince: Millis;
 }
 
-/** A write, the time at which there may be one, or neither. */
-type Step = ObjectWrite | Millis | undefined;
+/** Writes, the time at which there may be some, or neither. */
+type Step = ObjectWrite | ObjectWrite[] | Millis | undefined;
 
 /** Takes sleeps through their phases, as far as the store decides that. Requests are the controllers' matter. */
 export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
@@ -49,7 +50,7 @@ export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
       if (sleep) steps.push(advance(round, sleeper, sleep));
       else if (!planning && sleeper.idleMs === undefined) steps.push(follow(round, sleeper));
     }
-    const actions = steps.flatMap((step) => (typeof step === "object" ? [write([step])] : []));
+    const actions = steps.flatMap((step) => (typeof step === "object" ? [write([step].flat())] : []));
     const wakeAt = steps.reduce<Millis>(
       (at, step) => (typeof step === "number" ? Math.min(at, step) : at),
       Infinity,
@@ -64,7 +65,8 @@ function follow({ view, needs, now }: Round, sleeper: Sleeper): Step {
   if (since === undefined) return undefined;
   if (now < since + MIN_AWAKE_MS) return since + MIN_AWAKE_MS;
   const names = sleeper.dependents.map(({ service }) => service.spec.name);
-  return fallAsleep(view, sleeper, `${names.join(" and ")} ${names.length > 1 ? "sleep" : "sleeps"}`, now);
+  const reason = `${names.join(" and ")} ${names.length > 1 ? "sleep" : "sleeps"}`;
+  return [fallAsleep(view, sleeper, reason, now), unlessLeased(sleeper.service.id)];
 }
 
 function advance(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
@@ -96,9 +98,19 @@ function awaitDependencies({ view, needs, now }: Round, sleeper: Sleeper, sleep:
   return fail(view, sleep, { code: "wake-dependency", text, retryAt: failed.failure.retryAt }, now);
 }
 
-function awaitStart({ view, needs, now, leadsSince }: Round, sleeper: Sleeper, sleep: Sleep): Step {
+/** A preview's site may call any of its services. It waits for them for half the time that its visitors wait. */
+function awaitCompanions({ view, needs, now }: Round, sleeper: Sleeper, sleep: Sleep): Step {
+  const deadline = sleep.since + sleeper.waitMs / 2;
+  if (!sleep.awaitsPreview || now >= deadline || needs.isBeingChanged(sleeper.service)) return end(sleep);
+  const isAwaited = (other: Sleeper): boolean =>
+    !view.of(SLEEPS).get(other.service.id)?.failure && !isUp(view, other, now);
+  return sleeper.companions.some(isAwaited) ? deadline : end(sleep);
+}
+
+function awaitStart(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
+  const { view, needs, now, leadsSince } = round;
   const { service, waitMs } = sleeper;
-  if (isUp(view, sleeper, now)) return end(sleep);
+  if (isUp(view, sleeper, now)) return awaitCompanions(round, sleeper, sleep);
   if (needs.isBeingChanged(service)) return undefined;
   const progress = new Progress(view, service, now);
   const tasks = progress.tasks.filter(({ createdAt }) => createdAt >= sleep.since);

@@ -5,7 +5,7 @@ import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isRollingOut } from "@creel/shared/kinds/rollout";
-import { hasChangedIn, SLEEPS } from "@creel/shared/kinds/sleep";
+import { hasChangedIn, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { Progress } from "../../causes/progress.ts";
 import { mountsFolder } from "../../locations/folder-homes.ts";
@@ -16,13 +16,15 @@ import {
   isJob,
   isLive,
   isUpdating,
+  isWokenByJob,
   occupiesNode,
   type StoreView,
   sleepsEndedBy,
   stackOf,
   wantedReplicas,
 } from "../../store/mod.ts";
-import type { Sleeper } from "./sleepers.ts";
+import { isStopped } from "./phases.ts";
+import { isSite, type Sleeper } from "./sleepers.ts";
 
 /** What the cluster needs of its sleepers at one moment. */
 export class Needs {
@@ -33,8 +35,8 @@ export class Needs {
   readonly #deployedAt = new Map<string | undefined, Millis>();
   /** Why a deployment wakes a service, by its id. */
   readonly #deployed = new Map<string, string>();
-  /** A job that runs or is about to, by its stack. */
-  readonly #jobs = new Map<string | undefined, Service>();
+  /** The jobs that run or are about to. */
+  readonly #jobs: Service[];
 
   constructor(view: StoreView) {
     this.#view = view;
@@ -47,14 +49,11 @@ export class Needs {
       for (const { id } of sleepsEndedBy(view, deployment))
         this.#deployed.set(id, `deployment ${number} of ${stack} needs it`);
     }
-    for (const service of view.services()) {
-      const stack = isJob(service) ? stackOf(service) : undefined;
-      if (
-        stack !== undefined &&
-        (view.recordsOfService(service.id).some(isLive) || lacksFirstTask(view, service))
-      )
-        this.#jobs.set(stack, service);
-    }
+    this.#jobs = view
+      .services()
+      .filter(
+        (job) => isJob(job) && (view.recordsOfService(job.id).some(isLive) || lacksFirstTask(view, job)),
+      );
   }
 
   /** Whether a deployment or an update judges the service's tasks. */
@@ -70,18 +69,43 @@ export class Needs {
     return this.#deployed.get(service.id) ?? (isUpdating(service) ? "it is being updated" : undefined);
   }
 
-  /** Why another service wakes it. */
-  byOthers({ service, dependents }: Sleeper): string | undefined {
-    const awake = dependents.find((each) => !this.#isStopped(each));
-    if (awake) return `${awake.service.spec.name} needs it`;
-    const job = dependents.length > 0 ? this.#jobs.get(stackOf(service)) : undefined;
+  /** Why a command or another service wakes it. */
+  byOthers(sleeper: Sleeper): string | undefined {
+    const { service } = sleeper;
+    if (this.#isLeased(sleeper)) return "a command uses it";
+    const user = this.#activeCompanion(sleeper) ?? this.#activeDependent(sleeper);
+    if (user) return `${user.service.spec.name} needs it`;
+    const job = this.#jobs.find((each) => isWokenByJob(this.#view, service, each));
     return job && `job ${job.spec.name} may need it`;
+  }
+
+  #activeDependent(sleeper: Sleeper): Sleeper | undefined {
+    // the sites of a preview stop together, whichever depends on which
+    if (sleeper.companions.length > 0 && !isStopped(this.#view, sleeper)) return undefined;
+    return sleeper.dependents.find((each) => !isStopped(this.#view, each));
+  }
+
+  /** The service of its preview for which a site has to be awake. Sites that are both awake do not count: they doze together. */
+  #activeCompanion({ service, companions }: Sleeper): Sleeper | undefined {
+    const sleeps = this.#view.of(SLEEPS);
+    return companions.find((other) => {
+      if (this.#isLeased(other) || this.byChange(other)) return true;
+      if (!isSite(other) || !sleeps.get(service.id)) return false;
+      const sleep = sleeps.get(other.service.id);
+      // two sites that keep failing must not wake each other for ever
+      return !sleep || ((sleep.phase === "due" || sleep.phase === "starting") && !sleep.failure);
+    });
+  }
+
+  #isLeased({ service }: Sleeper): boolean {
+    return this.#view.of(WAKE_LEASES).get(service.id) !== undefined;
   }
 
   /** Since when an awake service has been left alone, as far as the store knows; undefined while it must not fall asleep. */
   calmSince(sleeper: Sleeper): Millis | undefined {
     const view = this.#view;
-    const { service, dependents } = sleeper;
+    const { service, companions } = sleeper;
+    const dependents = companions.length > 0 ? [] : sleeper.dependents;
     if (this.byChange(sleeper) || this.byOthers(sleeper) || this.isBeingChanged(service)) return undefined;
     if (dependents.some((each) => this.#hasTasks(each)) || this.#hasOperation(service)) return undefined;
     // whatever the clock of an earlier leader has said
@@ -93,11 +117,6 @@ export class Needs {
       progress.tasks.map(({ runningSince }) => runningSince),
       Math.max(service.meta?.updatedAt ?? 0, this.#deployedAt.get(stackOf(service)) ?? 0),
     );
-  }
-
-  #isStopped({ service }: Sleeper): boolean {
-    const phase = this.#view.of(SLEEPS).get(service.id)?.phase;
-    return phase === "asleep" || phase === "failed";
   }
 
   #hasTasks({ service }: Sleeper): boolean {

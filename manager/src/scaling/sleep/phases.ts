@@ -6,7 +6,7 @@ import { ABSENT } from "@creel/shared/kind";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { Progress } from "../../causes/progress.ts";
 import { acceptsTraffic, isLive, type StoreView } from "../../store/mod.ts";
-import type { Sleeper } from "./sleepers.ts";
+import { isSite, type Sleeper } from "./sleepers.ts";
 
 /** After a failed wake, none is tried for so long. */
 const RETRY_MS = { first: 10_000, longest: 300_000 };
@@ -53,6 +53,8 @@ export function wake(
     specVersion,
     reason,
     wait: sleeper.waitMs,
+    // its dependents start only after it
+    awaitsPreview: sleeper.dependents.length === 0 && sleeper.companions.some(isSite),
     // another version has not failed yet
     failure: specVersion === sleep.specVersion ? sleep.failure : undefined,
   });
@@ -87,4 +89,10 @@ export function isUp(view: StoreView, { service }: Sleeper, now: Millis): boolea
 /** The sleeps of the dependencies that have yet to wake. */
 export function awaitedBy(view: StoreView, { dependencies }: Sleeper): Sleep[] {
   return dependencies.flatMap(({ service }) => view.of(SLEEPS).get(service.id) ?? []);
+}
+
+/** Whether it has no tasks, and is not about to get any. */
+export function isStopped(view: StoreView, { service }: Sleeper): boolean {
+  const phase = view.of(SLEEPS).get(service.id)?.phase;
+  return phase === "asleep" || phase === "failed";
 }

@@ -2,6 +2,7 @@
 import { invalid, isCreelError, messageOf } from "@creel/shared";
 import { nodesWithout, SLEEPING } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { previewOf } from "@creel/shared/kinds/previews";
 import { nameCandidates, validRoutesOf } from "@creel/shared/route-labels";
 import { scaleLabels } from "@creel/shared/scale-labels";
 import { sleepOptionsOf, WAIT_LABEL, WITH_LABEL } from "@creel/shared/sleep-labels";
@@ -23,6 +24,13 @@ export interface Sleeper extends Omit<Policy, "dependents"> {
   /** The sleepers that wake after it, and fall asleep before it. */
   dependents: Sleeper[];
   dependencies: Sleeper[];
+  /** For a site of a preview: the other sleepers of that preview, which sleeps and wakes as a whole. */
+  companions: Sleeper[];
+}
+
+/** Whether it has a route, and so its own requests keep it awake. */
+export function isSite({ idleMs }: Sleeper): boolean {
+  return idleMs !== undefined;
 }
 
 /** Undefined for a service that is never to sleep. Throws if the labels are wrong. */
@@ -89,12 +97,16 @@ function collect(view: StoreView): Map<string, Sleeper> {
     if (spec.mode?.$case !== "replicated" || spec.mode.value.replicas === 0) return undefined;
     const dependents = policy.dependents.map((name) => visit(dependentOf(view, spec, name)));
     if (!dependents.every((each) => each !== undefined)) return undefined;
-    const sleeper: Sleeper = { ...policy, service, dependents, dependencies: [] };
+    const sleeper: Sleeper = { ...policy, service, dependents, dependencies: [], companions: [] };
     for (const dependent of dependents) dependent.dependencies.push(sleeper);
     sleepers.set(service.id, sleeper);
     return sleeper;
   };
   for (const service of view.services()) visit(service);
+  for (const [stack, all] of Map.groupBy(sleepers.values(), ({ service }) => stackOf(service))) {
+    if (!previewOf(view, stack)) continue;
+    for (const site of all.filter(isSite)) site.companions = all.filter((other) => other !== site);
+  }
   return sleepers.size > 0 && nodesWithout(SLEEPING, view.nodes()).length > 0 ? new Map() : sleepers;
 }
 

@@ -1,0 +1,58 @@
+// Wakes a sleeping service for a command, and keeps it awake until this process exits.
+import type { Service } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
+import { SCALE_LABEL } from "@creel/shared/scale-labels";
+import { sleepOptionsOf, WITH_LABEL } from "@creel/shared/sleep-labels";
+import { debug } from "../debug.ts";
+import { errorText } from "../error.ts";
+import { polled } from "../live/follow.ts";
+import type { Client } from "../rest/client.ts";
+
+/** A quarter of the shortest lease. */
+const RENEWAL_MS = 15_000;
+const POLL_MS = 200;
+
+/** The ids of the services whose leases this process renews. */
+const leased = new Set<string>();
+
+/**
+ * Waits for the service as long as a visitor would. A failure is not reported: the command goes on with any task that has started,
+ * and {@link refuseSleeper} explains a missing one.
+ */
+export async function keepAwake(client: Client, { ID: id, Spec }: Service): Promise<void> {
+  const labels = { ...Spec.TaskTemplate.ContainerSpec.Labels, ...Spec.Labels };
+  if (Number(labels[`${SCALE_LABEL}min`]) !== 0 && !labels[WITH_LABEL]) return;
+  const renew = () =>
+    client.call("POST /creel/services/:id/wake", { params: { id }, signal: AbortSignal.timeout(RENEWAL_MS) });
+  const log = (error: unknown): void => debug(`cannot keep ${Spec.Name} awake: ${errorText(error)}`);
+  if (!leased.has(id)) setInterval(() => void renew().catch(log), RENEWAL_MS).unref();
+  leased.add(id);
+  try {
+    const signal = AbortSignal.timeout(sleepOptionsOf({ labels }).waitMs);
+    for await (const { State } of polled(renew, { everyMs: POLL_MS, signal })) if (State !== "waking") return;
+  } catch (error) {
+    log(error);
+  }
+}
+
+/** The same for a service's name or id. Returns the service, if there is one. */
+export async function keepAwakeByName(
+  client: Client,
+  id: string,
+  signal?: AbortSignal,
+): Promise<Service | undefined> {
+  // a node that is no manager knows no services
+  const service = await client.call("GET /services/:id", { params: { id }, signal }).catch(() => undefined);
+  if (!service || (service.ID !== id && service.Spec.Name !== id)) return undefined;
+  await keepAwake(client, service);
+  return service;
+}
+
+/** Throws if the service of this name sleeps, and says how to wake it. */
+export async function refuseSleeper(client: Client, name: string): Promise<void> {
+  const query = { filters: JSON.stringify({ name: [name] }), status: true };
+  // a node that is no manager knows no services
+  const services = await client.call("GET /services", { query }).catch(() => []);
+  if (services.some(({ Spec, ServiceStatus }) => Spec.Name === name && ServiceStatus?.Asleep))
+    throw invalid(`service ${name} sleeps: wake it with a request, or with creel service restart ${name}`);
+}
