@@ -285,7 +285,7 @@ export class Project {
 }
 
 /** Lines of `NAME=value` in which quotes and dollar signs mean nothing. */
-function rawValues(text: string): Map<string, string | null> {
+export function rawValues(text: string): Map<string, string | null> {
   const lines = text
     .split(/\r?\n/)
     .map((line) => line.trimStart())

@@ -1,14 +1,10 @@
 // The compose file that `creel init` adds to a project's own: a route, and the cluster's values in place of files that CI lacks.
-import { existsSync, readFileSync } from "node:fs";
-import { ENV_NAME } from "@creel/shared/env-placeholders";
+import { existsSync } from "node:fs";
 import { ROUTE_LABEL } from "@creel/shared/route-labels";
-import { readText } from "@creel/shared/text";
-import { parseEnvFile } from "../compose/env-file.ts";
 import type { Model, Service } from "../compose/model.ts";
-import { trackedFiles } from "../compose/paths/git.ts";
-import { Problems } from "../compose/problems.ts";
 import type { Answers } from "./answers.ts";
 import { HOST_VARIABLE, HOSTS_LABEL, type ProjectFiles } from "./project.ts";
+import { fileVariables, textIn, ValueNames, variableName } from "./values.ts";
 import { overriding, type Tree, yamlOf } from "./yaml.ts";
 
 const HEADING =
@@ -23,21 +19,23 @@ export interface Additions {
   hostVariable: string | undefined;
   /** For the user: what is different from running the files on this machine. */
   notes: string[];
+  /** What each variable stands for on this machine. */
+  values: ReadonlyMap<string, string | undefined>;
 }
 
 type IsLocal = (path: string) => boolean;
 
-/** Finds what these files of the project lack. No value of a variable or secret gets into the result. */
+/** Finds what these files of the project lack. No value of a variable or secret gets into the text or the notes. */
 export function additionsFor(project: ProjectFiles, files: string[], answers: Answers): Additions {
   const { model } = project.load(files, { namesOnly: true });
-  const tracked = new Set(trackedFiles(project.folder));
-  const isLocal: IsLocal = (path) => !tracked.has(project.pathOf(path));
+  const { isLocal } = project;
+  const names = new ValueNames(project, files);
   const route = routeOf(project, files, model, answers);
   const services = Object.entries(model.services).map(([key, service]): [string, Tree] => [
     key,
-    { ...(key === answers.service && route.keys), ...withoutLocalEnvFiles(project, service, isLocal) },
+    { ...(key === answers.service && route.keys), ...withoutLocalEnvFiles(project, key, service, names) },
   ]);
-  const secrets = localSecrets(model, isLocal);
+  const secrets = localSecrets(model, isLocal, names);
   const replaced = [
     ...Object.values(model.services).flatMap(({ env_file = [] }) =>
       env_file.map(({ path }) => path).filter(isLocal),
@@ -67,9 +65,10 @@ export function additionsFor(project: ProjectFiles, files: string[], answers: An
           `Git does not have ${[...new Set(replaced)].join(", ")}, so the services get those values from the cluster.`,
         ]
       : []),
+    ...names.notes,
   ];
   const text = Object.keys(tree).length > 0 ? yamlOf(tree, HEADING) : undefined;
-  return { text, hostVariable: route.variable, notes };
+  return { text, hostVariable: route.variable, notes, values: names.values };
 }
 
 function routeOf(
@@ -120,23 +119,21 @@ function routeOf(
 }
 
 /** Each variable of an `env_file` that git does not have becomes one that needs a value. */
-function withoutLocalEnvFiles(
-  project: ProjectFiles,
-  { env_file = [], environment = {} }: Service,
-  isLocal: IsLocal,
-): Tree {
-  const local = env_file.filter(({ path }) => isLocal(path));
-  if (local.length === 0) return {};
-  const variables = local
-    .flatMap(({ path }) => [...parseEnvFile(path, textIn(path) ?? "", () => "", new Problems())])
+function withoutLocalEnvFiles(project: ProjectFiles, key: string, service: Service, names: ValueNames): Tree {
+  const { env_file = [], environment = {} } = service;
+  const { isLocal } = project;
+  if (!env_file.some(({ path }) => isLocal(path))) return {};
+  const variables = [...fileVariables(service, names.lookup)]
     .filter(
-      ([name]) => ENV_NAME.test(name) && !name.startsWith("COMPOSE_") && !Object.hasOwn(environment, name),
+      ([name, { path }]) =>
+        isLocal(path) && !name.startsWith("COMPOSE_") && !Object.hasOwn(environment, name),
     )
-    // the cluster keeps no empty value
-    .map(([name, value]) => [
-      name,
-      value === null ? null : `\${${name}${value ? ":?see creel env set" : ":-"}}`,
-    ]);
+    .map(([name, { path, value }]) => {
+      if (value === null) return [name, null];
+      const variable = names.nameFor(name, value, key, `${name} of ${project.pathOf(path)}`);
+      // the cluster keeps no empty value
+      return [name, `\${${variable}${value ? ":?see creel env set" : ":-"}}`];
+    });
   const kept = env_file
     .filter(({ path }) => !isLocal(path))
     .map(({ path, ...rest }) => ({ path: project.pathOf(path), ...rest }));
@@ -150,6 +147,7 @@ function withoutLocalEnvFiles(
 function localSecrets(
   { secrets, services }: Model,
   isLocal: IsLocal,
+  names: ValueNames,
 ): { key: string; file: string; variable: string }[] {
   const all = Object.values(services);
   const isIn = (uses: ({ source: string }[] | undefined)[], key: string) =>
@@ -167,18 +165,8 @@ function localSecrets(
       )
     )
       return [];
-    return {
-      key,
-      file,
-      variable: key
-        .toUpperCase()
-        .replace(/\W/g, "_")
-        .replace(/^(?=\d)/, "_"),
-    };
+    // a missing file shares its value with no other
+    const value = textIn(file) ?? file;
+    return { key, file, variable: names.nameFor(variableName(key), value, "secret", `the secret ${key}`) };
   });
-}
-
-function textIn(path: string): string | undefined {
-  const found = existsSync(path) ? readText(readFileSync(path)) : undefined;
-  return found && "text" in found ? found.text : undefined;
 }

@@ -5,8 +5,9 @@ import { VERSION } from "@creel/shared/version";
 import { checkoutOf, repositoryOf } from "../compose/paths/git.ts";
 import type { Environments } from "../environments/file.ts";
 import { type Ask, answerTo, type InitOptions, must } from "./answers.ts";
-import { githubPlace, githubWorkflow } from "./github.ts";
-import { gitlabPlace, gitlabWorkflow } from "./gitlab.ts";
+import { GITHUB_NOTES, githubPlace, githubWorkflow } from "./github.ts";
+import { gitlabPlace, gitlabWorkflow, hasMergeRequestPipelines } from "./gitlab.ts";
+import { ProjectImages } from "./images.ts";
 import { CLIENT_VARIABLE, commandsToAdd, creelOn, type Deployer, pipelineOf } from "./pipeline.ts";
 
 const GITLAB_FILE = ".gitlab-ci.yml";
@@ -16,13 +17,15 @@ export interface Workflow {
   /** Absolute. */
   path: string;
   text: string;
+  notes: string[];
   steps: string[];
 }
 
-/** Asks for the CI and the branch. Undefined if the user wants no workflow. */
+/** Asks for the CI and the branch. Undefined if the user wants no workflow. `created`: the files that do not exist yet. */
 export async function askForWorkflow(
   folder: string,
   environments: Environments,
+  created: ReadonlyMap<string, string>,
   o: InitOptions,
   ask: Ask,
 ): Promise<Workflow | undefined> {
@@ -51,7 +54,7 @@ export async function askForWorkflow(
     },
     ask,
   );
-  const pipeline = pipelineOf(environments, branch ?? "", within);
+  const pipeline = pipelineOf(environments, new ProjectImages(folder, created), branch ?? "", within);
   const place = ci === "github" ? githubPlace : gitlabPlace;
   const stepFor = (deployer: Deployer): string =>
     `Make a deployer, and store what this prints as ${deployer.secret}, ${place(deployer === pipeline.previews, pipeline.branch)}:\n    ${commandsToAdd(deployer)}`;
@@ -66,12 +69,27 @@ export async function askForWorkflow(
     `Set CI's variable ${CLIENT_VARIABLE} to a URL of creel-client-${VERSION}.tgz, or to its path in the repository, such as ./ci/creel-client-${VERSION}.tgz.`,
   ];
   const file = within ? `creel-${pipeline.name}.yml` : "creel.yml";
+  const notes =
+    pipeline.differences.length > 0
+      ? [
+          `CI builds production's images again, because staging may differ in ${pipeline.differences.join(", ")}.`,
+        ]
+      : [];
   if (ci === "github")
-    return { path: join(root, ".github/workflows", file), text: githubWorkflow(pipeline), steps };
-  const text = gitlabWorkflow(pipeline);
+    return {
+      path: join(root, ".github/workflows", file),
+      text: githubWorkflow(pipeline),
+      notes: [...notes, ...GITHUB_NOTES],
+      steps,
+    };
   const existing = has(GITLAB_FILE) ? readFileSync(join(root, GITLAB_FILE), "utf8") : undefined;
+  const text = gitlabWorkflow(pipeline, existing);
   if (existing === undefined || existing.includes(`\ndeploy-${pipeline.name}:`))
-    return { path: join(root, GITLAB_FILE), text, steps };
-  const include = `Add the jobs to ${GITLAB_FILE}, which needs the stage deploy:\n    include: [{local: .gitlab/${file}}]`;
-  return { path: join(root, ".gitlab", file), text, steps: [include, ...steps] };
+    return { path: join(root, GITLAB_FILE), text, notes, steps };
+  if (previews && !hasMergeRequestPipelines(existing))
+    notes.push(
+      "Previews run in your branch pipelines, so that your tests still block merges. A merge request gets its preview with the first pipeline after it was opened.",
+    );
+  const include = `Add the jobs to ${GITLAB_FILE}, which needs the stage deploy after your tests:\n    include: [{local: .gitlab/${file}}]`;
+  return { path: join(root, ".gitlab", file), text, notes, steps: [include, ...steps] };
 }

@@ -3,6 +3,7 @@ import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/route-labels";
 import type { Answers } from "./answers.ts";
 import type { ProjectFiles } from "./project.ts";
+import { usedVariables } from "./values.ts";
 import { inline, yamlOf } from "./yaml.ts";
 
 const HEADING =
@@ -14,13 +15,17 @@ const MAX_PREFIX = 22;
 export interface Sources {
   files: string[];
   hostVariable: string | undefined;
+  profiles: string[];
+  /** What each variable stands for on this machine. */
+  values: ReadonlyMap<string, string | undefined>;
 }
 
 /** The text of creel.yaml. Previews are made of staging's files. */
 export function environmentsText(answers: Answers, production: Sources, staging: Sources): string {
   const { stack, context, hostname, stagingContext, stagingHostname, previewDomain } = answers;
-  const from = ({ files, hostVariable }: Sources, host: string | undefined) => ({
+  const from = ({ files, hostVariable, profiles }: Sources, host: string | undefined) => ({
     files: inline(files),
+    profiles: profiles.length > 0 ? inline(profiles) : undefined,
     variables: hostVariable && { [hostVariable]: host },
   });
   const words =
@@ -50,24 +55,16 @@ export function environmentsText(answers: Answers, production: Sources, staging:
 /** The variables of these files that had a value from `.env`, or need one. `open`: where the cluster's values cannot stand. */
 export function variablesToSet(
   project: ProjectFiles,
-  { files, hostVariable }: Sources,
+  { files, hostVariable, values }: Sources,
 ): { kept: string[]; open: string[] } {
-  const { model, lookup } = project.load(files, { namesOnly: true });
-  const { variables } = project.load(files, { namesOnly: true, raw: true });
-  const hasValue = (name: string) => Boolean(lookup(name));
-  const names = new Set([
-    ...[...variables.values()]
-      .filter(({ Name, Required }) => Required || hasValue(Name))
-      .map(({ Name }) => Name),
-    ...Object.values(model.services).flatMap(({ environment = {} }) =>
-      Object.keys(environment).filter((name) => environment[name] === null && hasValue(name)),
-    ),
-    ...[model.secrets, model.configs].flatMap((all) =>
-      Object.values(all).flatMap(({ environment }) => environment ?? []),
-    ),
-  ]);
-  const wanted = [...names].filter((name) => name !== hostVariable && !name.startsWith("COMPOSE_")).sort();
+  const wanted = [...usedVariables(project, files)]
+    .filter(([name, isRequired]) => isRequired || values.get(name))
+    .map(([name]) => name)
+    .filter((name) => name !== hostVariable && !name.startsWith("COMPOSE_"))
+    .sort();
+  const { services } = project.load(files, { namesOnly: true }).model;
   const canBeKept = (name: string): boolean => {
+    if (Object.values(services).some(({ build }) => build?.args?.[name] === null)) return false;
     try {
       return Boolean(project.load(files, { namesOnly: true, clusterValues: new Set([name]) }));
     } catch (error) {

@@ -14,6 +14,31 @@ const expression = (text: string): string => `\${{ ${text} }}`;
 const IS_OWN =
   "github.event.pull_request.head.repo.full_name == github.repository && github.actor != 'dependabot[bot]'";
 
+/** What the user has to know about the workflow. */
+export const GITHUB_NOTES = [
+  "CI deploys a commit once the other workflows of its push have passed. Tests that run only for pull requests do not count.",
+  "A private repository on GitHub Free has no environment secrets: use repository secrets there. Anyone who can push a branch can then deploy production.",
+];
+
+/** `needs` cannot name a job of another workflow, and `workflow_run` fires for each workflow alone, so this polls the API. */
+const AWAIT_WORKFLOWS = `node --input-type=module <<'END'
+const { GITHUB_API_URL, GITHUB_REPOSITORY, GITHUB_SHA, GITHUB_RUN_ID, BRANCH, IGNORED, TOKEN } = process.env;
+const query = new URLSearchParams({ event: "push", branch: BRANCH, head_sha: GITHUB_SHA, per_page: 100 });
+const url = GITHUB_API_URL + "/repos/" + GITHUB_REPOSITORY + "/actions/runs?" + query;
+for (let seconds = 1; ; seconds = Math.min(2 * seconds, 20)) {
+  const response = await fetch(url, { headers: { authorization: "Bearer " + TOKEN } });
+  if (!response.ok && response.status < 500) throw new Error("cannot list the workflows: " + response.status);
+  const all = response.ok ? (await response.json()).workflow_runs : [];
+  const isOwn = (run) => String(run.id) === GITHUB_RUN_ID;
+  const others = all.filter((run) => !isOwn(run) && !new RegExp(IGNORED).test(run.path));
+  const failed = others.find((run) => ![null, "success", "skipped", "neutral"].includes(run.conclusion));
+  if (failed) throw new Error(failed.path + ": " + failed.conclusion);
+  if (all.some(isOwn) && others.every((run) => run.status === "completed")) break;
+  await new Promise((resolve) => setTimeout(resolve, 1000 * seconds));
+}
+END
+`;
+
 /** A workflow for GitHub Actions. Expressions reach commands only as variables. */
 export function githubWorkflow({ name, branch, folder, deploy, previews }: Pipeline): string {
   const steps = (title: string, deployers: Deployer[], commands: string[], isPreview = false): Tree[] => [
@@ -55,7 +80,19 @@ export function githubWorkflow({ name, branch, folder, deploy, previews }: Pipel
     permissions: { contents: "read" },
     concurrency: `creel-${name}-${expression(previews ? "github.event.number || 'main'" : "github.ref")}`,
     jobs: {
+      tests: job("github.event_name == 'push'", {
+        "timeout-minutes": 120,
+        permissions: { actions: "read" },
+        steps: [
+          {
+            name: "Wait for the other workflows of this commit",
+            env: { BRANCH: branch, IGNORED: "/creel(-.+)?[.]yml", TOKEN: expression("github.token") },
+            run: AWAIT_WORKFLOWS,
+          },
+        ],
+      }),
       deploy: job("github.event_name == 'push'", {
+        needs: "tests",
         environment: "production",
         steps: steps("Deploy", deploy.deployers, deploy.commands),
       }),

@@ -1,16 +1,64 @@
-import { type Deployer, INSTALL, type Pipeline, PREVIEW_DOWN, PREVIEW_UP, signIn } from "./pipeline.ts";
-import { type Tree, yamlOf } from "./yaml.ts";
+import { parseAllDocuments, visit } from "yaml";
+import {
+  CLIENT_VARIABLE,
+  type Deployer,
+  INSTALL,
+  type Pipeline,
+  PREVIEW_DOWN,
+  PREVIEW_UP,
+  signIn,
+} from "./pipeline.ts";
+import { inline, type Tree, yamlOf } from "./yaml.ts";
 
 /** A fork's code must not run with the project's variables. */
 const IS_OWN =
   '$CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID';
-const PREVIEW = "mr-$CI_MERGE_REQUEST_IID";
+const IS_MERGE_REQUEST = /==\s*["']merge_request_event["']\s*$|^\$CI_MERGE_REQUEST_I?ID$/;
 
-/** Jobs for GitLab CI, which can also be included in a pipeline with others. */
-export function gitlabWorkflow({ name, branch, folder, deploy, previews }: Pipeline): string {
+/** One pipeline for each push. With these rules, jobs without their own also run for merge requests, and so block them. */
+const PIPELINE_RULES = [
+  { if: '$CI_PIPELINE_SOURCE == "merge_request_event"' },
+  { if: '$CI_COMMIT_BRANCH && $CI_OPEN_MERGE_REQUESTS && $CI_PIPELINE_SOURCE == "push"', when: "never" },
+  { when: "always" },
+];
+
+/** Whether a .gitlab-ci.yml starts a pipeline for each merge request. In doubt it does not. */
+export function hasMergeRequestPipelines(text: string): boolean {
+  let found = text.includes("Workflows/MergeRequest-Pipelines");
+  for (const document of parseAllDocuments(text))
+    visit(document, {
+      Map(_, rule) {
+        found ||=
+          IS_MERGE_REQUEST.test(String(rule.get("if"))) &&
+          rule.get("when") !== "never" &&
+          !rule.has("changes");
+      },
+    });
+  return found;
+}
+
+/**
+ * Jobs for GitLab CI. `existing`: the project's own file, which will include them. They add no merge request pipeline to it: GitLab
+ * would let that one decide on merges, and the project's tests would not be in it.
+ */
+export function gitlabWorkflow(
+  { name, branch, folder, deploy, previews }: Pipeline,
+  existing: string | undefined,
+): string {
+  const isMain = `$CI_COMMIT_BRANCH == "${branch}"`;
+  // a branch pipeline no longer knows the number of a closed merge request
+  const [hasPreview, PREVIEW] =
+    existing === undefined || hasMergeRequestPipelines(existing)
+      ? [IS_OWN, "mr-$CI_MERGE_REQUEST_IID"]
+      : [
+          `$CI_COMMIT_BRANCH && $CI_COMMIT_BRANCH != "${branch}" && $CI_OPEN_MERGE_REQUESTS`,
+          "$CI_COMMIT_REF_SLUG",
+        ];
   const job = (deployers: Deployer[], commands: string[], more: Tree): Tree => ({
     stage: "deploy",
     image: "node:24",
+    // not the project's before_script, services or cache, nor a variable such as DOCKER_HOST
+    inherit: { default: inline(["tags"]), variables: inline([CLIENT_VARIABLE, "GIT_SUBMODULE_STRATEGY"]) },
     ...more,
     script: [
       INSTALL,
@@ -22,8 +70,9 @@ export function gitlabWorkflow({ name, branch, folder, deploy, previews }: Pipel
   const environment = `preview/${name}-${PREVIEW}`;
   const ofPreview = { variables: { PREVIEW }, resource_group: environment };
   const tree = {
+    workflow: existing === undefined && previews ? { rules: [{ if: isMain }, ...PIPELINE_RULES] } : undefined,
     [`deploy-${name}`]: job(deploy.deployers, deploy.commands, {
-      rules: [{ if: `$CI_COMMIT_BRANCH == "${branch}"` }],
+      rules: [{ if: isMain }],
       resource_group: `creel-${name}`,
       environment: "production",
     }),
@@ -32,14 +81,14 @@ export function gitlabWorkflow({ name, branch, folder, deploy, previews }: Pipel
         [previews],
         [...PREVIEW_UP, 'echo "PREVIEW_ADDRESS=$address" > "$CI_PROJECT_DIR/creel-preview.env"'],
         {
-          rules: [{ if: IS_OWN }],
+          rules: [{ if: hasPreview }],
           ...ofPreview,
           environment: { name: environment, url: "$PREVIEW_ADDRESS", on_stop: `remove-preview-${name}` },
           artifacts: { reports: { dotenv: "creel-preview.env" } },
         },
       ),
       [`remove-preview-${name}`]: job([previews], [PREVIEW_DOWN], {
-        rules: [{ if: IS_OWN, when: "manual", allow_failure: true }],
+        rules: [{ if: hasPreview, when: "manual", allow_failure: true }],
         ...ofPreview,
         environment: { name: environment, action: "stop" },
       }),

@@ -1,8 +1,9 @@
-// What CI does for a project, whichever CI it is. No name of a branch gets into a command: previews are named by numbers.
+// What CI does for a project, whichever CI it is. No name of a branch gets into a command.
 import { invalid } from "@creel/shared/errors";
 import { checkName } from "../config/contexts.ts";
 import type { Environments } from "../environments/file.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
+import type { ProjectImages } from "./images.ts";
 
 /** A user for CI on one cluster. */
 export interface Deployer {
@@ -10,6 +11,8 @@ export interface Deployer {
   /** Undefined: the cluster that is selected. */
   context: string | undefined;
   stacks: string[];
+  /** The images that it is granted. */
+  images?: string[];
   /** The secret of CI that has the user's file. */
   secret: string;
 }
@@ -21,6 +24,8 @@ export interface Pipeline {
   branch: string;
   /** The project's folder within the repository; empty at its root. */
   folder: string;
+  /** The keys because of which production is built again, and not promoted from staging. */
+  differences: string[];
   deploy: { deployers: Deployer[]; commands: string[] };
   /** Previews have a user of their own, as whoever can push a branch can use it. */
   previews: Deployer | undefined;
@@ -35,8 +40,13 @@ export const CLIENT_VARIABLE = "CREEL_CLIENT";
  */
 export const INSTALL = `npm install --global --allow-remote=all "\${${CLIENT_VARIABLE}:?set this variable to the URL or path of creel-client-VERSION.tgz}"`;
 
-/** The main branch goes to staging, if there is one, and from there to production. */
-export function pipelineOf(environments: Environments, branch: string, folder: string): Pipeline {
+/** The main branch goes to staging, if there is one, and then to production. */
+export function pipelineOf(
+  environments: Environments,
+  images: ProjectImages,
+  branch: string,
+  folder: string,
+): Pipeline {
   const [only] = environments.size === 1 ? environments.values() : [];
   const production = environments.get("production") ?? environments.get("prod") ?? only;
   if (!production)
@@ -53,26 +63,34 @@ export function pipelineOf(environments: Environments, branch: string, folder: s
     if (context !== undefined) checkName(context);
     return { name, context, stacks, secret: `CREEL_${purpose}${suffix}` };
   };
-  const of = (purpose: string, first: StackEnvironment, ...more: StackEnvironment[]) =>
-    deployer(
+  const of = (purpose: string, first: StackEnvironment, ...more: StackEnvironment[]): Deployer => ({
+    images: [...new Set([first, ...more].flatMap((each) => images.toGrant(each)))].filter(
+      (name) => !name.startsWith(`${first.stack}_`),
+    ),
+    ...deployer(
       purpose,
       `${first.stack}-ci`,
       first.context,
       [first, ...more].map(({ stack }) => stack),
-    );
+    ),
+  });
+  const differences = staging ? images.differences(staging, production) : [];
+  const source = staging && differences.length === 0 ? "--from staging" : "--build";
   const { previews } = environments;
   return {
     name: production.stack,
     branch,
     folder,
+    differences,
     deploy: {
       deployers:
         staging && staging.context !== production.context
           ? [of("PRODUCTION", production), of("STAGING", staging)]
           : [of("PRODUCTION", production, ...(staging ? [staging] : []))],
-      commands: staging
-        ? ["creel up -e staging", `creel up -e ${production.name} --from staging`]
-        : [`creel up -e ${production.name}`],
+      commands: [
+        ...(staging ? ["creel up -e staging --build --prune"] : []),
+        `creel up -e ${production.name} ${source} --prune`,
+      ],
     },
     previews:
       previews && deployer("PREVIEWS", `${previews.stack}-ci`, previews.context, [`${previews.stack}-*`]),
@@ -109,8 +127,11 @@ export const creelOn = (context: string | undefined): string =>
   context ? `creel --context ${context}` : "creel";
 
 /** The commands that make a user, and print what its secret has to contain. */
-export function commandsToAdd({ name, context, stacks }: Deployer): string {
-  const options = stacks.map((stack) => `--stack ${stack.includes("*") ? `'${stack}'` : stack}`).join(" ");
+export function commandsToAdd({ name, context, stacks, images = [] }: Deployer): string {
+  const options = stacks
+    .map((stack) => `--stack ${stack.includes("*") ? `'${stack}'` : stack}`)
+    .concat(images.map((image) => `--image ${image}`))
+    .join(" ");
   // GitLab takes only one line of 10,000 characters
   return `${creelOn(context)} user add ${name} --role deployer ${options} --output - | gzip | base64 | tr -d '\\n'`;
 }

@@ -12,6 +12,7 @@ import {
 import { additionsFor } from "./additions.ts";
 import { type Answers, type Ask, askForEnvironments, type InitOptions } from "./answers.ts";
 import { askForWorkflow } from "./ci.ts";
+import { checkMeaning } from "./compare.ts";
 import { environmentsText, exclusiveParts, type Sources, variablesToSet } from "./environments.ts";
 import { ProjectFiles } from "./project.ts";
 
@@ -40,9 +41,10 @@ export async function planInit(
   const environments = isTaken(join(folder, ENVIRONMENTS_FILE))
     ? keepEnvironments(plan, folder, o)
     : await planEnvironments(plan, new ProjectFiles(folder, o.file), o, selected, ask);
-  const workflow = await askForWorkflow(folder, environments, o, ask);
+  const workflow = await askForWorkflow(folder, environments, plan.files, o, ask);
   if (workflow && isTaken(workflow.path)) plan.kept.push(relative(folder, workflow.path));
   else if (workflow) plan.files.set(relative(folder, workflow.path), workflow.text);
+  plan.notes.push(...(workflow?.notes ?? []));
   plan.steps.push(...(workflow?.steps ?? []));
   return plan;
 }
@@ -80,6 +82,8 @@ async function planEnvironments(
   for (const [path, created] of project.created) plan.files.set(path, created);
   plan.files.set(ENVIRONMENTS_FILE, text);
 
+  if (project.profiles.length > 0)
+    plan.notes.push(`The environments get the profiles of COMPOSE_PROFILES: ${project.profiles.join(", ")}.`);
   const names = [...environments.keys(), ...(environments.previews ? [ALL_PREVIEWS] : [])];
   const needed = [...new Set([production, staging])].map((each) => variablesToSet(project, each));
   const [kept = [], open = []] = (["kept", "open"] as const).map((kind) => [
@@ -125,11 +129,14 @@ function complete(
   answers: Answers,
   name: string,
 ): Sources {
-  const { text, hostVariable, notes } = additionsFor(project, files, answers);
-  plan.notes = [...new Set([...plan.notes, ...notes])];
-  if (text === undefined) return { files, hostVariable };
-  let path = `${name}.yaml`;
-  for (let n = 2; isTaken(join(project.folder, path)); n++) path = `${name}-${n}.yaml`;
-  project.created.set(path, text);
-  return { files: [...files, path], hostVariable };
+  const { text, hostVariable, notes, values } = additionsFor(project, files, answers);
+  const sources: Sources = { files, hostVariable, values, profiles: project.profiles };
+  if (text !== undefined) {
+    let path = `${name}.yaml`;
+    for (let n = 2; isTaken(join(project.folder, path)); n++) path = `${name}-${n}.yaml`;
+    project.created.set(path, text);
+    sources.files = [...files, path];
+  }
+  plan.notes = [...new Set([...plan.notes, ...notes, ...checkMeaning(project, files, sources, answers)])];
+  return sources;
 }

@@ -1,13 +1,14 @@
 // What `creel init` finds in a project's folder.
 
 import { existsSync, readFileSync } from "node:fs";
-import { join, relative, resolve, sep } from "node:path";
+import { delimiter, join, relative, resolve, sep } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/route-labels";
 import { COMPOSE_FILES } from "../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../compose/load.ts";
 import type { Service } from "../compose/model.ts";
-import { variablesIn } from "../compose/variables.ts";
+import { trackedFiles } from "../compose/paths/git.ts";
+import { type Lookup, variablesIn } from "../compose/variables.ts";
 
 /** The label of a service's main route. */
 export const HOSTS_LABEL = `${ROUTE_LABEL}hosts`;
@@ -38,8 +39,11 @@ export class ProjectFiles {
   readonly staging: string[];
   /** Production's files, without what services name in them. */
   readonly stack: LoadedStack;
-  /** The variables of routes get their values only from the answers. */
-  readonly #env: NodeJS.ProcessEnv = { ...process.env, [HOST_VARIABLE]: "host" };
+  /** The profiles that `.env` or the shell selects. */
+  readonly profiles: string[];
+  readonly #tracked: Set<string>;
+  /** The variables of routes need no value here: they get theirs from the answers. */
+  readonly env: NodeJS.ProcessEnv = { ...process.env, [HOST_VARIABLE]: "host" };
 
   /** `given`: the files for all environments, in place of those that are found by their names. */
   constructor(folder: string, given: string[] | undefined) {
@@ -55,19 +59,44 @@ export class ProjectFiles {
     const [production, staging] = [variant("prod", "production"), variant("staging")];
     this.production = given?.map((path) => this.pathOf(path)) ?? [base, production ?? []].flat();
     this.staging = given ? this.production : [base, staging ?? production ?? []].flat();
+    this.#tracked = new Set(trackedFiles(folder));
+    const lookup = this.lookupFor(this.production);
+    this.profiles = lookup("COMPOSE_PROFILES")?.match(/[^,\s]+/g) ?? [];
+    const chosen = lookup("COMPOSE_FILE");
+    const paths = chosen
+      ?.split(lookup("COMPOSE_PATH_SEPARATOR") || delimiter)
+      .map((path) => this.pathOf(path));
+    if (!given && chosen && paths?.join() !== this.production.join())
+      throw invalid(
+        `COMPOSE_FILE selects ${chosen}, and environments ignore that variable: name their files with -f`,
+      );
     for (const { hosts } of [this.production, this.staging].flatMap((files) => this.sites(files)))
-      for (const { Name } of variablesIn(hosts)) this.#env[Name] = "host";
+      for (const { Name } of variablesIn(hosts)) this.env[Name] = lookup(Name) || "host";
     this.stack = this.load(this.production, { namesOnly: true });
   }
 
   /** Reads files as `creel up` does without an environment, with the services of all profiles. */
   load(files: string[], o: LoadOptions): LoadedStack {
-    const read = (path: string): Buffer => {
-      const text = this.created.get(this.pathOf(path));
-      return text === undefined ? readFileSync(path) : Buffer.from(text);
-    };
-    return loadStack(files, { read, env: this.#env, folder: this.folder }, { profiles: ["*"], ...o });
+    return loadStack(
+      files,
+      { read: this.read, env: this.env, folder: this.folder },
+      { profiles: ["*"], ...o },
+    );
   }
+
+  /** Reads a file, also one that does not exist yet. */
+  readonly read = (path: string): Buffer => {
+    const text = this.created.get(this.pathOf(path));
+    return text === undefined ? readFileSync(path) : Buffer.from(text);
+  };
+
+  /** The variables of the shell and `.env`. */
+  lookupFor(files: string[]): Lookup {
+    return this.load(files, { namesOnly: true, raw: true }).lookup;
+  }
+
+  /** Whether git lacks the file, and so CI does. */
+  readonly isLocal = (path: string): boolean => !this.#tracked.has(this.pathOf(path));
 
   /** The same path as creel.yaml names it. */
   pathOf(path: string): string {

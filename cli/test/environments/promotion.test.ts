@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { Model } from "../../src/compose/model.ts";
+import { buildDifferences } from "../../src/environments/build-differences.ts";
 import { type Choice, chooseImages } from "../../src/environments/promotion.ts";
 
 const RUNNING = {
@@ -28,6 +29,19 @@ describe("a promotion", () => {
     assert.deepEqual(Object.fromEntries(built), { web, nightly: web, worker: web });
     assert.deepEqual(Object.fromEntries(named), { db, replica: db });
     assert.deepEqual(warnings, []);
+  });
+  it("names the build settings that differ", () => {
+    const stack = (name: string) => {
+      const args = { API_URL: name, SAME: "1", BARE: null };
+      const services: Model["services"] = { web: { build: { ...build, args, target: name, tags: [name] } } };
+      return { model: { services } as Model, lookup: () => name };
+    };
+    assert.deepEqual(buildDifferences(stack("a"), stack("a"), ["web"]), []);
+    assert.deepEqual(buildDifferences(stack("a"), stack("b"), ["web"]), [
+      "web.build.args.API_URL",
+      "web.build.args.BARE",
+      "web.build.target",
+    ]);
   });
   it("leaves another program as the files name it", () => {
     const { named, warnings } = choose({ mail: { image: "postfix" } });

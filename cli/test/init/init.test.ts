@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { placeholderFor } from "@creel/shared/env-placeholders";
@@ -129,6 +129,102 @@ secrets: {api-key: {file: key.txt}}`,
     );
     assert.equal(services.app?.deploy?.labels?.["creel.http.port"], "3000");
     assert.deepEqual(secrets, { "api-key": { environment: "API_KEY" } });
+  });
+
+  it("keeps different values of one name apart, and the order of env files", async () => {
+    write({
+      "compose.yaml": `services:
+  web: {image: x, env_file: [web.env, public.env], environment: {LEVEL: "\${MODE:-info}"}, secrets: [url]}
+  worker: {image: x, env_file: worker.env}
+secrets: {url: {file: url.txt}}`,
+      ".env": "DOMAIN=marker",
+      "web.env": "URL=marker1\nSAME=marker\nCOLOUR=marker",
+      "worker.env": "URL=marker2\nSAME=marker\nMODE=marker\nnode.name=marker",
+      "public.env": "COLOUR=red\nMAIL=a@$DOMAIN",
+      "url.txt": "marker3",
+    });
+    execFileSync("git", ["init", "-q"], { cwd: folder });
+    execFileSync("git", ["add", "public.env"], { cwd: folder });
+    const plan = await init({});
+    assert.doesNotMatch(JSON.stringify([...plan.files, plan]), /marker|WARNING/);
+    assert.match(plan.notes.join(), /URL of worker.env is called WORKER_URL/);
+    const names = ["DOMAIN", "SAME", "SECRET_URL", "URL", "WORKER_MODE", "WORKER_NODE_NAME", "WORKER_URL"];
+    assert.match(plan.steps.join(), new RegExp(`values of ${names.join(", ")},`));
+    const { web, worker } = modelOf("production", ...names).services;
+    assert.deepEqual(
+      [web?.environment?.URL, worker?.environment?.URL, web?.environment?.COLOUR, web?.environment?.LEVEL],
+      [placeholderFor("URL"), placeholderFor("WORKER_URL"), "red", "info"],
+    );
+  });
+
+  it("keeps the profiles of .env", async () => {
+    write({
+      "compose.yaml":
+        "services: {web: {image: x}, a: {image: x, profiles: [a]}, b: {image: x, profiles: [b]}}",
+      ".env": "COMPOSE_PROFILES=a",
+    });
+    await init(ALL);
+    assert.deepEqual(Object.keys(modelOf("production").services), ["web", "a"]);
+    assert.deepEqual(previewNamed("pr-1", folder).profiles, ["a"]);
+  });
+
+  it("stops if the project would mean something else", async () => {
+    write({
+      "compose.yaml": "include: [db/compose.yaml]",
+      "db/compose.yaml": `services: {db: {image: "postgres:\${MAJOR:-17}"}}`,
+      "db/.env": "MAJOR=15",
+    });
+    await assert.rejects(init({}), /would change services\.db\.image\./);
+    write({ ".env": "COMPOSE_FILE=db/compose.yaml" });
+    await assert.rejects(init({}), /COMPOSE_FILE selects/);
+  });
+
+  for (const name of ["notes", "board", "wordpress", "gitea"])
+    it(`finds no difference in the example ${name}`, async () => {
+      cpSync(join(import.meta.dirname, "../../../deploy/examples", name), folder, { recursive: true });
+      assert.doesNotMatch((await init({ ...ALL, ci: "github" })).notes.join("\n"), /WARNING|cannot be read/);
+    });
+
+  const withArgument = (argument: string): string => `web: {build: {args: [${argument}]}}`;
+  for (const [what, staging, production, source] of [
+    ["equal builds", withArgument("A=1"), withArgument("A=1"), "--from staging"],
+    ["different arguments", withArgument("A=1"), withArgument("A=2"), "--build"],
+    ["an argument with the host", withArgument("A=$SITE_HOST"), withArgument("A=$SITE_HOST"), "--build"],
+    ["an argument without a value yet", withArgument("A"), withArgument("A"), "--build"],
+    ["a further service with the same build", "", "job: {build: .}", "--from staging"],
+    ["a further build", "", "job: {build: ./job}", "--build"],
+    ["different tags", "db: {image: 'db:2'}", "db: {image: 'db:1'}", "--build"],
+  ])
+    it(`deploys production with ${source} for ${what}`, async () => {
+      write({
+        "compose.yaml": `services: {web: {build: ., image: "acme/shop:\${TAG:-latest}"}}`,
+        "compose.staging.yaml": `services: {${staging}}`,
+        "compose.prod.yaml": `services: {${production}}`,
+      });
+      const { files, steps } = await init({ ...ALL, ci: "gitlab" });
+      assert.deepEqual(files.get(".gitlab-ci.yml")?.match(/creel up -e.*/g), [
+        "creel up -e staging --build --prune",
+        `creel up -e production ${source} --prune`,
+      ]);
+      assert.match(steps.join(), /--stack shop-staging --image acme\/shop --output/);
+    });
+
+  it("adds no merge request pipeline that would lack the project's tests, and inherits no script", async () => {
+    write(DOCKERFILE);
+    const own = (await init({ ...ALL, ci: "gitlab" })).files.get(".gitlab-ci.yml") ?? "";
+    assert.match(JSON.stringify(parse(own).workflow.rules), /merge_request_event/);
+    const rule = `if: '$CI_PIPELINE_SOURCE == "merge_request_event"'`;
+    for (const [existing, hasThem] of [
+      ["before_script: [bundle install]\ntest: {script: [rake]}", false],
+      [`workflow: {rules: [{${rule}, when: never}, {when: always}]}`, false],
+      [`workflow: {rules: [{${rule}}]}`, true],
+    ] as const) {
+      write({ ".gitlab-ci.yml": existing });
+      const text = (await planInit(folder, {}, undefined, undefined)).files.get(".gitlab/creel.yml") ?? "";
+      assert.equal(text.includes("merge_request_event"), hasThem, existing);
+      for (const job of Object.values<{ inherit: { default: string[] } }>(parse(text)))
+        assert.deepEqual(job.inherit.default, ["tags"]);
+    }
   });
 
   it("takes the route that the files have", async () => {

@@ -27,6 +27,7 @@ import {
   rollback,
   rotateSecret,
 } from "./releases.ts";
+import { pushTwice } from "./workflows.ts";
 
 export interface Event {
   name: string;
@@ -60,6 +61,8 @@ export function eventsFor(app: Application, nodes: number): Event[] {
   const table: Event[] = [
     { name: "release", run: release, overlap: "foreground", weight: 4 },
     { name: "ci-release", run: (world) => release(world, true), overlap: "foreground", weight: 2 },
+    { name: "github-pushes", run: (world) => pushTwice(world, "github"), weight: 0.25 },
+    { name: "gitlab-pushes", run: (world) => pushTwice(world, "gitlab"), weight: 0.25 },
     ...badReleases(app),
     { name: "rollback", run: rollback, overlap: "foreground" },
     { name: "interrupted-release", run: interruptedRelease, overlap: "foreground" },

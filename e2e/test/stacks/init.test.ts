@@ -1,11 +1,8 @@
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { connect } from "node:net";
-import { dirname, join } from "node:path";
-import { promisify } from "node:util";
-import { parse } from "yaml";
-import { root } from "../../../tools/src/root.ts";
+import { join } from "node:path";
+import { type Ci, CiRunner } from "../../src/ci-runner.ts";
 import { creel } from "../../src/cli.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
@@ -15,99 +12,42 @@ import { ask } from "../../src/sites/sites.ts";
 import { USERS_PORT } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 
-type Variables = Record<string, string>;
-/** Runs the commands of a job, with CI's secrets and variables. Returns the text in which a preview's job leaves its address. */
-type Runner = (
-  project: Project,
-  job: "deploy" | "preview" | "remove-preview",
-  stored: Variables,
-) => Promise<string>;
+const release = (version: number): Record<string, string> => ({
+  Dockerfile: `FROM busybox\nEXPOSE 8000\nCMD echo $WHO ${version} > /index.html && exec busybox httpd -f -p 8000\n`,
+});
+const compose = (ci: Ci, worker: string): Record<string, string> => ({
+  "compose.yaml": `services:
+  web: {build: ., image: "acme/${ci}:latest", env_file: .env, stop_signal: SIGKILL}
+  ${worker}: {image: "acme/${ci}:latest", command: sleep 1000, restart: always, stop_signal: SIGKILL}`,
+});
 
-const FILES = {
-  Dockerfile: "FROM busybox\nEXPOSE 8000\nCMD echo $WHO > /index.html && exec busybox httpd -f -p 8000\n",
-  "compose.yaml": "services: {web: {build: ., env_file: .env, stop_signal: SIGKILL}}",
-  ".env": "WHO=laptop",
-};
-const HOSTILE = "--x\";$(exit 9)`false`'";
-
-describe("the workflows of creel init", () => {
+describe("the workflows of creel init", function () {
+  this.timeout(1_200_000);
   const fixture = useSharedCluster();
-  const inLab = (path: string): string => join(fixture.lab.dir, path);
   before(async () => {
     takeOffline(fixture.lab);
     await loadEverywhere(fixture.lab, [await busyboxImage()]);
-    // in place of the client's package, which takes long to make
-    mkdirSync(inLab("client"));
-    writeFileSync(
-      inLab("client/package.json"),
-      '{"name": "creel-client", "version": "0.0.0", "bin": {"creel": "creel"}}',
-    );
-    writeFileSync(inLab("client/creel"), `#!/bin/sh\nexec "${root}/bin/creel" "$@"\n`, { mode: 0o755 });
   });
 
-  async function bash(cwd: string, script: string, variables: Variables): Promise<string> {
-    const PATH = `${inLab("npm/bin")}:${dirname(process.execPath)}:${process.env.PATH}`;
-    const npm = {
-      npm_config_prefix: inLab("npm"),
-      npm_config_offline: "true",
-      npm_config_update_notifier: "false",
-    };
-    const env = { PATH, HOME: inLab("home"), ...npm, ...variables };
-    return (await promisify(execFile)("bash", ["-e", "-c", script], { cwd, env })).stdout;
-  }
-
-  const github: Runner = async ({ dir }, job, stored) => {
-    const workflow = parse(readFileSync(join(dir, ".github/workflows/creel.yml"), "utf8"));
-    const lookUp = (name: string) => ({ ...stored, number: "12" })[name] ?? assert.fail(name);
-    const given = { GITHUB_OUTPUT: inLab("output"), GITHUB_HEAD_REF: HOSTILE };
-    writeFileSync(given.GITHUB_OUTPUT, "");
-    for (const { run, env = {} } of workflow.jobs[job].steps as { run?: string; env?: Variables }[]) {
-      const filled = Object.entries(env).map(([name, text]) => [
-        name,
-        text.replace(/\$\{\{ [\w.]+\.(\w+) \}\}/, (_, last: string) => lookUp(last)),
-      ]);
-      if (run) await bash(dir, run, { ...given, ...Object.fromEntries(filled) });
-    }
-    return readFileSync(given.GITHUB_OUTPUT, "utf8");
-  };
-
-  const gitlab: Runner = async ({ dir }, job, stored) => {
-    const { script, variables, artifacts } = parse(readFileSync(join(dir, ".gitlab-ci.yml"), "utf8"))[
-      `${job}-gitlab`
-    ];
-    const PREVIEW = variables?.PREVIEW.replace("$CI_MERGE_REQUEST_IID", "12") ?? "";
-    await bash(dir, script.join("\n"), {
-      ...stored,
-      PREVIEW,
-      CI_PROJECT_DIR: dir,
-      CI_COMMIT_REF_NAME: HOSTILE,
-    });
-    return artifacts ? readFileSync(join(dir, artifacts.reports.dotenv), "utf8") : "";
-  };
-
-  async function deployBy(ci: string, run: Runner, ...options: string[]): Promise<void> {
+  async function deployBy(ci: Ci, ...options: string[]): Promise<{ project: Project; runner: CiRunner }> {
     const { lab } = fixture;
     const { address } = lab.node("node1");
-    const project = new Project(lab, ci).write(FILES);
+    const project = new Project(lab, ci).write({
+      ...release(1),
+      ...compose(ci, "worker"),
+      ".env": "WHO=laptop",
+    });
     const hosts = ["--hostname", `${ci}.internal`, "--preview-domain", `${ci}-preview.internal`];
     const told = await project.ok("init", "--ci", ci, ...hosts, ...options);
     rmSync(join(project.dir, ".env"));
     // the admin does what init has told them
-    const stored: Variables = { CREEL_CLIENT: inLab("client") };
-    const admin = (line: string) =>
-      bash(project.dir, line, {
-        CREEL_HOST: `unix://${lab.socket("node1")}`,
-        PATH: `${root}/bin:${process.env.PATH}`,
-      });
+    const runner = new CiRunner(ci, lab, project.dir);
     await Promise.all([
-      admin(/creel preview update .*/.exec(told)?.[0] ?? assert.fail(told)),
+      runner.asAdmin(/creel preview update .*/.exec(told)?.[0] ?? assert.fail(told)),
       ...[...told.matchAll(/^ +(creel env set -e (\w+) WHO)$/gm)].map(([, line, name]) =>
-        admin(`echo ${name} | ${line}`),
+        runner.asAdmin(`echo ${name} | ${line}`),
       ),
-      ...[...told.matchAll(/ as (CREEL_\w+),.*\n +(creel .*)/g)].map(async ([, name = "", line = ""]) => {
-        stored[name] = await admin(line);
-        assert.match(stored[name], /^[\w+/=]{8,9999}$/);
-      }),
+      runner.addDeployers(told),
     ]);
     await until("the users' port", () => isListening(address), 60_000);
     const shows = async (url: string, text: string) => {
@@ -119,22 +59,50 @@ describe("the workflows of creel init", () => {
       );
     };
 
-    await run(project, "deploy", stored);
-    await shows(`https://${ci}.internal`, "production");
-    const output = await run(project, "preview", stored);
+    const lastCommit = async (): Promise<string | undefined> =>
+      (await project.ok("stack", "history", "-e", "production", "--format=:{{.Commit}}"))
+        .split("\n")[0]
+        ?.slice(1);
+    runner.commit("First");
+    await runner.run("deploy");
+    await shows(`https://${ci}.internal`, "production 1");
+
+    project.write({ ...release(2), ...compose(ci, "renamed") });
+    const second = runner.commit("Second");
+    assert.match(
+      await project.ok("up", "-e", "production", "--probation=0s"),
+      /history will not name commit/,
+    );
+    assert.equal(await lastCommit(), "");
+    await runner.run("deploy");
+    await shows(`https://${ci}.internal`, "production 2");
+    assert.equal(await lastCommit(), second);
+    assert.doesNotMatch(await creel(lab).ok("service", "ls"), new RegExp(`${ci}\\S*_worker`));
+
+    const output = await runner.run("preview");
     assert.match(output, new RegExp(`^\\w+=https://[pm]r-12\\.${ci}-preview\\.internal\\n$`));
-    await shows(output.trim().replace(/^\w+=/, ""), "previews");
-    await run(project, "remove-preview", stored);
+    await shows(output.trim().replace(/^\w+=/, ""), "previews 2");
+    await runner.run("remove-preview");
     await until(
       "the preview is gone",
       async () => !(await creel(lab).ok("stack", "ls")).includes(`${ci}-preview`),
     );
     assert.match(await project.ok("stack", "history", "-e", "production"), new RegExp(` ${ci}-ci `));
+    return { project, runner };
   }
 
-  it("deploy the main branch and a preview on GitHub", () => deployBy("github", github));
-  it("do so on GitLab, by way of staging [long]", () =>
-    deployBy("gitlab", gitlab, "--staging-hostname", "staging.internal"));
+  it("deploy two commits and a preview on GitHub, and none whose tests fail", async () => {
+    const { runner } = await deployBy("github");
+    runner.testResults = [null, "failure"];
+    await assert.rejects(runner.run("deploy"), /test\.yml: failure/);
+  });
+
+  it("do so on GitLab, by way of staging [long]", async () => {
+    const { project } = await deployBy("gitlab", "--staging-hostname", "staging.internal");
+    project.write({ "compose.yaml": "services: {web: {build: {context: ., args: [API_URL=$SITE_HOST]}}}" });
+    const { stderr } = await project.run(["plan", "up", "-e", "production", "--from", "staging"]);
+    assert.match(stderr, /staging differs in web\.build\.args\.API_URL,/);
+  });
 });
 
 function isListening(host: string): Promise<boolean> {

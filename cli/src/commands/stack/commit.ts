@@ -1,6 +1,9 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { Commit } from "@creel/shared/api/stacks";
+import { withoutDigest } from "@creel/shared/image-reference";
+import type { DeployedService } from "../../compose/convert/deployment.ts";
+import type { Context } from "../../context.ts";
 import { debug } from "../../debug.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -24,4 +27,27 @@ export async function commitOf(folder: string): Promise<Commit | undefined> {
     debug(`no git commit: ${(error as Error).message}`);
     return undefined;
   }
+}
+
+/** The commit for the history: none if a service with `build` gets an existing image, unless that is tagged with the commit. */
+export function creditedCommit(
+  { warn }: Pick<Context, "warn">,
+  commit: Commit | undefined,
+  services: DeployedService[],
+): Commit | undefined {
+  if (!commit) return undefined;
+  const id = commit.ID.slice(0, 7);
+  // a hook follows its service, and may have an image of its own
+  const unbuilt = services
+    .filter((each) => each === services.find(({ key }) => key === each.key))
+    .filter(
+      ({ OwnImage, ImageID, Spec }) =>
+        OwnImage && !ImageID && !withoutDigest(Spec.TaskTemplate.ContainerSpec.Image).includes(id),
+    );
+  if (unbuilt.length === 0) return commit;
+  const keys = [...new Set(unbuilt.map(({ key }) => key))].join(", ");
+  warn(
+    `WARNING: ${keys}: using an existing image, so the history will not name commit ${id}. To build it, use --build`,
+  );
+  return undefined;
 }

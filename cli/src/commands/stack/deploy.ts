@@ -14,7 +14,7 @@ import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
-import { commitOf } from "./commit.ts";
+import { commitOf, creditedCommit } from "./commit.ts";
 import { loadWithEnv } from "./env-values.ts";
 import { collectFiles, ENV_NAME_LABEL, type FileOptions, projectOptions, stackName } from "./files.ts";
 import { followDeployment } from "./follow.ts";
@@ -181,7 +181,7 @@ async function run(
       : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
   const promotion =
     o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from, isPlan });
-  const commit = promotion?.commit ?? commitOf(stack.folder);
+  const commit = promotion?.built.size ? promotion.commit : (promotion?.commit ?? commitOf(stack.folder));
   const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan, promotion });
   const scope = scopeOf(context, { name, stack, named, paths }, prepared, o);
   const keepsName =
@@ -210,7 +210,7 @@ async function run(
       Probation: o.probation,
       Now: o.now,
       Author: author(),
-      Commit,
+      Commit: creditedCommit(context, Commit, prepared.services),
       Preview: previewBody(context, o.expires),
     },
   };

@@ -2,12 +2,14 @@
 import type { Service } from "@creel/shared/api/services";
 import type { Commit } from "@creel/shared/api/stacks";
 import { shortCommit } from "@creel/shared/commit";
-import { invalid } from "@creel/shared/errors";
+import { invalid, isCreelError } from "@creel/shared/errors";
 import { digestOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
+import { buildDifferences } from "../../environments/build-differences.ts";
 import { environmentNamed } from "../../environments/file.ts";
+import { loadEnvironment } from "../../environments/load.ts";
 import { chooseImages, type Promotion } from "../../environments/promotion.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { commitOf } from "./commit.ts";
@@ -38,6 +40,7 @@ export async function promote(
   const images = new Map(containers.map(([name, { Image }]) => [name, Image]));
   const choice = chooseImages({ ...other, images }, environment.stack, stack.model, keys);
   for (const warning of choice.warnings) warn(warning);
+  if (choice.built.size > 0) warnOfOtherBuilds(source, stack, keys);
   const own = await commitOf(stack.folder);
   if (commit && own && commit.ID !== own.ID)
     warn(
@@ -71,6 +74,20 @@ export async function promote(
       (image) => digestOf(image) && withDefaultTag(withoutDigest(image)) === tag,
     );
   return { built, pinned, commit };
+}
+
+function warnOfOtherBuilds({ environment, warn }: Side, stack: LoadedStack, keys: string[]): void {
+  const { name } = environment;
+  try {
+    const differences = buildDifferences(loadEnvironment(environment, { namesOnly: true }), stack, keys);
+    if (differences.length > 0)
+      warn(
+        `WARNING: ${name} differs in ${differences.join(", ")}, and its images keep its values. To get this environment's, use --build in place of --from`,
+      );
+  } catch (error) {
+    if (!isCreelError(error, "invalid_stack_file")) throw error;
+    warn(`WARNING: cannot check whether ${name} has the same build settings: ${error.message}`);
+  }
 }
 
 /** The services of an environment. Throws while they may be of different versions. */

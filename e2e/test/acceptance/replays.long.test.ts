@@ -1,15 +1,35 @@
 import assert from "node:assert/strict";
 import { APPLICATIONS } from "../../acceptance/apps/all.ts";
+import { notes } from "../../acceptance/apps/notes.ts";
 import { eventsFor, parseSteps } from "../../acceptance/events/table.ts";
 import { KNOWN_FAILURES } from "../../acceptance/known-failures.ts";
 import { runAcceptance } from "../../acceptance/run.ts";
 
-describe("the acceptance suite finds the known failure", function () {
+/** Events that once showed a bug with `notes`. The fix of a known failure moves its replay here. */
+const FIXED = {
+  "a deployer previews a database with a continuous backup": "ci-preview",
+  "the generated workflows serve each pushed commit": "github-pushes,gitlab-pushes",
+};
+
+describe("the acceptance suite finds", function () {
   this.timeout(3_600_000);
+
+  for (const [subject, events] of Object.entries(FIXED))
+    it(`that ${subject}`, async () => {
+      const steps = parseSteps(eventsFor(notes, 1), events);
+      const { failures, known } = await runAcceptance({
+        app: notes,
+        nodes: 1,
+        steps,
+        probation: "5s",
+        busyMachine: true,
+      });
+      assert.deepEqual([...failures, ...known], []);
+    });
 
   for (const { subject, apps, replay } of KNOWN_FAILURES) {
     if (!replay) continue;
-    it(subject, async () => {
+    it(`the known failure: ${subject}`, async () => {
       const app =
         APPLICATIONS.find(({ name }) => name === apps[0]) ?? assert.fail(`no application ${apps[0]}`);
       const { nodes = 1, events } = replay;

@@ -1,0 +1,89 @@
+// Resolves a project as it runs today, and as CI will see it after `creel init`, and compares the two.
+import { basename } from "node:path";
+import { placeholderFor } from "@creel/shared/env-placeholders";
+import { invalid, isCreelError } from "@creel/shared/errors";
+import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import { type LoadedStack, loadStack } from "../compose/load.ts";
+import { differingPaths } from "../differences.ts";
+import type { Answers } from "./answers.ts";
+import { type Sources, variablesToSet } from "./environments.ts";
+import { HOSTS_LABEL, type ProjectFiles } from "./project.ts";
+import { usedVariables } from "./values.ts";
+
+/** What the route changes in its service. */
+const ROUTE_KEYS = ["ports", "restart", `deploy.labels.${HOSTS_LABEL}`, `deploy.labels.${ROUTE_LABEL}port`];
+/** Where a secret comes from, and the settings of Compose itself. */
+const INTENDED = /^secrets\..+\.(file|environment)$|\.environment\.COMPOSE_\w+$/;
+/** Stands for a missing file: an env file without variables, or a secret's content. */
+const MISSING = "#";
+
+/** Throws if the new sources, with the values that the user is told to set, mean something else than `files`. Returns notes. */
+export function checkMeaning(
+  project: ProjectFiles,
+  files: string[],
+  sources: Sources,
+  answers: Answers,
+): string[] {
+  const { folder } = project;
+  const lookup = project.lookupFor(files);
+  const { kept, open } = variablesToSet(project, sources);
+  const given = [...kept, ...open, sources.hostVariable ?? []]
+    .flat()
+    .map((name): [string, string] => [
+      name,
+      sources.values.get(name) ?? lookup(name) ?? placeholderFor(name),
+    ]);
+  const read = (path: string): Buffer => {
+    try {
+      return project.read(path);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+      return Buffer.from(MISSING);
+    }
+  };
+  // both sides get the variables without which the files cannot be read
+  const used = usedVariables(project, files);
+  const required = given.filter(([name]) => used.get(name) || name === sources.hostVariable);
+  const env = {
+    ...project.env,
+    ...Object.fromEntries(required.map(([name, value]) => [name, lookup(name) ?? value])),
+  };
+  let before: LoadedStack;
+  try {
+    before = loadStack(files, { read, folder, env }, { project: answers.stack });
+  } catch (error) {
+    if (!isCreelError(error, "invalid_stack_file")) throw error;
+    return [
+      `WARNING: the project does not resolve here, so it was not compared with the new files: ${error.message}`,
+    ];
+  }
+  const empty = [...sources.values].filter(([, value]) => value === "");
+  const after = loadStack(
+    sources.files,
+    {
+      read: (path) =>
+        basename(path) === ".env" && project.isLocal(path) ? Buffer.from(MISSING) : read(path),
+      folder,
+      env: { ...project.env, COMPOSE_PROFILES: undefined, ...Object.fromEntries([...empty, ...given]) },
+    },
+    { project: answers.stack, envFiles: [], profiles: sources.profiles },
+  );
+  const isOfRoute = (path: string): boolean =>
+    ROUTE_KEYS.some((key) => `${path}.`.startsWith(`services.${answers.service}.${key}.`));
+  const differences = [
+    ...differingPaths(before.model, after.model).filter((path) => !INTENDED.test(path) && !isOfRoute(path)),
+    ...[...before.contents.secrets]
+      .filter(([key, data]) => `${data}` !== MISSING && !after.contents.secrets.get(key)?.equals(data))
+      .map(([key]) => `secrets.${key}`),
+  ];
+  if (differences.length > 0)
+    throw invalid(
+      `nothing was written, because an environment would change ${differences.join(", ")}. It reads no .env that git lacks: write these values into the compose files, or take them from variables that the project's own .env sets`,
+    );
+  const unset = empty.map(([name]) => name).filter((name) => used.has(name));
+  return unset.length > 0
+    ? [
+        `Empty here, but unset in an environment: ${unset.join(", ")}. If that matters, add each as NAME: "" under variables in creel.yaml.`,
+      ]
+    : [];
+}

@@ -1,0 +1,74 @@
+// What a workflow has to know of the environments' images. Variables may not have their values yet, so files are read as written.
+import { readFileSync } from "node:fs";
+import { relative, resolve } from "node:path";
+import { isCreelError } from "@creel/shared/errors";
+import { withoutTag } from "@creel/shared/image-reference";
+import { loadStack } from "../compose/load.ts";
+import type { Service } from "../compose/model.ts";
+import { variablesIn } from "../compose/variables.ts";
+import { differingPaths } from "../differences.ts";
+import { buildSettings } from "../environments/build-differences.ts";
+import type { StackEnvironment } from "../stack-environment.ts";
+
+/** The images of a project's environments. */
+export class ProjectImages {
+  readonly #folder: string;
+  readonly #created: ReadonlyMap<string, string>;
+
+  /** `created`: the files that do not exist yet, by their paths from the folder. */
+  constructor(folder: string, created: ReadonlyMap<string, string>) {
+    this.#folder = folder;
+    this.#created = created;
+  }
+
+  /** The names of built images for which a deployer may need a grant. */
+  toGrant(environment: StackEnvironment): string[] {
+    return Object.values(this.#servicesOf(environment) ?? {})
+      .flatMap(({ build, image }) => (build ? [image ?? [], build.tags ?? []].flat() : []))
+      .map((image) => withoutTag(image.replace(/\$\{[^}]*\}/g, "$")))
+      .filter((name) => /^[\w.:/-]+$/.test(name) && !name.startsWith(`${environment.stack}_`));
+  }
+
+  /** The keys for which production cannot be sure to get the right images from staging. */
+  differences(staging: StackEnvironment, production: StackEnvironment): string[] {
+    const [from, to] = [this.#servicesOf(staging), this.#servicesOf(production)];
+    if (!from || !to) return ["files that cannot be read here"];
+    return Object.entries(to).flatMap(([key, service]) => {
+      const compare = (other: Service): string[] =>
+        differingPaths(settingsOf(other, staging), settingsOf(service, production), key);
+      const twin = from[key];
+      if (twin) return compare(twin);
+      return !service.build || Object.values(from).some((other) => compare(other).length === 0)
+        ? []
+        : `${key}.build`;
+    });
+  }
+
+  #servicesOf({ files, profiles }: StackEnvironment): Record<string, Service> | undefined {
+    const folder = this.#folder;
+    const read = (path: string): Buffer => {
+      const text = this.#created.get(relative(folder, resolve(folder, path)));
+      return text === undefined ? readFileSync(path) : Buffer.from(text);
+    };
+    try {
+      const env = { HOME: process.env.HOME };
+      return loadStack(files, { read, folder, env }, { raw: true, namesOnly: true, envFiles: [], profiles })
+        .model.services;
+    } catch (error) {
+      if (!isCreelError(error, "invalid_stack_file")) throw error;
+      return undefined;
+    }
+  }
+}
+
+/** Each text is followed by its variables' values. One that creel.yaml does not set may get another value in each environment. */
+function settingsOf(service: Service, { name, variables }: StackEnvironment): unknown {
+  const settings = service.build
+    ? buildSettings(service, (argument) => `$${argument}`)
+    : { image: service.image };
+  return JSON.parse(JSON.stringify(settings), (_, value: unknown) =>
+    typeof value === "string"
+      ? [value, ...[...variablesIn(value)].map(({ Name }) => variables[Name] ?? name)].join("\0")
+      : value,
+  );
+}
