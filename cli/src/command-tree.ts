@@ -406,9 +406,9 @@ export const groups: CommandGroup[] = [
   },
   {
     name: "operation",
-    summary: "backups, restores and moves of volumes, as they go on",
+    summary: "backups, restores, volume moves, stack removals and node drains in progress",
     commands: [
-      command("cancel", "end operations that have not changed a volume yet", operations.cancel),
+      command("cancel", "cancel operations", operations.cancel),
       command("ls", "list the last operations", operations.ls, "list"),
       command("wait", "wait until operations have ended", operations.wait),
     ],

@@ -7,6 +7,7 @@ import { environmentOption } from "./environments/option.ts";
 import type { GlobalOptions } from "./global-options.ts";
 import { addForeignOptions } from "./options/foreign.ts";
 import { DockerCommand } from "./options/switches.ts";
+import { isScoped } from "./scope/arguments.ts";
 
 /**
  * The whole command line, in Docker's grammar. A command's file is loaded when the command is used or its help is shown.
@@ -50,13 +51,17 @@ export function makeProgram(): Command {
     (action) =>
     async (...args) => {
       const { makeContext } = await import("./context.ts");
-      const { runWithFullNames } = await import("./short-names.ts");
       // commander's last argument is the command
       const command = args.at(-1) as Command;
       let context = makeContext(program.opts<GlobalOptions>(), program);
       const named = { ...context.globalOptions, ...command.opts() };
       if ((named.environment ?? named.preview) !== undefined)
         context = await (await import("./commands/stack/environment.ts")).enterEnvironment(context, command);
+      if (context.environment) {
+        const { scopeCommand } = await import("./scope/command.ts");
+        return await action(...(await scopeCommand(context, context.environment, command, args)));
+      }
+      const { runWithFullNames } = await import("./short-names.ts");
       await runWithFullNames(context, command, args, (full) => action(context, ...full));
     };
   for (const entry of topLevelCommands) addCommand(program, entry, bind).helpGroup("Commands:");
@@ -89,8 +94,7 @@ function addCommand(parent: Command, entry: CommandEntry, bind: Bind): Command {
     const define = await entry.load();
     define(command, bind);
     const hasEnvironment = command.options.some(({ long }) => long === "--environment");
-    if (!hasEnvironment && (await import("./short-names.ts")).takesShortNames(command))
-      environmentOption(command);
+    if (!hasEnvironment && isScoped(command)) environmentOption(command);
     addForeignOptions(command);
     // commander sets these defaults before it calls the hook that loads the command
     for (const option of command.options)

@@ -1,4 +1,4 @@
-// In a project's folder, commands take the names of the compose file: `web` for `shop_web`.
+// In a project's folder, commands take the names of the compose file: `web` for `shop_web`. With an environment, scope/ decides instead.
 
 import { invalid } from "@creel/shared/errors";
 import type { Argument, Command } from "commander";
@@ -7,28 +7,7 @@ import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
 import { UnnamedEnvironment } from "./error.ts";
 import type { Client } from "./rest/client.ts";
-
-type Kind = "service" | "volume" | "network" | "secret" | "config";
-
-/** What arguments name, by their name in the help or, where that does not say it, by their command. */
-const KINDS: Record<string, Kind> = {
-  service: "service",
-  "service|task": "service",
-  "service=replicas": "service",
-  job: "service",
-  task: "service",
-  endpoint: "service",
-  volume: "volume",
-  network: "network",
-  secret: "secret",
-  config: "config",
-  "why name": "service",
-  "silence name": "service",
-  "inspect name": "service",
-  "exec container": "service",
-  "logs container": "service",
-  "top container": "service",
-};
+import { findsItsStack, type ObjectKind as Kind, pathOf, slotOf } from "./scope/arguments.ts";
 
 const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
   service: async (client) => (await client.call("GET /services")).map(({ Spec }) => Spec.Name),
@@ -38,16 +17,13 @@ const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
   config: async (client) => (await client.call("GET /configs")).map(({ Spec }) => Spec.Name),
 };
 
-function kindOf(command: Command, argument: Argument): Kind | undefined {
-  return [command, command.parent].reduce(
-    (found: Kind | undefined, each) => found ?? KINDS[`${each?.name()} ${argument.name()}`],
-    KINDS[argument.name()],
-  );
-}
-
-/** Whether an argument of the command names something of a stack. */
-export function takesShortNames(command: Command): boolean {
-  return command.registeredArguments.some((argument) => kindOf(command, argument));
+/** What an argument can be the short name of. `mayBeOther`: also a container, node, image or stack. */
+function kindOf(command: Command, argument: Argument): { kind: Kind; mayBeOther: boolean } | undefined {
+  const slot = slotOf(command, argument);
+  if (!slot || slot.isNew || slot.syntax === "path") return undefined;
+  if (slot.kind === "any" || ["exec", "logs", "top"].includes(pathOf(command)))
+    return { kind: "service", mayBeOther: true };
+  return slot.kind in NAMES ? { kind: slot.kind as Kind, mayBeOther: false } : undefined;
 }
 
 /** Runs a command's action with the names that the cluster has for those of the project in this folder. */
@@ -57,15 +33,13 @@ export async function runWithFullNames<A extends unknown[]>(
   args: A,
   action: (args: A) => Promise<void> | void,
 ): Promise<void> {
-  // these commands find their project by themselves
-  if (command.options.some(({ long }) => long === "--project")) return await action(args);
+  if (findsItsStack(command)) return await action(args);
   const result = [...args] as A;
   const hints = new Map<string, string>();
   for (const [i, argument] of command.registeredArguments.entries()) {
-    const kind = kindOf(command, argument);
+    const { kind, mayBeOther = false } = kindOf(command, argument) ?? {};
     const given = [args[i] ?? []].flat() as string[];
     if (!kind || given.length === 0) continue;
-    const mayBeOther = !KINDS[argument.name()];
     const names = await fullNames(context, kind, given, mayBeOther).catch((error: Error) => {
       // the command needs no compose file, and itself reports a daemon that is away
       debug(`no short names: ${error.message}`);
@@ -90,7 +64,7 @@ export async function runWithFullNames<A extends unknown[]>(
   }
 }
 
-/** Something that has the name itself comes first. `mayBeOther`: also a container, node, image or stack. */
+/** Something that has the name itself comes first. */
 async function fullNames(
   context: Context,
   kind: Kind,

@@ -17,7 +17,7 @@ const NODE = {
   Status: { State: "ready" },
 } as Node;
 
-/** A manager of a node behind a balancer. Its clock jumps to each timer. */
+/** A manager of release 0.4.0, with a node behind a balancer. Its clock jumps to each timer. */
 class Manager {
   now = 0;
   tasksEndAt = 0;
@@ -41,6 +41,7 @@ class Manager {
   } as unknown as Client;
 
   #answer(route: string, seconds: number): unknown {
+    if (route === "POST /creel/nodes/:id/drain") throw Object.assign(new Error("not found"), { status: 404 });
     if (route === "GET /nodes/:id") return NODE;
     if (route === "POST /nodes/:id/update") this.updatedAt = this.now;
     if (route === "GET /creel/routes/proxies") return [{ NodeID: NODE.ID, HasBalancer: true }];
@@ -63,7 +64,7 @@ class Manager {
   }
 }
 
-describe("a drain behind a load balancer", () => {
+describe("a drain by the client, behind a load balancer", () => {
   it("keeps the node paused for a long wait, but never more than 90 s ahead", async () => {
     const manager = new Manager();
     let drainedAt = 0;

@@ -1,11 +1,15 @@
 import { alerts } from "./alerts/feature.ts";
 import { backups } from "./backups/feature.ts";
+import { drains } from "./drains/feature.ts";
+import { environments } from "./environments/feature.ts";
 import type { ManagerFeature, ManagerParts } from "./feature.ts";
 import { jobs } from "./jobs/feature.ts";
 import { members } from "./members/feature.ts";
 import { paths } from "./paths/feature.ts";
 import { plugins } from "./plugins/feature.ts";
 import { previews } from "./previews/feature.ts";
+import { procedures } from "./procedures/feature.ts";
+import { removals } from "./removals/feature.ts";
 import { scaling } from "./scaling/feature.ts";
 import { sleep } from "./scaling/sleep/feature.ts";
 import { sites } from "./sites/feature.ts";
@@ -21,6 +25,10 @@ const BY_NAME = {
   paths,
   stacks,
   previews,
+  environments,
+  procedures,
+  removals,
+  drains,
   jobs,
   users,
   sites,

@@ -1,4 +1,4 @@
-/** Long work is a list of these: a deployment, a backup, a restore, a move, a node's retirement. */
+/** Long work is a list of these: a deployment, a backup, a restore, a move. */
 export interface Step<Subject, Work extends unknown[], Result, Line = string> {
   /** What it does. This changes nothing in the cluster. */
   describe(subject: Subject): Line[];

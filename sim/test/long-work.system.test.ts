@@ -3,8 +3,10 @@ import type { Manager } from "@creel/manager";
 import type { OperationsStarted } from "@creel/shared/api/cluster-volumes";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DrainNode } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { retire } from "../../cli/src/commands/node/retire.ts";
 import { whyNotConverged } from "../src/checks/convergence.ts";
 import type { Machine } from "../src/machine.ts";
@@ -146,16 +148,13 @@ class Database {
       await this.until("the retirement ends", () => outcome !== undefined);
       if (Array.isArray(outcome)) return assert.match(outcome.at(-1) ?? "", /is retired/);
       assert.ok(isDisturbed, outcome);
-      // the move goes on without the command
+      // the retirement goes on without the command
+      const procedures = () => world.view()?.of(PROCEDURES).list();
       await this.until(
-        "no operation is left",
-        () =>
-          world
-            .view()
-            ?.of(OPERATIONS)
-            .list()
-            .every(({ phase }) => phase >= Phase.PHASE_SUCCEEDED) === true,
+        "it has ended",
+        () => procedures()?.every(({ state }) => state !== "running") === true,
       );
+      if (procedures()?.[0]?.state === "succeeded") return;
       await this.pass(10_000);
       await this.settle();
     }
@@ -222,6 +221,30 @@ describe("long work under faults", () => {
     assert.deepEqual([restored.phase, pruned.phase], [Phase.PHASE_SUCCEEDED, Phase.PHASE_SUCCEEDED]);
     assert.ok(restored.phaseSince < pruned.phaseSince);
     db.world.end();
+  });
+
+  it("the leader retires itself with no client attached", async () => {
+    const db = await Database.start(1);
+    const { world } = db;
+    const { nodeId } = db.leader;
+    const successorId = world.machines.find(({ manager }) => !manager)?.id;
+    await db.control({
+      $case: "drainNode",
+      value: DrainNode.fromPartial({ nodeId, successorId, retire: true, timeout: 300_000 }),
+    });
+    await db.until(
+      "it is retired",
+      () => world.view()?.of(PROCEDURES).get("retirement-1")?.state === "succeeded",
+    );
+    assert.equal(world.view()?.node(nodeId), undefined);
+    assert.equal(
+      world
+        .view()
+        ?.nodes()
+        .filter(({ manager }) => manager).length,
+      3,
+    );
+    world.end();
   });
 
   for (const seed of SEEDS)

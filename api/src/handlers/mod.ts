@@ -28,6 +28,7 @@ import { planHandlers } from "./plan.ts";
 import { pluginHandlers } from "./plugins.ts";
 import { portForwardHandlers } from "./port-forward.ts";
 import { previewHandlers } from "./previews.ts";
+import { procedureHandlers } from "./procedures.ts";
 import { rebalanceHandlers } from "./rebalance.ts";
 import { registryHandlers } from "./registry.ts";
 import { secretAndConfigHandlers } from "./secrets-and-configs.ts";
@@ -75,6 +76,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   stackEnvHandlers(rest, context);
   stackImageHandlers(rest, context);
   previewHandlers(rest, context);
+  procedureHandlers(rest, context);
   portForwardHandlers(rest, context);
   httpRouteHandlers(rest, context);
   serviceLogHandlers(rest, context);

@@ -4,6 +4,7 @@ import type { PreviewCopy, PreviewSettings } from "@creel/shared/gen/cluster/v1/
 import { ABSENT, write } from "@creel/shared/kind";
 import { PREVIEW_SETTINGS, previewOf, previewSettings } from "@creel/shared/kinds/previews";
 import type { ApiContext } from "../context.ts";
+import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { fromOpenPreview, toPreviewSettings, toPreviews, toProjectStacks } from "../map/preview.ts";
 import { bodyOf } from "../schema/body.ts";
@@ -17,7 +18,9 @@ export function previewHandlers(rest: RestTable, { cluster }: ApiContext): void 
 
   rest.add("GET /creel/previews", "read:stack", async () => toPreviews(await currentView()));
 
-  rest.add("GET /creel/projects", "read:stack", async () => toProjectStacks(await currentView()));
+  rest.add("GET /creel/projects", "read:stack", async ({ query }) =>
+    toProjectStacks(await currentView(), text(query, "stack") || undefined),
+  );
 
   rest.add("POST /creel/previews/:name", "deploy:stack", async ({ params: { name }, body }, reply) => {
     const value = fromOpenPreview(name, readOpen(body));

@@ -26,7 +26,8 @@ import { toChanges, toDeployment } from "../map/deployment.ts";
 import { toPlan } from "../map/plan.ts";
 import { fromOpenPreview } from "../map/preview.ts";
 import { fromBase64 } from "../map/secrets-and-configs.ts";
-import { fromRecord, toMemory } from "../map/stack-record.ts";
+import { fromRecord, fromTarget, toMemory } from "../map/stack-record.ts";
+import { toScope } from "../map/stack-scope.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 import { checkStack } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
@@ -58,6 +59,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const deploy = {
       ...baseOf(request, body),
       ...fromRecord(body.Record),
+      target: fromTarget(body.Target),
       content,
       values,
       prune: body.Prune ?? false,
@@ -191,6 +193,10 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       OutdatedManagers: nodesWithout(DEPLOYING, nodes).map(hostnameOf),
     };
   });
+
+  rest.add("GET /creel/stacks/:name/scope", "read:stack", async (request) =>
+    toScope(await currentView(), stackOf(request)),
+  );
 
   rest.add("GET /creel/stacks/:name/deployments/:number", "read:stack", async (request) => {
     const view = await currentView();

@@ -26,6 +26,7 @@ export function fromOpenPreview(stack: string, body: OpenPreviewBody): OpenPrevi
     lifetime: Math.ceil((body.Lifetime ?? 0) / 1e6),
     repositories: body.Repositories ?? [],
     copyFrom: body.CopyFrom ?? "",
+    mustExist: body.MustExist || undefined,
   };
 }
 
@@ -83,19 +84,21 @@ function deployedAs(view: ClusterView, stack: string, services: Service[]) {
   };
 }
 
-/** The environments that have services, and then the previews. */
-export function toProjectStacks(view: ClusterView): ProjectStack[] {
+/** The environments that have services, and then the previews. With `only`: that stack, even without services. */
+export function toProjectStacks(view: ClusterView, only?: string): ProjectStack[] {
   const services = byStack(view);
   const environments = view
     .of(STACK_RECORDS)
     .list()
     .flatMap(({ id, source, meta }): ProjectStack[] => {
-      const own = services.get(id);
+      const own = services.get(id) ?? (id === only ? [] : undefined);
       if (!own || !source?.project || !source.environment || previewOf(view, id)) return [];
       const CreatedAt = fromMillis(meta.createdAt);
       return [{ Project: source.project, Name: source.environment, ...deployedAs(view, id, own), CreatedAt }];
     });
-  return [...environments.sort((a, b) => (a.Name < b.Name ? -1 : 1)), ...toPreviews(view)];
+  return [...environments.sort((a, b) => (a.Name < b.Name ? -1 : 1)), ...toPreviews(view)].filter(
+    ({ Stack }) => Stack === (only ?? Stack),
+  );
 }
 
 /** The settings, with the defaults of what is not set. */

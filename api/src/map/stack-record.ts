@@ -1,6 +1,12 @@
 import { maxOf } from "@creel/shared";
 import type { Static } from "@creel/shared/api/schema";
-import type { RecordedPath, RecordSchema, SentListing, StackMemory } from "@creel/shared/api/stack-records";
+import type {
+  RecordedPath,
+  RecordSchema,
+  SentListing,
+  StackMemory,
+  StackTarget,
+} from "@creel/shared/api/stack-records";
 import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
 import { nodesWithout } from "@creel/shared/features";
 import { PathKind, StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
@@ -22,9 +28,9 @@ const KINDS: Record<RecordedPath["Kind"], PathKind> = {
 /** The fields of a deployment that change its stack's record. */
 export function fromRecord(
   given: Static<typeof RecordSchema> | null | undefined,
-): Pick<Deploy, "record" | "resetPaths"> {
+): Pick<Deploy, "record" | "resetPaths" | "resetEnvironment"> {
   if (!given) return { record: undefined, resetPaths: [] };
-  const { Files: files, Folder: folder, Repository, Project, Environment } = given.Source;
+  const { Files: files, Folder: folder, Repository, Project, Environment, Shared } = given.Source;
   const paths = given.Paths.map((each) =>
     StackPath.fromPartial({
       path: each.Path,
@@ -39,9 +45,22 @@ export function fromRecord(
   const names = { project: Project ?? undefined, environment: Environment ?? undefined };
   const record = StackRecord.fromPartial({
     paths,
-    source: { files, folder, repository: Repository ?? "", ...names },
+    source: {
+      files,
+      folder,
+      repository: Repository ?? "",
+      ...names,
+      sharing: Shared ? { names: Shared } : undefined,
+    },
   });
-  return { record, resetPaths: given.Reset ?? [] };
+  return { record, resetPaths: given.Reset ?? [], resetEnvironment: given.ResetEnvironment || undefined };
+}
+
+/** How a command has chosen its stack. */
+export function fromTarget(given: StackTarget | null | undefined): Deploy["target"] {
+  return given
+    ? { environment: given.Environment ?? undefined, inferred: given.Inferred ?? false }
+    : undefined;
 }
 
 /** A stack's record, and the files that its services have. */

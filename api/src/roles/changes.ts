@@ -1,6 +1,7 @@
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { ImageContext } from "../image-digest.ts";
-import { checkDeployment, checkStack } from "./deployments.ts";
+import { checkDeployment, checkStack, limitRemoval } from "./deployments.ts";
 import { checkOwnsRoutes } from "./http-routes.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, checkUpdate } from "./objects.ts";
 import { checkNotAmongPreviews, checkPrefix, checkServiceAmongPreviews } from "./previews.ts";
@@ -32,6 +33,13 @@ export async function checkChange(
       return checkEnvChange(scope, kind.value.stack);
     case "cancelDeployments":
       return checkStack(scope, kind.value.stack);
+    case "removeStack":
+      return limitRemoval(scope, kind.value);
+    case "cancelProcedure": {
+      const procedure = view.of(PROCEDURES).get(kind.value);
+      if (procedure?.kind !== "removal") throw scope.refuse(`cancel the operation ${kind.value}`);
+      return checkStack(scope, procedure.subject);
+    }
     case "forgetStack":
       return checkStack(scope, kind.value);
     case "createService":

@@ -2,13 +2,16 @@ import { isDeepStrictEqual } from "node:util";
 import { CreelError, isCreelError } from "@creel/shared";
 import { nodesWithout } from "@creel/shared/features";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deploy, StackContent, StackFile, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, rollbackTarget, stackValue } from "@creel/shared/kinds/deployment";
 import { GRANTS } from "@creel/shared/kinds/users";
+import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import type { ImageContext } from "../image-digest.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, type FileKind } from "./objects.ts";
 import type { Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
+import { managesVolume } from "./volumes.ts";
 
 /**
  * Refuses a deployment with anything that the deployer could not ask for by itself: the leader carries it through without asking
@@ -46,6 +49,19 @@ export function checkStack(scope: Scope, stack: string): void {
     throw scope.refuse(
       `change the stack ${stack}: they have ${scope.stacksText()}${scope.granted.hint("stack", stack)}`,
     );
+}
+
+/** Refuses the removal of another's stack, and limits it to the volumes that the deployer could remove one by one. */
+export function limitRemoval(scope: Scope, request: RemoveStack): void {
+  const { stack, volumes } = request;
+  checkStack(scope, stack);
+  if (!volumes) return;
+  const selection = withStoredDeclarations(scope.view, stack, { ...volumes, limited: false });
+  const existing = removableVolumes(scope.view, stack, selection).volumes.map(({ name }) => name);
+  const allowed = [...new Set([...existing, ...selection.declared])].filter((name) =>
+    managesVolume(scope, name),
+  );
+  request.volumes = { ...volumes, limited: true, allowed };
 }
 
 function rollbackContent({ view }: Scope, request: Deploy): StackContent {

@@ -8,6 +8,7 @@ import type {
   Task,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import {
@@ -18,6 +19,7 @@ import {
 } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { ClusterView } from "../backend.ts";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, shownError } from "./task-errors.ts";
@@ -94,8 +96,11 @@ export function redactedView(scope: Scope): ClusterView {
     !each.spec || scope.owns(each.spec) ? each : { ...each, spec: hideNetwork(each.spec) };
   const of = <T extends Stored>(kind: Kind<T>): Objects<T> => {
     const all = view.of(kind);
-    if (kind.name !== DEPLOYMENTS.name) return all;
-    const hide = (each: Stored) => hideDeployment(scope, each as Deployment) as Stored as WithMeta<T>;
+    if (kind.name !== DEPLOYMENTS.name && kind.name !== PROCEDURES.name) return all;
+    const hide = (each: Stored) =>
+      (kind.name === PROCEDURES.name
+        ? hideProcedure(scope, each as Procedure)
+        : hideDeployment(scope, each as Deployment)) as Stored as WithMeta<T>;
     return { size: all.size, get: (id) => one(all.get(id), hide), list: () => all.list().map(hide) };
   };
   const config = (each: Config): Config =>
@@ -139,6 +144,14 @@ function hideDeployment(scope: Scope, deployment: Deployment): Deployment {
     warnings: deployment.warnings.map(shown),
     steps: deployment.steps.map((step) => ({ ...step, error: shown(step.error), note: shown(step.note) })),
   };
+}
+
+/** Its warnings may have the output of a hook. */
+function hideProcedure(scope: Scope, procedure: Procedure): Procedure {
+  const isOwn = procedure.kind === "removal" && scope.hasStack(procedure.subject);
+  return isOwn
+    ? procedure
+    : { ...procedure, message: shownError(scope, false, procedure.message), notes: [] };
 }
 
 function hideSecret(secret: Secret): Secret {

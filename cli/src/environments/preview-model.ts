@@ -28,6 +28,7 @@ export function makePreview(
   referByKeys(model);
   for (const service of Object.values(model.services)) {
     keepToItself(service);
+    hideHostname(service, model);
     checkEarly(service);
   }
   useOwnHosts(model, options);
@@ -93,7 +94,7 @@ function useOwnImages({ services }: Model, stack: string): void {
 }
 
 /** External networks, secrets and configs stay: the managers allow those that an admin has shared with previews. */
-function useOwnObjects(model: Model): void {
+export function useOwnObjects(model: Model): void {
   for (const [key, { labels }] of Object.entries(model.volumes))
     model.volumes[key] = labels ? { labels } : {};
   for (const network of Object.values(model.networks)) delete network.ipam;
@@ -141,6 +142,25 @@ function keepToItself(service: Service): void {
   if (!isSite(service)) return;
   if (deploy?.replicas) deploy.replicas = 1;
   if (service.scale) service.scale = 1;
+}
+
+/** A host name is a DNS name on every network, and production's task has the same. The managers keep an alias within the preview. */
+function hideHostname(service: Service, model: Model): void {
+  const { hostname, networks = { default: {} } } = service;
+  if (
+    !hostname ||
+    service.network_mode ||
+    !Object.keys(networks).some((key) => model.networks[key]?.external)
+  )
+    return;
+  delete service.hostname;
+  if (hostname.includes("{{")) return;
+  service.networks = Object.fromEntries(
+    Object.entries(networks).map(([key, use]) => [
+      key,
+      { ...use, aliases: [...(use.aliases ?? []), hostname] },
+    ]),
+  );
 }
 
 /** Each wake starts the services one after the other, and a visitor would wait for the whole interval of each health check. */

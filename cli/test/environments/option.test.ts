@@ -16,7 +16,7 @@ describe("the option --environment", () => {
     const without = (await leavesOf(makeProgram()))
       .filter(isAboutStack)
       .filter(({ options }) => !options.some(({ long }) => long === "--environment"));
-    // these need no project: they are told their stack in full, or list all
-    assert.deepEqual(without.map(fullName), ["creel preview rm", "creel stack deploy", "creel stack ls"]);
+    // it is told its stack and its files
+    assert.deepEqual(without.map(fullName), ["creel stack deploy"]);
   });
 });

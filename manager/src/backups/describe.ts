@@ -10,9 +10,12 @@ import {
   type RepositorySnapshot,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import type { Span } from "@creel/shared/log-spans";
 import { planOf } from "@creel/shared/long-work";
 import { shownRepository } from "@creel/shared/repository";
+import { SENT_SUBPATH } from "@creel/shared/stack";
+import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { concerns, isActive, operationsIn } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
@@ -39,6 +42,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
   const recorded = allRecordedHoldings(view);
   const running = operationsIn(view).filter((each) => isActive(each) && each.phase > Phase.PHASE_WAITING);
   const all = [...recorded, ...otherHoldings(view, recorded)];
+  const sent = sentVolumes(view);
   const isOnly = (holding: Holding) => !all.some((other) => other !== holding && other.name === holding.name);
   const hasRecord = ({ name }: Holding) => view.of(BACKUP_RECORDS).get(name) !== undefined;
   const key = ({ name, hostname }: Holding) => `${name} ${hostname}`;
@@ -57,6 +61,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         Recorded: holding.copy !== undefined,
         Services: holding.services.map(({ spec }) => spec.name).sort(),
         PerNode: isPerNodeHolding(holding),
+        Sent: sent.has(holding.name),
         Size: -1,
         Included: holding.included,
         Backup: resultOf(
@@ -66,6 +71,23 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         Activity: operation ? `${ACTIVITIES[operation.kind]} ${where}`.trimEnd() : "",
       };
     });
+}
+
+/** The volumes into which `creel up` has sent a path. A stack of release 0.3.0 has no record, so its mounts tell. */
+function sentVolumes(view: StoreView): Set<string> {
+  const recorded = view
+    .of(STACK_RECORDS)
+    .list()
+    .flatMap(({ paths }) => paths);
+  const mounted = view
+    .services()
+    .flatMap(({ spec }) => spec.task.container.mounts)
+    .flatMap(({ source, subpath, volumeLabels }) =>
+      PATH_LABEL in volumeLabels ? { volume: source, subpath } : [],
+    );
+  return new Set(
+    [...recorded, ...mounted].flatMap(({ volume, subpath }) => (subpath === SENT_SUBPATH ? volume : [])),
+  );
 }
 
 /** The settings of backups, what they cover, and their problems; without credentials. `anonymous`: as for {@link placesOf}. */

@@ -9,6 +9,7 @@ import { ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { ACME_CERTIFICATES, NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
@@ -35,6 +36,7 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [ALERT_SILENCES, [], ["until"]],
   [ACME_CERTIFICATES, ["since"], ["retryAt", "askAt"]],
   [OPERATIONS, ["phaseSince", "stoppedAt"], []],
+  [PROCEDURES, ["stepSince", "failingSince"], []],
   [BACKUP_CONFIGS, ["backedUpUntil", "verifiedUntil"], []],
   [BACKUP_RECORDS, ["at"], []],
   [USERS, ["ownersSince", "lastRemoval"], []],

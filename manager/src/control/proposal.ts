@@ -1,8 +1,9 @@
-import type { Clock, Random } from "@creel/shared";
+import type { Clock, Millis, Random } from "@creel/shared";
 import type { Feature } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Move, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { write } from "@creel/shared/kind";
 import type { RaftStatus } from "node-raft-server";
 import type { StoreView } from "../store/mod.ts";
@@ -24,6 +25,8 @@ export interface RequestChecks {
   checkService?(spec: ServiceSpec, existing: Service | undefined, context: RequestContext): string[];
   checkSecretValue?(id: string, value: Uint8Array, view: StoreView): void;
   checkSecretRemoval?(id: string, view: StoreView): void;
+  /** Keeps the procedure's current step from beginning, for as long as it returns what that has to wait for. */
+  holdStep?(procedure: Procedure, view: StoreView, now: Millis): string | undefined;
 }
 
 /** A spec as a feature wants it, and what its user should know of that. */

@@ -9,7 +9,7 @@ import {
 import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
 import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
-import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
+import { STARTING_LABEL } from "@creel/shared/stack";
 import { expandName, taskName } from "@creel/shared/task-template";
 import { heldUntil } from "../loops/replacement.ts";
 import {
@@ -21,9 +21,9 @@ import {
   isDown,
   replannedServices,
   type StoreView,
-  stackOf,
   type TaskRecord,
 } from "../store/mod.ts";
+import { aliasNames } from "./aliases.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 import { memberBackends } from "./member-names.ts";
 
@@ -308,15 +308,11 @@ function balancerOf(service: Service, networkId: string, serving: TaskRecord[], 
     if (address && isAddress(address)) backends.push({ address, names: ingress ? [] : ownNames(task, view) });
   }
   backends.sort((a, b) => (a.address < b.address ? -1 : 1));
-  const attachment = service.spec?.task?.networks.find((network) => network.target === networkId);
-  const aliases = attachment?.aliases ?? [];
-  const stack = stackOf(service);
-  const inStack = stack === undefined ? [] : aliases.map((alias) => `${alias}.${stackDomain(stack)}`);
   return {
     id: service.id,
     networkId,
     vip: service.virtualIps.find((vip) => vip.networkId === networkId)?.address ?? "",
-    names: ingress ? [] : [service.spec.name, ...aliases, ...inStack],
+    names: ingress ? [] : [service.spec.name, ...aliasNames(view, service, networkId)],
     backends,
     ports: ingress ? publishedPorts(service) : [],
   };

@@ -1,9 +1,8 @@
 import { PREVIEWING } from "@creel/shared/kinds/previews";
 import type { ManagerFeature } from "../feature.ts";
+import { previewExpiry } from "./expiry.ts";
 import { checkIsolation } from "./isolation.ts";
 import { checkTasks, fitService } from "./limits.ts";
-import { previewRemains } from "./remains.ts";
-import { previewRemovals } from "./removal.ts";
 import { openPreview, removePreview } from "./requests.ts";
 import { PREVIEW_WRITES } from "./writes.ts";
 
@@ -19,6 +18,5 @@ export const previews = {
     checkTasks(spec, existing?.spec, view);
     return checkIsolation(spec, existing?.spec, view);
   },
-  loops: ({ planning }) => (planning ? [] : [{ name: "previews", run: previewRemovals }]),
-  controllers: ({ peers }) => ({ "remains of previews": previewRemains(peers) }),
+  loops: ({ planning }) => (planning ? [] : [{ name: "previews", run: previewExpiry }]),
 } satisfies ManagerFeature;

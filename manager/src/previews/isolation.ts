@@ -6,7 +6,7 @@ import type { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { previewOf } from "@creel/shared/kinds/previews";
-import { hasDriver, matchesStack } from "@creel/shared/owners";
+import { hasDriver, matchesStack, ownersOf } from "@creel/shared/owners";
 import { hasSchedule } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
 import { joinedServices, STACK_LABEL } from "@creel/shared/stack";
@@ -27,7 +27,7 @@ export function checkIsolation(
     );
   if (!preview) return [];
   if (preview.state === "removing") throw beingRemoved(preview);
-  const found = [...new Set([...forbiddenIn(spec, preview.id), ...unsharedIn(spec, preview, view)])];
+  const found = [...new Set([...forbiddenIn(spec, preview.id, view), ...unsharedIn(spec, preview, view)])];
   if (found.length > 0)
     throw invalid(`service ${spec.name} is a preview's, and cannot have ${found.join("; ")}`);
   const isExpected =
@@ -42,12 +42,15 @@ export function beingRemoved({ id }: Preview): CreelError {
   return new CreelError("conflict", { message: `the preview ${id} is being removed: see creel preview ls` });
 }
 
-function forbiddenIn(spec: ServiceSpec, stack: string): string[] {
+function forbiddenIn(spec: ServiceSpec, stack: string, view: StoreView): string[] {
   const { endpoint, task } = spec;
-  const isOwn = (name: string) => name.startsWith(`${stack}_`);
+  // another stack's name may begin with the preview's
+  const isOwn = (name: string, owners: (string | undefined)[]) =>
+    name.startsWith(`${stack}_`) && owners.every((owner) => (owner ?? stack) === stack);
   const inMount = (mount: Mount): string | false =>
     isNamedVolume(mount)
-      ? (!isOwn(mount.source) || hasDriver(mount.volumeDriver, mount.volumeOptions)) &&
+      ? (!isOwn(mount.source, ownersOf(view, { kind: "volume", name: mount.source })) ||
+          hasDriver(mount.volumeDriver, mount.volumeOptions)) &&
         `the volume ${mount.source}: its own are plain ones, and begin with ${stack}_`
       : mount.type === "bind" && !mount.readOnly && `the path ${mount.source} of the nodes, except to read`;
   return [
@@ -57,7 +60,9 @@ function forbiddenIn(spec: ServiceSpec, stack: string): string[] {
     spec.mode?.$case.startsWith("global") && "a task on every node",
     task.reservations !== undefined && "reserved devices or resources",
     ...task.container.mounts.map(inMount),
-    ...joinedServices(task.container).map((name) => !isOwn(name) && `the namespaces of ${name}`),
+    ...joinedServices(task.container).map(
+      (name) => !isOwn(name, [stackOf(view.serviceByName(name))]) && `the namespaces of ${name}`,
+    ),
   ].filter((text) => typeof text === "string");
 }
 

@@ -24,9 +24,9 @@ import { STACK_NAME } from "@creel/shared/stack";
 import { type Proposal, type RequestContext, withWrites } from "../control/proposal.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import { checkMayCopy, copyFor } from "./copy.ts";
+import { beginRemoval } from "./expiry.ts";
 import { beingRemoved } from "./isolation.ts";
 import { fitted } from "./limits.ts";
-import { beginRemoval } from "./removal.ts";
 
 /** How long a preview is kept at least for a client that builds its images. */
 const BUILD_MS = 3_600_000;
@@ -56,6 +56,10 @@ export function withPreview(proposal: Proposal, request: Deploy, { view, clock }
     });
   }
   requireFeatures([PREVIEWING], view.nodes());
+  if (asked.mustExist && !stored)
+    throw new CreelError("conflict", {
+      message: `the preview ${asked.name} was removed while this deployment was being prepared`,
+    });
   const specs = content.services.map(({ spec }) => spec);
   const built = specs.map(({ task }) => repositoryOf(task.container.image)).filter(isRepositoryOf(stack));
   const preview = opened(view, { ...asked, stack }, [...asked.repositories, ...built]);

@@ -3,13 +3,15 @@ import { CreelError, invalid } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
-import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { expandedUsesOf } from "@creel/shared/owners";
 import { type Proposal, withWrites } from "../control/proposal.ts";
+import { sourceAfter } from "../environments/target.ts";
 import { usersOfPath } from "../locations/mod.ts";
 import type { Loop } from "../loops/mod.ts";
-import { changesOf, type StoreView } from "../store/mod.ts";
+import { changesOf, type StoreView, stackOf } from "../store/mod.ts";
 
 const MAX_PATHS = 4_000;
 
@@ -18,7 +20,8 @@ export function withRecord(proposal: Proposal, request: Deploy, view: StoreView)
   return withWrites(proposal, recordWrites(request, view));
 }
 
-function recordWrites({ stack, record, resetPaths, content }: Deploy, view: StoreView): ObjectWrite[] {
+function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
+  const { stack, record, resetPaths, content } = request;
   if (!record || !content) return [];
   const mounts = content.services.flatMap(({ spec }) => spec?.task?.container?.mounts ?? []);
   // so that nobody gets a place recorded that they may not mount
@@ -38,10 +41,32 @@ function recordWrites({ stack, record, resetPaths, content }: Deploy, view: Stor
   }
   if (paths.size > MAX_PATHS) throw invalid(`a stack can have at most ${MAX_PATHS} paths`);
   const stored = view.of(STACK_RECORDS).get(stack);
-  const next = StackRecord.fromPartial({ id: stack, paths: [...paths.values()], source: record.source });
+  const next = StackRecord.fromPartial({
+    id: stack,
+    paths: [...paths.values()],
+    source: sourceAfter(view, request),
+    ...mountedVolumes(view, stack, content),
+  });
   return isDeepStrictEqual(next, stored && StackRecord.fromPartial({ ...stored, meta: undefined }))
     ? []
     : [STACK_RECORDS.put(next, stored?.meta?.version ?? ABSENT)];
+}
+
+/** The volumes of the deployed services, and of those that the deployment leaves alone. */
+function mountedVolumes(
+  view: StoreView,
+  stack: string,
+  { services }: StackContent,
+): Pick<StackRecord, "volumes" | "externalVolumes"> {
+  const others = view
+    .services()
+    .filter((each) => stackOf(each) === stack && !services.some(({ spec }) => spec.name === each.spec.name));
+  const uses = [...services, ...others]
+    .flatMap(({ spec }) => expandedUsesOf(view, spec))
+    .filter(({ kind }) => kind === "volume");
+  const own = new Set(uses.filter(({ declared }) => declared).map(({ name }) => name));
+  const volumes = [...new Set(uses.map(({ name }) => name))].sort();
+  return { volumes, externalVolumes: volumes.filter((name) => !own.has(name)) };
 }
 
 function isSamePlace(a: StackPath, b: StackPath): boolean {

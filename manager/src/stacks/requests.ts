@@ -25,7 +25,10 @@ import { factsIn } from "@creel/shared/service-facts";
 import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
+import { checkDeploymentIsolation } from "../environments/isolation.ts";
+import { checkTarget } from "../environments/target.ts";
 import { fitContent } from "../previews/limits.ts";
+import { checkNotBeingRemoved } from "../removals/requests.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { checkObjectOwners } from "../users/checks.ts";
@@ -50,6 +53,8 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   const { stack, author, timeout, probation, immediate } = request;
   if (immediate) requireFeatures([CANCELLING], view.nodes());
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
+  checkNotBeingRemoved(view, stack);
+  if (!request.resetEnvironment) checkTarget(view, stack, request.target);
   const history = deploymentsOf(view, stack);
   const sent = new Map(request.values.map((value) => [checked(value).id, value]));
   const { content: wanted, ...scope } = request.content
@@ -57,6 +62,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
     : scopeOfRollback(request, history, view);
   const content = fitContent(wanted, request, view);
   checkObjectOwners(stack, content, view);
+  checkDeploymentIsolation(view, request, content);
   scope.untouched = [...new Set([...scope.untouched, ...unchangedLocked(request, content, history, view)])];
   const readValue = (id: string) => {
     const value = id.startsWith(`${stack}/`) ? (sent.get(id) ?? view.of(STACK_VALUES).get(id)) : undefined;

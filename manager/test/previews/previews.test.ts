@@ -13,6 +13,8 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { Decider } from "../../src/alerts/decide.ts";
 import { includedHoldings } from "../../src/backups/inventory.ts";
 import type { Finding } from "../../src/causes/finding.ts";
+import { aliasNames } from "../../src/dispatcher/aliases.ts";
+import { removeFromNodes } from "../procedures/support.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 
 const DIGEST = `sha256:${"1".repeat(64)}`;
@@ -74,7 +76,7 @@ describe("previews", () => {
     return [...view.services(), ...view.secrets(), ...view.networks()].map(({ spec }) => spec.name).sort();
   };
 
-  it("expire after their last deployment, with all their objects and nothing of another stack", () => {
+  it("expire after their last deployment, with all their objects and nothing of another stack", async () => {
     deploy("p-kept", undefined);
     const before = names();
     deploy("p-1", { lifetime: HOUR });
@@ -100,7 +102,7 @@ describe("previews", () => {
     assert.throws(() => deploy("p-1", {}), /is being removed/);
     assert.throws(() => cluster.request("createService", { spec: specOf("p-1") }), /is being removed/);
     cluster.apply(write([PREVIEWS.put({ ...record, nodes: {} })]));
-    cluster.run(1_000);
+    await removeFromNodes(cluster);
     assert.equal(cluster.view.of(PREVIEWS).size, 0);
     assert.equal(reservingPrefix(cluster.view, "p-2"), "p");
     assert.deepEqual(
@@ -112,14 +114,15 @@ describe("previews", () => {
     );
   });
 
-  it("free their name when the node with their volume has left the cluster", () => {
+  it("free their name when the node with their volume has left the cluster", async () => {
     deploy("p-1", {});
     cluster.request("removePreview", "p-1");
     for (const { id } of cluster.view.nodes()) cluster.kill(id);
     cluster.run(HOUR, 600_000);
     assert.throws(() => open("p-1"), /is being removed/);
     for (const { id } of cluster.view.nodes()) cluster.request("removeNode", { id, force: false });
-    cluster.run(1_000);
+    await removeFromNodes(cluster);
+    assert.throws(() => deploy("p-1", { mustExist: true }), /was removed while/);
     assert.equal(open("p-1").id, "p-1");
   });
 
@@ -209,6 +212,23 @@ describe("previews", () => {
       },
     });
     assert.match(create({ task: { networks: [{ target: "mail" }] } })().warnings.join(), /expires with it/);
+  });
+
+  it("answer to no alias of production on a shared network", () => {
+    deploy("p-1", {});
+    const own = cluster.view.networkByName("p-1_default") ?? assert.fail();
+    const spec = { ...own.spec, name: "mail", subnet: "", labels: { "creel.stacks": "p-*" } };
+    const ids = [own.id, cluster.request("createNetwork", { spec }).id];
+    deploy(
+      "p-1",
+      {},
+      { task: { networks: ["p-1_default", "mail"].map((target) => ({ target, aliases: ["api"] })) } },
+    );
+    const db = cluster.view.serviceByName("p-1_db") ?? assert.fail();
+    assert.deepEqual(
+      ids.map((id) => aliasNames(cluster.view, db, id)),
+      [["api", "api.p-1.stack"], ["api.p-1.stack"]],
+    );
   });
 
   it("have no backups and no alerts", () => {

@@ -35,6 +35,8 @@ export interface ClusterVolume {
   Backup: BackupResult;
   /** What is being done with it, such as "moving to node2"; empty if nothing is. */
   Activity: string;
+  /** `creel up` has sent a path into it, whose files are in its folder `content`. Absent in release 0.4.0. */
+  Sent?: boolean;
 }
 
 /** Where a volume goes. Nodes are given by name or id. */

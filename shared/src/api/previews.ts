@@ -21,6 +21,8 @@ export const OpenPreviewSchema = Type.Object({
   Repositories: maybe(Type.Array(Name)),
   /** The stack from whose last backups its first deployment fills its volumes. */
   CopyFrom: maybe(Name),
+  /** Refuses the request if the preview does not exist, as when it was removed during its builds. */
+  MustExist: maybe(Type.Boolean()),
 });
 /** What makes a stack a preview. */
 export type OpenPreviewBody = Static<typeof OpenPreviewSchema>;
@@ -96,6 +98,6 @@ export interface PreviewApi {
   "GET /creel/preview-settings": { response: PreviewSettings };
   /** Changes them. */
   "POST /creel/preview-settings": { body: Static<typeof PreviewSettingsSchema>; response: PreviewSettings };
-  /** Lists the stacks that were deployed as environments or previews. */
-  "GET /creel/projects": { response: ProjectStack[] };
+  /** Lists the stacks that were deployed as environments or previews. With `stack`: only that one, even if only its data is left. */
+  "GET /creel/projects": { query: { stack?: string }; response: ProjectStack[] };
 }

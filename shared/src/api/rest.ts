@@ -11,6 +11,7 @@ import type { OverviewApi } from "./overview.ts";
 import type { PlanApi } from "./plan.ts";
 import type { PluginApi } from "./plugins.ts";
 import type { PreviewApi } from "./previews.ts";
+import type { ProcedureApi } from "./procedures.ts";
 import type { SecretApi } from "./secrets.ts";
 import type { ServiceApi } from "./services.ts";
 import type { StackEnvApi } from "./stack-env.ts";
@@ -46,6 +47,7 @@ export interface RestApi
     PlanApi,
     PluginApi,
     PreviewApi,
+    ProcedureApi,
     SecretApi,
     ServiceApi,
     StatusApi,

@@ -28,6 +28,8 @@ const StackSourceSchema = Type.Object({
   /** Of a project with a creel.yaml: its name, and that of the environment. */
   Project: maybe(Path),
   Environment: maybe(Path),
+  /** The names and paths that its environments may have in common. */
+  Shared: maybe(Type.Array(Path)),
 });
 /** Where a deployment comes from. */
 export type StackSource = Static<typeof StackSourceSchema>;
@@ -39,6 +41,8 @@ export const RecordSchema = Type.Object({
   Paths: Type.Array(RecordedPathSchema),
   /** The paths that the record is to forget first. */
   Reset: maybe(Type.Array(Path)),
+  /** The record forgets which environment the stack was. */
+  ResetEnvironment: maybe(Type.Boolean()),
 });
 
 /** The files that were last sent for a path. */
@@ -63,4 +67,26 @@ export interface StackMemory {
   OutdatedNodes: string[];
   /** Whether all managers keep the record, and place tasks by it. */
   Recording: boolean;
+}
+
+/** How a command has chosen its stack. Without either field, the user has named the stack itself. */
+export const StackTargetSchema = Type.Object({
+  /** The request is refused if the stack is another environment. */
+  Environment: maybe(Path),
+  /** The name is from a folder or compose file. The request is refused if the stack is an environment. */
+  Inferred: maybe(Type.Boolean()),
+});
+/** See {@link StackTargetSchema}. */
+export type StackTarget = Static<typeof StackTargetSchema>;
+
+/** An object of the cluster, and what it is to one stack. */
+export interface ScopedObject {
+  /** A node's folder with data counts as a volume, with its path as the name. */
+  Kind: "service" | "volume" | "network" | "secret" | "config";
+  Name: string;
+  ID?: string;
+  /** `shared`: the stack uses it, but another owns or uses it too. `free`: no stack owns or uses it. */
+  Relation: "own" | "shared" | "foreign" | "free";
+  /** The other stack that owns or uses it. */
+  Stack?: string;
 }

@@ -5,7 +5,7 @@ import { OpenPreviewSchema } from "./previews.ts";
 import { maybe, Nanos, type Static, Type } from "./schema.ts";
 import { DataSpecSchema } from "./secrets.ts";
 import { ServiceSpecSchema } from "./service-spec.ts";
-import { RecordSchema, type StackMemory } from "./stack-records.ts";
+import { RecordSchema, type ScopedObject, type StackMemory, StackTargetSchema } from "./stack-records.ts";
 
 const Text = maybe(Type.String({ maxLength: 4_096 }));
 const Flag = maybe(Type.Boolean());
@@ -84,6 +84,7 @@ export const DeploySchema = Type.Object({
   /** Volumes that a node must have already. */
   ExternalVolumes: maybe(Type.Array(Type.String())),
   Record: maybe(RecordSchema),
+  Target: maybe(StackTargetSchema),
   Commit: maybe(CommitSchema),
   /** The stack is a preview, or does not exist and becomes one. This renews it. */
   Preview: maybe(OpenPreviewSchema),
@@ -227,6 +228,8 @@ export interface StackApi {
   "POST /creel/stacks/:name/paths": { body: Static<typeof PathsSchema>; response: StackPaths };
   /** Returns an image that a service of the stack runs, as `docker save` does. `image`: as in the service's spec. */
   "GET /creel/stacks/:name/image": { query: { image: string }; media: Tar };
+  /** Tells which of the cluster's objects are the stack's. */
+  "GET /creel/stacks/:name/scope": { response: ScopedObject[] };
   /** Returns one deployment. */
   "GET /creel/stacks/:name/deployments/:number": { response: Deployment };
   /** Ends a stack's deployments, and removes its history. Its objects stay. */

@@ -344,6 +344,18 @@ export const ERRORS = {
     text: "the cluster keeps no value of {name} for stack {stack}",
     hint: "see creel env ls --project {stack}",
   },
+  environment_not_named: {
+    ...PRECONDITION,
+    text: "stack {stack} is the environment {environment}: name it with --environment {environment}, or with --project {stack} if this checkout has no creel.yaml",
+  },
+  other_environment: {
+    ...PRECONDITION,
+    text: "on this cluster, stack {stack} is the environment {environment}, not {named}: if you have renamed it, run creel up --reset-environment",
+  },
+  environment_overlap: {
+    ...PRECONDITION,
+    text: "{user} would use what {environment} has: {objects}. Give each its own; if both are meant to use one, {remedy}",
+  },
   no_such_preview: { ...NOT_FOUND, text: "stack {stack} is no preview", hint: "see creel preview ls" },
   preview_limit: {
     ...PRECONDITION,

@@ -26,6 +26,11 @@ export function recordOf(view: View, stack: string): StackRecord | undefined {
   if (!record || deploymentsOf(view, stack).length > 0) return record;
   const volumes = view.nodes().flatMap(({ description }) => description?.volumes ?? []);
   const paths = record.paths.filter((path) => isNodeData(path) || volumes.includes(path.volume));
-  const hasData = paths.length > 0 || volumes.some((name) => name.startsWith(`${stack}_`));
+  const hasData =
+    paths.length > 0 ||
+    record.volumes.some((name) => volumes.includes(name)) ||
+    view
+      .nodes()
+      .some(({ description }) => Object.values(description?.volumeFacts?.stacks ?? {}).includes(stack));
   return hasData ? { ...record, paths } : undefined;
 }

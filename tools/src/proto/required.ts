@@ -20,6 +20,7 @@ export const REQUIRED: string[] = [
   "creel.cluster.v1.LogStream.chain",
   "creel.cluster.v1.Network.spec",
   "creel.cluster.v1.Node.spec",
+  "creel.cluster.v1.NodeDrain.request",
   "creel.cluster.v1.OfferLog.of",
   "creel.cluster.v1.Probation.plan",
   "creel.cluster.v1.PutConfig.config",

@@ -49,8 +49,8 @@ export const AREAS: Record<string, Area> = {
   },
   stacks: {
     paths: ["stacks"],
-    needs: [...DATABASE, "dnsmasq", "rsync"],
-    longNeeds: [...DJANGO, ...REGISTRY, ...BACKUPS, "ssh", "tmux", "chromium"],
+    needs: [...DATABASE, ...BACKUPS, "dnsmasq"],
+    longNeeds: [...DJANGO, ...REGISTRY, "ssh", "tmux", "chromium"],
   },
   data: {
     paths: ["data"],

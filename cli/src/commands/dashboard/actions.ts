@@ -5,6 +5,7 @@ import type { RestKey } from "@creel/shared/api/rest";
 import { CreelError, invalid } from "@creel/shared/errors";
 import { balancedNodes, DEFAULT_WAIT_MS, turnAwayBefore } from "../../machines/balancers.ts";
 import type { Client } from "../../rest/client.ts";
+import { startDrain } from "../node/drain.ts";
 import { author } from "../stack/prepare.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";
 
@@ -93,7 +94,8 @@ export async function carryOut(client: Client, action: Action): Promise<{ Warnin
   if (action.Kind !== "drain") return await send(client, action);
   const node = await client.call("GET /nodes/:id", { params: { id: action.ID } });
   if (node.Version.Index !== action.Version) throw new CreelError("out_of_sequence");
-  // the plan has told of the wait
+  if (await startDrain(client, node.ID, {})) return { Warnings: [] };
+  // With older managers, the client waits. The plan has told of that.
   const say = (): void => {};
   await turnAwayBefore(client, node, DEFAULT_WAIT_MS, say, () => send(client, action));
   return { Warnings: [] };

@@ -1,38 +1,25 @@
-import type { Node, NodeSpec } from "@creel/shared/api/nodes";
+import type { NodeSpec } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import {
-  type BalancerOptions,
-  balancerOption,
-  balancerWaitMs,
-  resumeTraffic,
-  turnAwayBefore,
-} from "../../machines/balancers.ts";
-import { waitUntilEmpty } from "../../machines/draining.ts";
-import { STEP_MS, updateNode } from "../../machines/nodes.ts";
+import { type BalancerOptions, balancerOption, resumeTraffic } from "../../machines/balancers.ts";
+import { updateNode } from "../../machines/nodes.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { Client } from "../../rest/client.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
+import { type DrainOptions, drainNode } from "./drain.ts";
 import { findNode } from "./find.ts";
 import { foldersOn, folderText } from "./folders.ts";
-import { moveVolumesOff, warnOfStoppedServices } from "./move-volumes.ts";
+import { warnOfStoppedServices } from "./move-volumes.ts";
 
 interface UpdateOptions extends BalancerOptions {
   availability?: string;
   role?: string;
   labelAdd?: string[];
   labelRm?: string[];
-}
-
-interface DrainOptions extends BalancerOptions {
-  moveVolumes?: boolean;
-  wait?: boolean;
-  /** In nanoseconds. */
-  timeout?: number;
 }
 
 export function inspect(command: Command, bind: Bind): void {
@@ -60,8 +47,11 @@ export function update(command: Command, bind: Bind): void {
         // first, as the update may demote the manager that answers
         if (o.availability && o.availability !== "drain" && !context.planning)
           await resumeTraffic(context.client, node.ID);
-        if (o.availability === "drain") await drainNode(context, node, edit, o);
-        else await updateNode(context.client, node, edit);
+        // `edit` refuses wrong options before the drain begins
+        const drains =
+          edit(node.Spec).Availability === "drain" && node.Spec.Availability !== "drain" && !context.planning;
+        if (drains) await drainNode(context, node, o);
+        await updateNode(context.client, drains ? await findNode(context, node.ID) : node, edit);
         context.print(name);
       }),
     );
@@ -101,14 +91,9 @@ export function drain(command: Command, bind: Bind): void {
           const { ID, Description } = node;
           // not the client of a plan, which records what it is asked
           const folders = await foldersOn(new Client(context.client.host), ID);
-          if (o.moveVolumes) await moveVolumesOff(context, ID);
-          const current = o.moveVolumes ? await findNode(context, ID) : node;
-          await drainNode(context, current, (spec) => ({ ...spec, Availability: "drain" }), o);
           for (const each of folders) context.warn(`WARNING: ${folderText(each, Description.Hostname)}`);
-          if (context.planning) return name;
-          await warnOfStoppedServices(context, ID);
-          if (o.wait)
-            await waitUntilEmpty(context.client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+          await drainNode(context, node, o);
+          if (!context.planning) await warnOfStoppedServices(context, ID);
           return name;
         }),
       ),
@@ -160,19 +145,4 @@ export function ps(command: Command, bind: Bind): void {
     }),
   );
   examples(command, "creel node ps node2", "creel node ps --filter desired-state=running");
-}
-
-/** Like {@link updateNode}, for an `edit` that drains the node. */
-async function drainNode(
-  context: Context,
-  node: Node,
-  edit: (spec: NodeSpec) => NodeSpec,
-  options: BalancerOptions,
-): Promise<void> {
-  // before the wait, as it refuses wrong options
-  const isNew = edit(node.Spec).Availability !== node.Spec.Availability;
-  const waitMs = isNew && !context.planning ? balancerWaitMs(options) : 0;
-  await turnAwayBefore(context.client, node, waitMs, context.warn, () =>
-    updateNode(context.client, node, edit),
-  );
 }

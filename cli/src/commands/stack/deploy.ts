@@ -16,7 +16,14 @@ import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { commitOf, creditedCommit } from "./commit.ts";
 import { loadWithEnv } from "./env-values.ts";
-import { collectFiles, ENV_NAME_LABEL, type FileOptions, projectOptions, stackName } from "./files.ts";
+import {
+  collectFiles,
+  ENV_NAME_LABEL,
+  type FileOptions,
+  projectOptions,
+  stackName,
+  targetOf,
+} from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import { pullOption } from "./images.ts";
 import { stackFilter } from "./objects.ts";
@@ -81,6 +88,7 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
     projectOptions(command.argument("[service...]", "only these services, and those that they depend on")),
   )
     .option("--from <environment>", "take the very images that this environment runs, and build nothing")
+    .option("--reset-environment", "the stack's environment was renamed, or is no longer one")
     .option("--no-deps", "leave the services that the named ones depend on as they are")
     .option("--expires <duration>", "with --preview: remove it after this time (default: 7d)", parseDuration)
     .action(
@@ -203,7 +211,8 @@ async function run(
     params: { name },
     body: {
       ...prepared.body,
-      Record: recordOf(prepared, source),
+      Record: recordOf(prepared, source, o.resetEnvironment),
+      Target: targetOf(context, o),
       Values,
       ...scope,
       Timeout: o.timeout,
@@ -211,7 +220,7 @@ async function run(
       Now: o.now,
       Author: author(),
       Commit: creditedCommit(context, Commit, prepared.services),
-      Preview: previewBody(context, o.expires),
+      Preview: previewBody(context, { expires: o.expires, isOpen: !isPlan }),
     },
   };
 

@@ -4,7 +4,7 @@ import { placeholdersIn } from "@creel/shared/env-placeholders";
 import type { LoadedStack, LoadOptions } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { unlessOlderDaemon } from "../../error.ts";
-import { type FileOptions, loadFiles, projectOf } from "./files.ts";
+import { type FileOptions, loadFiles, refuseUnnamedEnvironment, uncheckedProjectOf } from "./files.ts";
 import { explainNoManager } from "./prepare.ts";
 
 /** The stacks whose values a stack takes: its own, and for a preview then those of all previews. */
@@ -20,10 +20,14 @@ export async function loadWithEnv(
   { mayBeOffline = false } = {},
 ): Promise<LoadedStack> {
   // whoever deploys asks for the name again, and is warned then
-  const own = await projectOf({ ...context, warn: () => {} }, o);
+  const own = await uncheckedProjectOf({ ...context, warn: () => {} }, o);
   const ask = async (stack: string) =>
     await context.client.call("GET /creel/env", { query: { stack } }).catch(unlessOlderDaemon);
-  const found = await Promise.all(stacksWithValues(context, own).map(ask)).catch((error: Error) => {
+  const asking = Promise.all(stacksWithValues(context, own).map(ask));
+  const [found = []] = await Promise.all([
+    asking,
+    mayBeOffline || refuseUnnamedEnvironment(context, own, o),
+  ]).catch((error: Error) => {
     if (!mayBeOffline) return explainNoManager(context, error);
     context.warn(`WARNING: this is without the values of creel env: ${error.message}`);
     return [];

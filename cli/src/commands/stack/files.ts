@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { invalid } from "@creel/shared/errors";
+import type { StackTarget } from "@creel/shared/api/stack-records";
+import { CreelError, invalid } from "@creel/shared/errors";
 import { validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { findFiles } from "../../compose/find-files.ts";
@@ -8,7 +9,7 @@ import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../.
 import type { Context } from "../../context.ts";
 import { loadEnvironment, refuseToGuess } from "../../environments/load.ts";
 import { environmentOption } from "../../environments/option.ts";
-import { unlessOlderDaemon } from "../../error.ts";
+import { UnnamedEnvironment, unlessOlderDaemon } from "../../error.ts";
 import { collect } from "../../options/values.ts";
 import { stackFilter } from "./objects.ts";
 
@@ -22,6 +23,8 @@ export interface FileOptions {
   envFile?: string[];
   project?: string;
   projectDirectory?: string;
+  /** Of `creel up`. */
+  resetEnvironment?: boolean;
 }
 
 /** Collects file names, from several options or separated by commas. */
@@ -91,6 +94,32 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
 
 /** The name of the stack that a command means: that of its environment, of --project, or of the files. */
 export async function projectOf(context: Context, o: FileOptions): Promise<string> {
+  const stack = await uncheckedProjectOf(context, o);
+  await refuseUnnamedEnvironment(context, stack, o);
+  return stack;
+}
+
+/** How the command has chosen its stack, for the managers to check. */
+export function targetOf({ environment }: Context, { project }: FileOptions): StackTarget {
+  if (environment) return environment.preview ? {} : { Environment: environment.name };
+  return { Inferred: project === undefined && !process.env.COMPOSE_PROJECT_NAME };
+}
+
+/** Throws if a folder's name leads to a stack that the cluster knows as an environment, as on a branch without creel.yaml. */
+export async function refuseUnnamedEnvironment(
+  context: Context,
+  stack: string,
+  o: FileOptions,
+): Promise<void> {
+  if (!targetOf(context, o).Inferred || o.resetEnvironment) return;
+  const all = await context.client.call("GET /creel/projects", { query: { stack } }).catch(unlessOlderDaemon);
+  const environment = all?.find((each) => each.Stack === stack && !("ExpiresAt" in each))?.Name;
+  if (environment !== undefined)
+    throw new UnnamedEnvironment(new CreelError("environment_not_named", { stack, environment }).message);
+}
+
+/** {@link projectOf}, for a command that only reads the files. */
+export async function uncheckedProjectOf(context: Context, o: FileOptions): Promise<string> {
   const { environment } = context;
   if (environment && (o.project ?? environment.stack) !== environment.stack)
     throw invalid(`environment ${environment.name} is the stack ${environment.stack}, not ${o.project}`);

@@ -29,14 +29,14 @@ async function run(
 ): Promise<void> {
   const ports = specs.map(parsePorts);
   const stack = await projectOf(context, o).catch((error: unknown) =>
-    o.project || o.file ? Promise.reject(error) : undefined,
+    o.project || o.file || context.environment ? Promise.reject(error) : undefined,
   );
   /** For each connection anew, since tasks are replaced. */
   const locate = async (): Promise<Target> => {
     const anywhere = () => locateContainer(context, name);
     if (stack === undefined) return await anywhere();
     return await runningTask(context.client, stack, name).catch((error: unknown) =>
-      anywhere().catch(() => Promise.reject(error)),
+      context.environment ? Promise.reject(error) : anywhere().catch(() => Promise.reject(error)),
     );
   };
   await locate();

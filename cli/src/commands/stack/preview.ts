@@ -11,11 +11,20 @@ import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 /** How long the nodes may take to remove a preview, before the command stops waiting. */
 const REMOVAL_MS = 10 * 60_000;
 
-/** What makes a deployment that of a preview; undefined if the command names none. `expires`: in place of the file's. */
-export function previewBody({ environment }: Context, expires?: number): OpenPreviewBody | undefined {
+/** What makes a deployment that of a preview; undefined if the command names none. `expires`: in place of the file's. `isOpen`: after {@link openPreview}. */
+export function previewBody(
+  { environment }: Context,
+  { expires, isOpen }: { expires?: number; isOpen?: boolean } = {},
+): OpenPreviewBody | undefined {
   if (!environment?.preview) return undefined;
   const { prefix, lifetime, copyFrom } = environment.preview;
-  return { Name: environment.name, Prefix: prefix, Lifetime: expires ?? lifetime, CopyFrom: copyFrom };
+  return {
+    Name: environment.name,
+    Prefix: prefix,
+    Lifetime: expires ?? lifetime,
+    CopyFrom: copyFrom,
+    MustExist: isOpen,
+  };
 }
 
 /** Has the cluster record the preview before its images are built, so that they go with it whatever happens next. */

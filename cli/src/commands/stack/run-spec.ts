@@ -15,7 +15,7 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { Service } from "../../compose/model.ts";
 import type { Context } from "../../context.ts";
 import { loadWithEnv } from "./env-values.ts";
-import { type FileOptions, projectOf } from "./files.ts";
+import { type FileOptions, projectOf, targetOf } from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
@@ -134,10 +134,11 @@ async function deployMissing(
       ...body,
       ...missing,
       Partial: true,
+      Target: targetOf(context, { project: stack }),
       Record: recordOf(prepared, source),
       Values: await sendValues(context, values),
       Author: author(),
-      Preview: previewBody(context),
+      Preview: previewBody(context, { isOpen: true }),
     },
   });
   // standard output is the command's

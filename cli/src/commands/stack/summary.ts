@@ -11,6 +11,7 @@ import { repositoryOf } from "../../compose/paths/git.ts";
 import type { DeployedMount } from "../../compose/paths/known.ts";
 import type { DataNotice } from "../../compose/paths/send.ts";
 import type { Context } from "../../context.ts";
+import { findEnvironments } from "../../environments/file.ts";
 import { Exit } from "../../error.ts";
 import { addressOf } from "../../rest/address.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
@@ -48,6 +49,9 @@ export function sourceOf(
     Repository: repositoryOf(folder),
     ...(environment && { Project: environment.project }),
     ...(environment && !environment.preview && { Environment: environment.name }),
+    Shared: [...(findEnvironments(environment ? process.cwd() : folder)?.values() ?? [])].flatMap(
+      ({ shared }) => shared,
+    ),
   };
 }
 
@@ -147,10 +151,15 @@ function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared
 }
 
 /** What a deployment adds to its stack's record; undefined if the managers keep none. */
-export function recordOf({ memory, places }: Prepared, Source: StackSource): DeployBody["Record"] {
+export function recordOf(
+  { memory, places }: Prepared,
+  Source: StackSource,
+  ResetEnvironment?: boolean,
+): DeployBody["Record"] {
   if (!memory?.Recording) return undefined;
   return {
     Source,
+    ResetEnvironment,
     Paths: places.filter(({ isRecorded }) => isRecorded).map(({ record }) => record),
     Reset: places.filter(({ isReset }) => isReset).map(({ record }) => record.Path),
   };

@@ -3,6 +3,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { environmentOption } from "../../environments/option.ts";
 import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach } from "../../output/inspect.ts";
 
@@ -77,6 +78,7 @@ function change(how: "Add" | "Remove") {
 
 /** `creel user inspect` */
 export function inspect(command: Command, bind: Bind): void {
+  environmentOption(command);
   command
     .argument("<name...>")
     .option("-f, --format <format>", "json, or a Go template")

@@ -12,7 +12,7 @@ import { type CpOptions, copyIn, copyOptions, copyOut } from "../container/cp/cp
 import { parseCopyPath, statInContainer } from "../container/cp/paths.ts";
 import { findNode } from "../node/find.ts";
 
-/** The name of a volume into which `creel up` has sent a path. */
+/** The name of a volume into which `creel up` has sent a path, for managers that do not tell. */
 const OF_SENT_PATH = /_[a-zA-Z0-9-]+-[0-9a-f]{6}-sent$/;
 
 /** `creel volume cp` */
@@ -37,10 +37,10 @@ async function copy(
   const volume = remote.container;
   if (volume === undefined || (from.container !== undefined && to.container !== undefined))
     throw invalid("copy from a local path to VOLUME:PATH, or the other way round");
-  const { NodeID, Activity } = await findVolume(context, volume, o.node);
+  const { NodeID, Activity, Sent = OF_SENT_PATH.test(volume) } = await findVolume(context, volume, o.node);
   if (remote === to && Activity !== "")
     throw invalid(`volume ${volume} is busy (${Activity}): copy into it afterwards`);
-  const root = OF_SENT_PATH.test(volume) ? posix.join(COPY_TARGET, SENT_SUBPATH) : COPY_TARGET;
+  const root = Sent ? posix.join(COPY_TARGET, SENT_SUBPATH) : COPY_TARGET;
   const isRoot = remote.path === "/" || remote.path === "/.";
   const on = { client: context.client.ofVolume(volume, NodeID), warn: context.warn };
   const container = copyContainerOf(volume);

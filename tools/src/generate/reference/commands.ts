@@ -91,3 +91,12 @@ export async function commandsPage(): Promise<string> {
     ...all.flatMap(section),
   ]);
 }
+
+/** Every command, hidden ones included, with its long options. */
+export async function allCommands(
+  from: Command = makeProgram(),
+): Promise<{ path: string; flags: string[] }[]> {
+  const { commands, options } = await loadCommand(from);
+  if (commands.length > 0) return (await Promise.all(commands.map((each) => allCommands(each)))).flat();
+  return [{ path: fullName(from), flags: options.flatMap(({ long }) => long ?? []) }];
+}

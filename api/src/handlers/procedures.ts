@@ -1,0 +1,151 @@
+import { CreelError, retryOutOfSequence } from "@creel/shared";
+import {
+  DrainSchema,
+  type Procedure,
+  type RemoveStackBody,
+  RemoveStackSchema,
+} from "@creel/shared/api/procedures";
+import { nodesWithout } from "@creel/shared/features";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Availability, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RemoveStack, Procedure as StoredProcedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import type { WithMeta } from "@creel/shared/kind";
+import { PROCEDURES, procedureNumber, RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
+import { hostnameOf } from "@creel/shared/node-name";
+import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
+import { validStackName } from "@creel/shared/stack";
+import { callerOf } from "../access.ts";
+import type { ClusterView } from "../backend.ts";
+import type { ApiContext } from "../context.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { fromMillis } from "../http/time.ts";
+import { findNode } from "../map/find.ts";
+import { fromTarget } from "../map/stack-record.ts";
+import { limitRemoval } from "../roles/deployments.ts";
+import { Scope } from "../roles/scope.ts";
+import { bodyOf } from "../schema/body.ts";
+
+const readRemoval = bodyOf(RemoveStackSchema);
+const readDrain = bodyOf(DrainSchema);
+/** Three checks at a load balancer's usual interval. */
+const BALANCER_WAIT_MS = 30_000;
+const TASKS_MS = 5 * 60_000;
+
+/** Removals of stacks, drains and retirements. */
+export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): void {
+  const currentView = () => cluster.view({ linearizable: true });
+
+  /** Clients take the status of this error as that of an older daemon, and then do the work themselves. */
+  async function viewIfSupported(): Promise<ClusterView> {
+    const view = await currentView();
+    const outdated = nodesWithout(RUNNING_PROCEDURES, view.nodes()).map(hostnameOf);
+    if (outdated.length === 0) return view;
+    throw new CreelError("unsupported", {
+      message: `these managers need an upgrade first: ${outdated.join(", ")}`,
+    });
+  }
+
+  async function start(kind: ControlRequest["kind"]): Promise<Procedure> {
+    // requests at the same time compete for the next number
+    const { id } = await retryOutOfSequence(() => cluster.control({ kind }));
+    return find(await cluster.view(), id);
+  }
+
+  async function hasBalancer({ id }: Node): Promise<boolean> {
+    const proxies = await (await cluster.requireManager()).features.sites.proxies();
+    return proxies.some(({ NodeID, HasBalancer }) => NodeID === id && HasBalancer);
+  }
+
+  rest.add("POST /creel/stacks/:name/remove", "deploy:stack", async ({ params, body }) => {
+    const value = fromRemoval(params.name, readRemoval(body ?? {}));
+    await viewIfSupported();
+    return await start({ $case: "removeStack", value });
+  });
+
+  rest.add(
+    "POST /creel/stacks/:name/remove/plan",
+    { access: "deploy:stack", changes: false },
+    async (request) => {
+      const removal = fromRemoval(request.params.name, readRemoval(request.body ?? {}));
+      const [view, caller] = [await viewIfSupported(), callerOf(request)];
+      if (caller.role !== "admin") limitRemoval(new Scope(caller, view), removal);
+      if (!removal.volumes) return { Volumes: [], Warnings: [] };
+      const selection = withStoredDeclarations(view, removal.stack, removal.volumes);
+      const { volumes, warnings } = removableVolumes(view, removal.stack, selection);
+      return {
+        Volumes: volumes.map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) })),
+        Warnings: warnings,
+      };
+    },
+  );
+
+  rest.add("POST /creel/nodes/:id/drain", "admin:node", async ({ params, body }) => {
+    const { MoveVolumes, Wait, Retire, Successor, BalancerWait, Timeout } = readDrain(body ?? {});
+    const view = await viewIfSupported();
+    const nodeNamed = (name: string) => findNode(view, name, cluster.local().id);
+    const node = nodeNamed(params.id);
+    const mayHaveTraffic = Retire || node.spec.availability !== Availability.AVAILABILITY_DRAIN;
+    const waitMs = mayHaveTraffic ? millis(BalancerWait, BALANCER_WAIT_MS) : 0;
+    const value = {
+      nodeId: node.id,
+      retire: Retire ?? false,
+      moveVolumes: MoveVolumes ?? false,
+      wait: Wait ?? false,
+      balancerWait: waitMs > 0 && (await hasBalancer(node)) ? waitMs : 0,
+      timeout: millis(Timeout, TASKS_MS),
+      successorId: Successor ? nodeNamed(Successor).id : "",
+    };
+    return await start({ $case: "drainNode", value });
+  });
+
+  rest.add("GET /creel/procedures", "read:cluster", async () =>
+    (await currentView())
+      .of(PROCEDURES)
+      .list()
+      .sort((a, b) => procedureNumber(b) - procedureNumber(a))
+      .map(toProcedure),
+  );
+
+  rest.add("GET /creel/procedures/:id", "read:cluster", async ({ params }) =>
+    find(await currentView(), params.id),
+  );
+
+  rest.add("POST /creel/procedures/:id/cancel", "deploy:cluster", async ({ params }, reply) => {
+    await cluster.control({ kind: { $case: "cancelProcedure", value: params.id } });
+    return reply.code(204).send();
+  });
+}
+
+function millis(nanos: number | null | undefined, fallback: number): number {
+  return typeof nanos === "number" ? Math.max(0, Math.ceil(nanos / 1e6)) : fallback;
+}
+
+function fromRemoval(
+  stack: string,
+  { Volumes, DeclaredVolumes, KeptVolumes, Target }: RemoveStackBody,
+): RemoveStack {
+  const volumes = { declared: DeclaredVolumes ?? [], kept: KeptVolumes ?? [], limited: false, allowed: [] };
+  return { stack: validStackName(stack), volumes: Volumes ? volumes : undefined, target: fromTarget(Target) };
+}
+
+function find(view: ClusterView, id: string): Procedure {
+  const procedure = view.of(PROCEDURES).get(id);
+  if (!procedure) throw new CreelError("no_such_operation", { id });
+  return toProcedure(procedure);
+}
+
+function toProcedure(procedure: WithMeta<StoredProcedure>): Procedure {
+  const { id, kind, subject, state, step, message, notes, stalled, meta } = procedure;
+  return {
+    ID: id,
+    Kind: kind,
+    Subject: subject,
+    State: state,
+    Step: step,
+    Message: message,
+    Notes: notes.map(({ text, warning }) => ({ Text: text, Warning: warning })),
+    Stalled: stalled,
+    CreatedAt: fromMillis(meta.createdAt),
+    ...(state !== "running" && { EndedAt: fromMillis(meta.updatedAt) }),
+  };
+}

@@ -1,0 +1,36 @@
+// Has the leader drain a node.
+import type { Node } from "@creel/shared/api/nodes";
+import type { DrainBody, Procedure } from "@creel/shared/api/procedures";
+import type { Context } from "../../context.ts";
+import { unlessOlderDaemon } from "../../error.ts";
+import type { BalancerOptions } from "../../machines/balancers.ts";
+import { updateNode } from "../../machines/nodes.ts";
+import type { Client } from "../../rest/client.ts";
+import { followProcedure, requireSuccess } from "../operation/procedures.ts";
+import { drainByClient } from "./older-managers.ts";
+
+/** The options of `creel node drain`. */
+export interface DrainOptions extends BalancerOptions {
+  moveVolumes?: boolean;
+  wait?: boolean;
+  /** In nanoseconds. */
+  timeout?: number;
+}
+
+/** Starts a drain or a retirement; undefined if a manager is too old to run one. */
+export function startDrain(client: Client, id: string, body: DrainBody): Promise<Procedure | undefined> {
+  return client.call("POST /creel/nodes/:id/drain", { params: { id }, body }).catch(unlessOlderDaemon);
+}
+
+/** Drains a node, and waits as the options say. */
+export async function drainNode(context: Context, node: Node, o: DrainOptions): Promise<void> {
+  const { client } = context;
+  if (context.planning)
+    return void (await updateNode(client, node, (spec) => ({ ...spec, Availability: "drain" })));
+  const body = { MoveVolumes: o.moveVolumes, Wait: o.wait, BalancerWait: o.balancerWait, Timeout: o.timeout };
+  const started = await startDrain(client, node.ID, body);
+  if (!started) return await drainByClient(context, node, o);
+  // as with Docker's client, standard output of a plain drain has only the node's name
+  const print = o.moveVolumes ? context.print : context.warn;
+  requireSuccess(await followProcedure({ ...context, print }, started));
+}

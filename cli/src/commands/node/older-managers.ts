@@ -1,0 +1,77 @@
+// While a manager has release 0.4.0 or older, the client runs the steps of drains and retirements.
+import type { Node } from "@creel/shared/api/nodes";
+import type { Context } from "../../context.ts";
+import { type BalancerOptions, balancerWaitMs, turnAwayBefore } from "../../machines/balancers.ts";
+import { tasksLeftOn, waitUntilEmpty } from "../../machines/draining.ts";
+import { promote } from "../../machines/joining.ts";
+import { changeNode, STEP_MS, updateNode } from "../../machines/nodes.ts";
+import { waitUntilWell } from "../../machines/progress.ts";
+import { lostTasks, servicesOf } from "../../machines/services.ts";
+import type { Client } from "../../rest/client.ts";
+import { moveVolumesOff } from "./move-volumes.ts";
+import type { Retirement } from "./retire-plan.ts";
+
+/** `timeout` is in nanoseconds. */
+type Options = BalancerOptions & { moveVolumes?: boolean; wait?: boolean; timeout?: number };
+
+/** `creel node drain` */
+export async function drainByClient(context: Context, node: Node, o: Options): Promise<void> {
+  const { client, warn } = context;
+  if (o.moveVolumes) await moveVolumesOff(context, node.ID);
+  await turnAwayBefore(client, node, node.Spec.Availability === "drain" ? 0 : balancerWaitMs(o), warn, () =>
+    updateNode(client, node, (spec) => ({ ...spec, Availability: "drain" })),
+  );
+  if (o.wait) await waitUntilEmpty(client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+}
+
+/** `creel node retire` */
+export async function retireByClient(context: Context, plan: Retirement, o: Options): Promise<void> {
+  const { node, name, successor, otherManager: cluster = context.client } = plan;
+  await moveVolumesOff(context, node.ID);
+  await moveTasks(context, plan, o);
+  if (successor) {
+    context.print(`Making ${successor.Description.Hostname} a manager`);
+    await promote(context.client, successor.ID, successor.Description.Hostname);
+  }
+  await demote(context, plan);
+  const remove = async (): Promise<undefined> => {
+    if ((await cluster.call("GET /nodes")).some(({ ID }) => ID === node.ID))
+      await cluster.call("DELETE /nodes/:id", { params: { id: node.ID }, query: { force: true } });
+  };
+  await waitUntilWell(cluster, STEP_MS, remove, (problem) => `${name} cannot be removed: ${problem}`);
+}
+
+async function moveTasks(context: Context, { node, name }: Retirement, o: Options): Promise<void> {
+  const { client, print } = context;
+  await turnAwayBefore(client, node, balancerWaitMs(o), print, () => {
+    print(`Moving the tasks off ${name}`);
+    return drain(client, node, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+  });
+  // A deployment may have put data there meanwhile.
+  await moveVolumesOff(context, node.ID);
+}
+
+async function drain(client: Client, node: Node, timeoutMs: number): Promise<void> {
+  const before = await servicesOf(client);
+  await changeNode(client, node.ID, { Availability: "drain" });
+  await waitUntilWell(
+    client,
+    timeoutMs,
+    async () => (await tasksLeftOn(client, node)) ?? lostTasks(before, await servicesOf(client)),
+    (problem) => `${node.Description.Hostname} is drained, and stays in the cluster, because ${problem}`,
+  );
+}
+
+async function demote({ client, print }: Context, { node, name, otherManager }: Retirement): Promise<void> {
+  if (node.Spec.Role !== "manager" && !node.ManagerStatus) return;
+  const [cluster, id] = [otherManager ?? client, node.ID];
+  print(`Making ${name} a worker`);
+  await changeNode(cluster, id, { Role: "worker" });
+  await waitUntilWell(
+    cluster,
+    STEP_MS,
+    async () => ((await cluster.call("GET /nodes/:id", { params: { id } })).ManagerStatus ? "" : undefined),
+    (problem) =>
+      `${name} is still a manager${problem && ` (${problem})`}: see creel why node ${name}, and run the command again`,
+  );
+}

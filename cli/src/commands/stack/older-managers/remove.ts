@@ -1,0 +1,129 @@
+// While a manager has release 0.4.0 or older, the client removes a stack.
+import type { RemovalPlan, RemoveStackBody } from "@creel/shared/api/procedures";
+import { invalid } from "@creel/shared/errors";
+import { STACK_LABEL } from "@creel/shared/stack";
+import { type Context, forEachName } from "../../../context.ts";
+import { DaemonError, Exit, unlessOlderDaemon } from "../../../error.ts";
+import { polled, until } from "../../../live/follow.ts";
+import { fetchStackObjects, findServices } from "../objects.ts";
+import { waitForTasks } from "../remove-services.ts";
+import { reportHooks, tasksWithHooks } from "../stop-hooks.ts";
+
+/** How long the nodes may take to remove the containers that have a volume. */
+const IN_USE_MS = 60_000;
+
+/** The volumes that the files, the services or the stack's record declare as its own, unless another stack uses them. */
+export async function planByClient(
+  { client }: Context,
+  stack: string,
+  { DeclaredVolumes, KeptVolumes }: RemoveStackBody,
+): Promise<RemovalPlan> {
+  const [services, all, paths] = await Promise.all([
+    findServices(client, stack, []),
+    client.call("GET /creel/volumes"),
+    client
+      .call("POST /creel/stacks/:name/paths", { params: { name: stack }, body: { Paths: [] } })
+      .catch(unlessOlderDaemon),
+  ]);
+  const mounted = services.flatMap(({ Spec: { Mode, TaskTemplate } }) =>
+    (TaskTemplate.ContainerSpec.Mounts ?? [])
+      .filter(({ VolumeOptions }) => VolumeOptions?.Labels?.[STACK_LABEL] === stack)
+      .flatMap(({ Source }) =>
+        Array.from({ length: Mode.Replicated?.Replicas || 1 }, (_, i) =>
+          Source?.replaceAll("{{.Task.Slot}}", `${i + 1}`),
+        ),
+      ),
+  );
+  const own = new Set([
+    ...(DeclaredVolumes ?? []),
+    ...mounted,
+    ...(paths?.Memory?.Paths ?? []).map(({ Volume }) => Volume),
+  ]);
+  const plan: RemovalPlan = { Volumes: [], Warnings: [] };
+  for (const volume of all.filter(({ Name, State }) => own.has(Name) && State !== "missing")) {
+    const user = volume.Services.find((name) => !services.some(({ Spec }) => Spec.Name === name));
+    if (user) plan.Warnings.push(`volume ${volume.Name} stays: service ${user} uses it`);
+    else if (KeptVolumes?.includes(volume.Name))
+      plan.Warnings.push(
+        `volume ${volume.Name} stays: it is external, or another environment's files name it`,
+      );
+    else plan.Volumes.push(volume);
+  }
+  return plan;
+}
+
+/** Returns false if a `pre_stop` hook has failed. The volumes then stay, as it may have been meant to save their data. */
+export async function removeByClient(
+  context: Context,
+  name: string,
+  body: RemoveStackBody,
+  detach: boolean,
+): Promise<boolean> {
+  if (body.Volumes && detach)
+    throw invalid("until the managers are upgraded, --volumes has to wait: leave out --detach");
+  const volumes = body.Volumes ? (await planByClient(context, name, body)).Volumes : [];
+  if (!(await removeObjects(context, name, detach))) {
+    for (const { Name, Node } of volumes)
+      context.warn(`volume ${Name} stays: remove it with creel volume rm --node ${Node} ${Name}`);
+    return false;
+  }
+  const byLine = new Map(
+    volumes.map((volume) => [`Removing volume ${volume.Name} on ${volume.Node}`, volume]),
+  );
+  await forEachName(context, [...byLine.keys()], async (line) => {
+    context.print(line);
+    await removeVolume(context, byLine.get(line)!);
+    return undefined;
+  });
+  return true;
+}
+
+async function removeObjects(context: Context, name: string, detach: boolean): Promise<boolean> {
+  // first, so that no deployment creates anything any more
+  await context.client.call("DELETE /creel/stacks/:name", { params: { name } }).catch(unlessOlderDaemon);
+  const { services, secrets, configs, networks } = await fetchStackObjects(context.client, name);
+  const parts = [
+    ...services.map(({ ID, Spec }) => ({ kind: "service" as const, id: ID, name: Spec.Name })),
+    ...secrets.map(({ ID, Spec }) => ({ kind: "secret" as const, id: ID, name: Spec.Name })),
+    ...configs.map(({ ID, Spec }) => ({ kind: "config" as const, id: ID, name: Spec.Name })),
+    ...networks.map(({ Id, Name }) => ({ kind: "network" as const, id: Id, name: Name })),
+  ].sort((a, b) => order(a.kind) - order(b.kind) || a.name.localeCompare(b.name));
+  if (parts.length === 0) {
+    context.warn(`Nothing found in stack: ${name}`);
+    return true;
+  }
+  const hooked = detach ? [] : await tasksWithHooks(context, name);
+  let failed = false;
+  for (const part of parts) {
+    context.print(`Removing ${part.kind} ${part.name}`);
+    try {
+      await context.client.call(`DELETE /${part.kind}s/:id`, { params: { id: part.id } });
+    } catch (error) {
+      if (error instanceof DaemonError && error.status === 404) continue;
+      failed = true;
+      context.warn(`failed to remove ${part.kind} ${part.name}: ${(error as Error).message}`);
+    }
+  }
+  if (failed) throw new Exit(1);
+  if (!detach) await waitForTasks(context, name);
+  return await reportHooks(context, hooked);
+}
+
+const order = (kind: string) => ["service", "secret", "config", "network"].indexOf(kind);
+
+async function removeVolume(
+  { client }: Context,
+  { Name, NodeID }: RemovalPlan["Volumes"][number],
+): Promise<void> {
+  const end = Date.now() + IN_USE_MS;
+  const remove = () =>
+    client.call("DELETE /creel/volumes/:name", { params: { name: Name }, query: { node: NodeID } }).then(
+      () => true,
+      (error: unknown) => {
+        const status = error instanceof DaemonError ? error.status : 0;
+        if (status !== 404 && (status !== 409 || Date.now() > end)) throw error;
+        return status === 404;
+      },
+    );
+  await until(polled(remove), (isGone) => isGone);
+}

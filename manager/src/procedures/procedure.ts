@@ -1,0 +1,104 @@
+// A procedure is a stored list of steps that the leader runs. It survives its client and a change of leader.
+import { CreelError, type Millis } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
+import type { RequestChecks } from "../control/proposal.ts";
+import type { ManagerParts } from "../feature.ts";
+import type { StoreView } from "../store/mod.ts";
+
+const MAX_RUNNING = 1_000;
+
+/** What a step works with. `Data` is the part of the procedure that belongs to its kind. */
+export interface Turn<Data> {
+  view: StoreView;
+  procedure: Procedure;
+  data: Data;
+  now: Millis;
+}
+
+/** The result of one turn. Without `waiting`, `failure` and `actions`, the step is done. */
+export interface Progress<Data> {
+  /** What the step waits for. It gets another turn. */
+  waiting?: string;
+  /** It waits for nodes that are down, which may take days. */
+  stalled?: boolean;
+  /** Ends the procedure. */
+  failure?: string;
+  /** The store may refuse them, so the step gets another turn to see their effect. */
+  actions?: Action[];
+  /** Stored together with the procedure, or not at all. */
+  writes?: ObjectWrite[];
+  data?: Partial<Data>;
+  /** For the user. Each text is recorded once. */
+  notes?: string[];
+  warnings?: string[];
+}
+
+/** What a step that waits for I/O may use. */
+export type StepIo = Pick<ManagerParts, "peers" | "control"> & {
+  raft: Pick<ManagerParts["raft"], "status">;
+  signal: AbortSignal;
+};
+
+/** One step. It must be safe to repeat: a new leader resumes with it. */
+export type ProcedureStep<Data> = {
+  /** It is stored, and other features hold the step by it. */
+  name: string;
+  /** Absent: always. */
+  applies?(data: Data): boolean;
+  /** From this step on, the procedure cannot be cancelled. */
+  irreversible?: true;
+} & (
+  | {
+      /** Runs in each round of the loops. */ advance(
+        turn: Turn<Data>,
+        checks: readonly RequestChecks[],
+      ): Progress<Data>;
+    }
+  | {
+      /** Runs in a controller, with growing pauses. */ perform(
+        turn: Turn<Data>,
+        io: StepIo,
+      ): Promise<Progress<Data>>;
+    }
+);
+
+/** The fields of a procedure that hold the data of its kind. */
+export type DataField = "removal" | "drain";
+/** The type of such a field. */
+export type DataOf<Field extends DataField> = NonNullable<Procedure[Field]>;
+
+/** How the procedures that have `field` are run. */
+export interface ProcedureType<Field extends DataField> {
+  field: Field;
+  steps: readonly ProcedureStep<DataOf<Field>>[];
+  /** Whether its goal was reached in another way. It then succeeds without further steps. */
+  isObsolete?(turn: Turn<DataOf<Field>>): boolean;
+  /** What to store when it fails or is cancelled. */
+  cleanUp?(turn: Turn<DataOf<Field>>): ObjectWrite[];
+}
+
+/** The procedures that have not ended. */
+export function runningProcedures(view: StoreView): Procedure[] {
+  return view
+    .of(PROCEDURES)
+    .list()
+    .filter(({ state }) => state === "running");
+}
+
+/** A procedure with the next number, at its first step. Store it as `ABSENT`. */
+export function newProcedure<Field extends DataField>(
+  view: StoreView,
+  { steps }: ProcedureType<Field>,
+  fields: Pick<Procedure, "kind" | "subject" | "cancellable" | Field>,
+): Procedure {
+  if (runningProcedures(view).length >= MAX_RUNNING) throw new CreelError("queue_full");
+  const last = view
+    .of(PROCEDURES)
+    .list()
+    .reduce((highest, each) => Math.max(highest, procedureNumber(each)), 0);
+  const id = `${fields.kind}-${last + 1}`;
+  return { ...Procedure.fromPartial({ id, state: "running", step: steps[0]?.name }), ...fields };
+}

@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DrainNode } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { NODE_PAUSES } from "@creel/shared/kinds/routes";
+import type { RequestChecks } from "../../src/control/proposal.ts";
+import { DRAIN } from "../../src/drains/steps.ts";
+import { loopContext } from "../../src/loops/mod.ts";
+import { procedureLoop } from "../../src/procedures/runner.ts";
+import { isDrained, noChange } from "../../src/store/mod.ts";
+import { Cluster, service } from "../stacks/cluster.ts";
+import { procedureOf } from "./support.ts";
+
+describe("a drain", () => {
+  let cluster: Cluster;
+  let nodeId: string;
+  beforeEach(() => {
+    cluster = new Cluster();
+    cluster.up([service("web", "web:1")]);
+    nodeId = cluster.running("web")[0]?.nodeId ?? assert.fail();
+  });
+  const start = (more: Partial<DrainNode>): string =>
+    cluster.request("drainNode", DrainNode.fromPartial({ nodeId, timeout: 60_000, ...more })).id;
+  const state = (id: string) => ({
+    state: procedureOf(cluster, id).state,
+    paused: cluster.view.of(NODE_PAUSES).size > 0,
+    drained: isDrained(cluster.view.node(nodeId)),
+  });
+
+  it("turns the balancer away first, and waits for the tasks, although leaders change", () => {
+    cluster.lossRate = 0.3;
+    const id = start({ balancerWait: 30_000, wait: true });
+    cluster.run(29_000);
+    assert.deepEqual(state(id), { state: "running", paused: true, drained: false });
+    assert.equal(start({ balancerWait: 30_000, wait: true }), id);
+    cluster.run(50_000);
+    assert.deepEqual(state(id), { state: "succeeded", paused: false, drained: true });
+  });
+
+  it("gives the node its traffic back if it is cancelled", () => {
+    const id = start({ balancerWait: 30_000 });
+    cluster.run(5_000);
+    cluster.request("cancelProcedure", id);
+    cluster.run(60_000);
+    assert.deepEqual(state(id), { state: "failed", paused: false, drained: false });
+    assert.throws(() => cluster.request("cancelProcedure", id), /has ended/);
+  });
+
+  it("fails if a task outlasts the timeout, or the node is activated", () => {
+    for (const { id } of cluster.running("web")) cluster.lingering.add(id);
+    const first = start({ wait: true });
+    cluster.run(65_000);
+    assert.match(procedureOf(cluster, first).message, /is drained, but tasks still run there/);
+    const second = start({ wait: true });
+    cluster.run(5_000);
+    cluster.availability(nodeId, Availability.AVAILABILITY_ACTIVE);
+    cluster.run(1_000);
+    assert.deepEqual(state(second), { state: "failed", paused: false, drained: false });
+  });
+
+  it("keeps a retiring node in the cluster if its service finds no other", () => {
+    const others = cluster.view.nodes().filter(({ id }) => id !== nodeId);
+    for (const { id } of others) cluster.availability(id, Availability.AVAILABILITY_PAUSE);
+    const id = start({ retire: true, successorId: others[0]?.id });
+    cluster.run(120_000);
+    assert.match(procedureOf(cluster, id).message, /is drained, and stays in the cluster/);
+  });
+
+  it("begins no step that a feature holds", () => {
+    const id = start({});
+    const dns: RequestChecks = {
+      holdStep: ({ step }) => (step === "traffic" ? "waiting for DNS" : undefined),
+    };
+    const loop = procedureLoop(DRAIN, [dns]);
+    for (let round = 0; round < 10; round++)
+      cluster.apply(
+        ...loop(cluster.view, noChange(0, cluster.now), loopContext(cluster.now, cluster.random)).actions,
+      );
+    assert.deepEqual([procedureOf(cluster, id).message, state(id).drained], ["waiting for DNS", false]);
+    cluster.run(1_000);
+    assert.deepEqual(state(id), { state: "succeeded", paused: false, drained: true });
+  });
+});

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import type { Clock } from "@creel/shared";
+import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { PROCEDURES } from "@creel/shared/kinds/procedures";
+import type { ControllerContext } from "../../src/controllers/controller.ts";
+import type { StepIo } from "../../src/procedures/procedure.ts";
+import { procedureController } from "../../src/procedures/runner.ts";
+import { REMOVAL } from "../../src/removals/steps.ts";
+import type { Cluster } from "../stacks/cluster.ts";
+
+/** The stored procedure. */
+export function procedureOf({ view }: Cluster, id: string): Procedure {
+  return view.of(PROCEDURES).get(id) ?? assert.fail(`no procedure ${id}`);
+}
+
+/** Has a node report these volumes, each with the stack in its label or with "". */
+export function report(cluster: Cluster, nodeId: string, volumes: Record<string, string>): void {
+  cluster.setVolumes(nodeId, Object.keys(volumes));
+  const { status, description = assert.fail() } = cluster.view.node(nodeId) ?? {};
+  const stacks = Object.fromEntries(Object.entries(volumes).filter(([, stack]) => stack !== ""));
+  cluster.setNode(nodeId, status, { ...description, volumeFacts: { stacks, withDriver: [], drivers: {} } });
+}
+
+/** Gives the removals' controller one turn, as a new leader would. The nodes remove the volumes that they are asked to. */
+export async function removeFromNodes(cluster: Cluster): Promise<void> {
+  const open = (_service: unknown, _addr: string, { nodeId }: { nodeId: string }) => ({
+    [Symbol.dispose]() {},
+    calls: {
+      async *do({ kind }: { kind: { value: string } }) {
+        const volumes = cluster.view.node(nodeId)?.description?.volumes ?? [];
+        cluster.setVolumes(
+          nodeId,
+          volumes.filter((name) => name !== kind.value),
+        );
+        yield { result: {} };
+      },
+    },
+  });
+  const term = new AbortController();
+  await procedureController(REMOVAL, { peers: { open } } as unknown as StepIo).run({
+    view: () => cluster.view,
+    propose: async (actions) => void cluster.apply(...actions),
+    signal: term.signal,
+    clock: { now: () => cluster.now, after: () => ({ cancel() {} }) } as unknown as Clock,
+  } as ControllerContext);
+  await new Promise(setImmediate);
+  term.abort();
+  cluster.run(1_000);
+}

@@ -1,0 +1,78 @@
+import { maybe, Nanos, type Static, Type } from "./schema.ts";
+import { StackTargetSchema } from "./stack-records.ts";
+
+const Flag = maybe(Type.Boolean());
+const Names = maybe(Type.Array(Type.String({ maxLength: 255 })));
+
+/** A removal of a stack, a drain or a retirement, which the leader runs. Times are RFC 3339. */
+export interface Procedure {
+  /** Such as `drain-3`. */
+  ID: string;
+  Kind: "removal" | "drain" | "retirement";
+  /** The name of the stack or node. */
+  Subject: string;
+  State: "running" | "succeeded" | "failed";
+  /** The current step, or the one that has failed. */
+  Step: string;
+  /** What it waits for, or why it has failed. */
+  Message: string;
+  /** What it has done so far. The list only grows. */
+  Notes: { Text: string; Warning: boolean }[];
+  /** It waits for nodes that are down. */
+  Stalled: boolean;
+  CreatedAt: string;
+  EndedAt?: string;
+}
+
+/** The body of POST /creel/stacks/{name}/remove. */
+export const RemoveStackSchema = Type.Object({
+  /** Also removes the volumes that the stack owns, on all nodes. */
+  Volumes: Flag,
+  /** The volumes that the compose file declares as the stack's own. They are removed unless another stack owns or uses them. */
+  DeclaredVolumes: Names,
+  /** Volumes that stay in any case, such as external ones. */
+  KeptVolumes: Names,
+  Target: maybe(StackTargetSchema),
+});
+/** What to remove with a stack. */
+export type RemoveStackBody = Static<typeof RemoveStackSchema>;
+
+/** The volumes that a removal would delete, and a warning for each that stays unexpectedly. */
+export interface RemovalPlan {
+  Volumes: { Name: string; NodeID: string; Node: string }[];
+  Warnings: string[];
+}
+
+/** The body of POST /creel/nodes/{id}/drain. */
+export const DrainSchema = Type.Object({
+  /** Moves the volumes of services to other nodes first. */
+  MoveVolumes: Flag,
+  /** Ends only when the node has no task. */
+  Wait: Flag,
+  /** Implies both, and then removes the node from the cluster. */
+  Retire: Flag,
+  /** With `Retire`: the worker that becomes a manager. */
+  Successor: maybe(Type.String()),
+  /** How long a load balancer takes to notice, if one checks the node; absent: 30 s. */
+  BalancerWait: Nanos,
+  /** How long the tasks may take to move; absent: 5 minutes. */
+  Timeout: Nanos,
+});
+/** How to drain a node. */
+export type DrainBody = Static<typeof DrainSchema>;
+
+/** The REST routes of procedures. Those that start or plan one have status 501 while a manager has release 0.4.0. */
+export interface ProcedureApi {
+  /** Starts to remove a stack. */
+  "POST /creel/stacks/:name/remove": { body: RemoveStackBody; response: Procedure };
+  /** Shows which volumes that would remove. */
+  "POST /creel/stacks/:name/remove/plan": { body: RemoveStackBody; response: RemovalPlan };
+  /** Starts to drain or retire a node, or returns the procedure that already does the same. */
+  "POST /creel/nodes/:id/drain": { body: DrainBody; response: Procedure };
+  /** Lists the procedures under way and the last ones that have ended, newest first. */
+  "GET /creel/procedures": { response: Procedure[] };
+  /** Returns a procedure. */
+  "GET /creel/procedures/:id": { response: Procedure };
+  /** Ends a procedure. What it has done is not undone. */
+  "POST /creel/procedures/:id/cancel": { status: 204 };
+}

@@ -1,0 +1,86 @@
+// Which volumes are removed with a stack.
+import type { Node } from "../gen/creel/cluster/v1/objects.ts";
+import type { VolumeSelection } from "../gen/creel/cluster/v1/procedures.ts";
+import { OPERATIONS } from "../kinds/backups.ts";
+import { STACK_RECORDS } from "../kinds/stack-record.ts";
+import { hostnameOf } from "../node-name.ts";
+import { STACK_LABEL } from "../stack.ts";
+import { SCRATCH_PREFIX } from "../volume-mounts.ts";
+import type { OwnersView } from "./stack-names.ts";
+import { expandedUsesOf, volumeOwnerOn } from "./uses.ts";
+
+/** Adds what the stack's services and its record declare as its own, and as external. */
+export function withStoredDeclarations(
+  view: OwnersView,
+  stack: string,
+  given: VolumeSelection,
+): VolumeSelection {
+  const record = view.of(STACK_RECORDS).get(stack);
+  const mounted = view
+    .services()
+    .flatMap(({ spec }) => (spec.labels[STACK_LABEL] === stack ? expandedUsesOf(view, spec) : []))
+    .filter(({ kind }) => kind === "volume");
+  const declared = new Set([
+    ...given.declared,
+    ...mounted.flatMap((use) => (use.declared ? use.name : [])),
+    ...(record?.paths ?? []).flatMap(({ volume }) => volume || []),
+  ]);
+  const external = [...mounted.map(({ name }) => name), ...(record?.externalVolumes ?? [])];
+  const kept = new Set([...given.kept, ...external.filter((name) => !declared.has(name))]);
+  return { ...given, declared: [...declared], kept: [...kept] };
+}
+
+/** The volumes that have the stack's label or that it declares, unless another stack owns or uses them. */
+export function removableVolumes(
+  view: OwnersView,
+  stack: string,
+  { declared, kept, limited, allowed }: VolumeSelection,
+): { volumes: { name: string; node: Node }[]; warnings: string[] } {
+  const others = otherUsers(view, stack);
+  const volumes: { name: string; node: Node }[] = [];
+  const warnings = new Set<string>();
+  for (const node of view.nodes())
+    for (const name of node.description?.volumes ?? []) {
+      const owner = volumeOwnerOn(node, name);
+      // an operation's scratch volume has the labels of the volume that it is for
+      if ((owner !== stack && !declared.includes(name)) || name.startsWith(SCRATCH_PREFIX)) continue;
+      const reason =
+        ((owner ?? stack) !== stack && `it belongs to stack ${owner}`) ||
+        others.get(name) ||
+        (kept.includes(name) && "it is external, or another environment's files name it") ||
+        (limited && !allowed.includes(name) && "only an admin may remove it");
+      if (reason) warnings.add(`volume ${name} stays: ${reason}`);
+      else volumes.push({ name, node });
+    }
+  return { volumes, warnings: [...warnings, ...replacedDataWarnings(view, volumes)] };
+}
+
+/** For each volume that something outside the stack uses: what does. */
+export function otherUsers(view: OwnersView, stack: string): Map<string, string> {
+  const users = new Map<string, string>();
+  for (const { id, source, volumes } of view.of(STACK_RECORDS).list())
+    if (id !== stack && source?.environment)
+      for (const name of volumes) users.set(name, `environment ${source.environment} has it too`);
+  for (const { spec } of view.services())
+    if (spec.labels[STACK_LABEL] !== stack)
+      for (const { kind, name } of expandedUsesOf(view, spec))
+        if (kind === "volume") users.set(name, `service ${spec.name} uses it`);
+  return users;
+}
+
+function replacedDataWarnings(view: OwnersView, removed: { name: string }[]): string[] {
+  return view
+    .of(OPERATIONS)
+    .list()
+    .flatMap(({ volumes }) => volumes)
+    .filter(({ name, kept }) => kept !== "" && removed.some((each) => each.name === name))
+    .flatMap(({ kept }) =>
+      view
+        .nodes()
+        .filter(({ description }) => description?.volumes.includes(kept))
+        .map(
+          (node) =>
+            `volume ${kept} stays, with the data that a restore has replaced: remove it with creel volume rm --node ${hostnameOf(node)} ${kept}`,
+        ),
+    );
+}

@@ -1,0 +1,77 @@
+// What services use outside themselves, and which stacks own and use those things. No name is taken apart here.
+import type { Node, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
+import type { Mount } from "../gen/creel/engine/v1/container.ts";
+import { STACK_LABEL } from "../stack.ts";
+import { hostPathOf, isNamedVolume } from "../volume-mounts.ts";
+import type { OwnersView } from "./stack-names.ts";
+
+/** Something of the cluster that a service uses. */
+export interface Use {
+  kind: "volume" | "device" | "path" | "network" | "secret" | "config";
+  /** A volume's may have templates. A device's begins with its server. */
+  name: string;
+  readOnly?: boolean;
+  /** The stack declares it as its own, and not as external. */
+  declared?: boolean;
+}
+
+/** Paths that are the node's own, and no stack's data. */
+const OF_NODE = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
+
+/** What a spec uses. It may have its networks by id or by name. */
+function usesOf(view: Pick<OwnersView, "networks">, spec: ServiceSpec): Use[] {
+  const { networks, container } = spec.task;
+  const networkName = (target: string) =>
+    view.networks().find(({ id }) => id === target)?.spec.name ?? target;
+  return [
+    ...container.mounts.flatMap((mount) => usesOfMount(mount, spec)),
+    ...networks.map(({ target }): Use => ({ kind: "network", name: networkName(target) })),
+    ...container.secrets.map(({ name }): Use => ({ kind: "secret", name })),
+    ...container.configs.map(({ name }): Use => ({ kind: "config", name })),
+  ];
+}
+
+function usesOfMount(mount: Mount, spec: ServiceSpec): Use[] {
+  const { readOnly, source, volumeLabels, volumeOptions } = mount;
+  const path = hostPathOf(mount);
+  const uses: Use[] =
+    path === undefined || OF_NODE.test(path) ? [] : [{ kind: "path", name: path, readOnly }];
+  if (!isNamedVolume(mount)) return uses;
+  const name = source.replace(/\{\{ ?\.Service\.Name ?\}\}/g, spec.name);
+  const declared = STACK_LABEL in volumeLabels && volumeLabels[STACK_LABEL] === spec.labels[STACK_LABEL];
+  uses.push({ kind: "volume", name, readOnly, declared });
+  const { device = "", o = "" } = volumeOptions;
+  if (path === undefined && device.includes("/"))
+    uses.push({ kind: "device", name: `${/addr=([^,]*)/.exec(o)?.[1] ?? ""}${device}`, readOnly });
+  return uses;
+}
+
+/** The stack in the label of a node's volume. */
+export function volumeOwnerOn({ description }: Node, name: string): string | undefined {
+  const stacks = description?.volumeFacts?.stacks ?? {};
+  return Object.hasOwn(stacks, name) ? stacks[name] : undefined;
+}
+
+/** The stacks in the labels of what has this name. Each node has its own volume of a name. */
+export function ownersOf(view: OwnersView, { kind, name }: Use): string[] {
+  if (kind === "path" || kind === "device") return [];
+  if (kind === "volume") return [...new Set(view.nodes().flatMap((node) => volumeOwnerOn(node, name) ?? []))];
+  const owner = view[`${kind}s`]().find(({ spec }) => spec.name === name)?.spec.labels[STACK_LABEL];
+  return owner === undefined ? [] : [owner];
+}
+
+const MAX_SLOTS = 1_000;
+
+/** What a spec uses, with a volume for each replica in place of a name with `{{.Task.Slot}}`. */
+export function expandedUsesOf(view: Pick<OwnersView, "networks">, spec: ServiceSpec): Use[] {
+  const replicas = spec.mode?.$case === "replicated" ? spec.mode.value.replicas : 1;
+  const length = Math.min(Math.max(replicas, 1), MAX_SLOTS);
+  return usesOf(view, spec)
+    .flatMap((use) => {
+      const parts = use.name.split(/\{\{ ?\.Task\.Slot ?\}\}/);
+      return parts.length === 1
+        ? use
+        : Array.from({ length }, (_, i) => ({ ...use, name: parts.join(`${i + 1}`) }));
+    })
+    .filter(({ name }) => !name.includes("{{"));
+}
