@@ -74,6 +74,21 @@ describe("the OCI runtime command", () => {
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
 
+  it("does not pass its CPU affinity on", () => {
+    const run = [
+      "run",
+      "-b",
+      bundle(["busybox", "grep", "Cpus_allowed_list", "/proc/self/status"]),
+      "affinity",
+    ];
+    const all = ok(...run);
+    const [first = ""] = /\d+/.exec(all) ?? [];
+    const pinned = spawnSync("taskset", ["-c", first, ociRuntime, "--root", root, ...run], {
+      encoding: "utf8",
+    });
+    assert.equal(pinned.stdout.trimEnd(), all, pinned.stderr);
+  });
+
   it("creates, starts, kills and deletes a container", async () => {
     const made = bundle(["sleep", "600"], (spec) => {
       spec.linux.cgroupsPath = "/creel-e2e-life";

@@ -7,6 +7,9 @@ profile creel-default flags=(attach_disconnected, mediate_deleted) {
   unix,
   umount,
 
+  # The kernel's crypto API. seccomp cannot see the address family in the socketcall of 32-bit programs.
+  deny network alg,
+
   # Also with CAP_SYS_ADMIN.
   deny mount,
 

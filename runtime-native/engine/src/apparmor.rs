@@ -15,6 +15,8 @@ const DEFAULT: &str = "creel-default";
 const DOCKER_DEFAULT: &str = "docker-default";
 const UNCONFINED: &str = "unconfined";
 const PROFILE: &str = include_str!("apparmor.profile");
+/// Without this ABI, mainline kernels ignore network rules. AppArmor 2 has no such file.
+const ABI: &str = "/etc/apparmor.d/abi/3.0";
 const PARSER: &str = "/sbin/apparmor_parser";
 const ENABLED: &str = "/sys/module/apparmor/parameters/enabled";
 /// Lists the loaded profiles: `NAME (MODE)`.
@@ -128,8 +130,12 @@ fn parse(options: &[&str]) -> io::Result<()> {
         .stderr(Stdio::piped())
         .spawn()?;
     if let Some(mut input) = parser.stdin.take() {
+        let profile = match Path::new(ABI).exists() {
+            true => format!("abi \"{ABI}\",\n{PROFILE}"),
+            false => PROFILE.to_owned(),
+        };
         // If it has ended already, its message says why.
-        let _ = io::Write::write_all(&mut input, PROFILE.as_bytes());
+        let _ = io::Write::write_all(&mut input, profile.as_bytes());
     }
     let ended = parser.wait_with_output()?;
     match ended.status.success() {

@@ -8,7 +8,7 @@ use creel_runtime::kernel_features::KernelFeatures;
 use crate::cdi;
 use crate::engine::Engine;
 use crate::logs::driver;
-use crate::proto::InfoReply;
+use crate::proto::{InfoReply, SupportedLimits};
 
 /// What `docker info` shows of this node.
 pub fn info(engine: &Engine) -> InfoReply {
@@ -25,7 +25,8 @@ pub fn info(engine: &Engine) -> InfoReply {
     if engine.config.userns_remap.is_some() {
         security_options.push("name=userns".to_owned());
     }
-    let mut warnings = warnings(&KernelFeatures::detect());
+    let support = KernelFeatures::detect();
+    let mut warnings = warnings(&support);
     warnings.extend(engine.containers.warnings());
     warnings.extend(engine.networks.blocked_containers().iter().map(|id| {
         format!("WARNING: container {id} fills the conntrack table, so its new connections are dropped: stop it, or raise \
@@ -59,6 +60,15 @@ pub fn info(engine: &Engine) -> InfoReply {
         log_driver: engine.config.log.driver.clone(),
         log_drivers: driver::NAMES.map(|(name, _)| name.into()).into(),
         warnings,
+        limits: Some(SupportedLimits {
+            memory: support.memory_limit,
+            swap: support.swap_limit,
+            cpu_shares: support.cpu_shares,
+            cpu_quota: support.cpu_quota,
+            cpuset: support.cpuset,
+            pids: support.pids_limit,
+            oom_kill_disable: support.oom_kill_disable,
+        }),
         ipv6: creel_net::has_ipv6(),
         routed_subnets: routes.iter().map(ToString::to_string).collect(),
         instance_id: engine.instance_id.clone(),
@@ -68,7 +78,12 @@ pub fn info(engine: &Engine) -> InfoReply {
 
 fn warnings(support: &KernelFeatures) -> Vec<String> {
     let lacking = [
+        (support.memory_limit, "No memory limit support"),
         (support.swap_limit, "No swap limit support"),
+        (support.cpu_shares, "No cpu shares support"),
+        (support.cpu_quota, "No cpu cfs quota support"),
+        (support.cpuset, "No cpuset support"),
+        (support.pids_limit, "No pids limit support"),
         (support.blkio_weight, "No blkio weight support"),
         (support.blkio_weight_device, "No blkio weight_device support"),
         (support.blkio_throttle, "No blkio throttle support"),

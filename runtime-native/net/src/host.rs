@@ -238,6 +238,7 @@ impl Host {
     pub fn try_paths(&self) -> Result<Vec<NodePath>> {
         let mut controller = self.controller();
         let (nodes, mtu) = controller.paths_to_try();
+        let mtu = controller.ingress_path_mtu(mtu)?;
         let way = Way::Ingress(controller.ingress_interface()?.map(|link| link.index));
         let tunnel = controller.tunnel_to_try()?;
         drop(controller);

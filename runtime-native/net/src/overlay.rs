@@ -21,7 +21,7 @@ use std::path::Path;
 const BRIDGE: &str = "br0";
 const VXLAN: &str = "vxlan0";
 const HOST_SIDE: &str = "host0";
-const OVERHEAD: u32 = 50;
+pub(crate) const OVERHEAD: u32 = 50;
 /// The kernel disables IPv6 on interfaces with a smaller MTU.
 pub(crate) const IPV6_MIN_MTU: u32 = 1280;
 

@@ -175,6 +175,9 @@ impl Cgroup {
 
     /// Sends a signal to all processes. They are frozen meanwhile, so that none escapes by forking.
     pub fn signal_all(&self, signal: i32) -> io::Result<()> {
+        if signal == libc::SIGKILL && self.kill_all() {
+            return Ok(());
+        }
         let was_frozen = self.frozen();
         let froze = !was_frozen && self.freeze(true).is_ok();
         let mut result = Ok(());
@@ -191,6 +194,11 @@ impl Cgroup {
             self.freeze(false)?;
         }
         result
+    }
+
+    /// Kills all processes at once, so that none escapes by forking. False without cgroup v2 and Linux 5.14.
+    fn kill_all(&self) -> bool {
+        is_v2_only() && !self.frozen() && self.write("cgroup.kill", "1").is_ok()
     }
 
     /// Freezes or resumes all processes, and waits until that is done.
@@ -254,6 +262,7 @@ impl Cgroup {
                 // The removal is tried again, and reports what stays.
                 let _ = self.freeze(false);
             }
+            self.kill_all();
             for pid in pids {
                 // SAFETY: plain kill.
                 unsafe { libc::kill(pid, libc::SIGKILL) };

@@ -3,7 +3,7 @@
 use super::Controller;
 use crate::error::{Error, Kind, Result};
 use crate::network::{Devices, Network, Spec};
-use crate::overlay::Underlay;
+use crate::overlay::{OVERHEAD, Underlay, underlay_mtu};
 use std::net::Ipv4Addr;
 
 const VXLAN_PORT: u16 = 4789;
@@ -43,6 +43,21 @@ impl Controller {
         self.underlay = Some(address);
         self.vxlan_port = port;
         Ok(())
+    }
+
+    /// The largest packet of the ingress network that leaves this node. It is below the network's `mtu` if that has moved to
+    /// the tunnel or to a smaller interface: the kernel then tells senders the size.
+    pub(crate) fn ingress_path_mtu(&mut self, mtu: u32) -> Result<u32> {
+        let is_encrypted = self.networks.values().find_map(|n| match &n.record.spec {
+            Spec::Overlay(spec) if spec.ingress => Some(spec.encrypted),
+            _ => None,
+        });
+        let outer = match (is_encrypted, self.underlay) {
+            (Some(true), _) => self.tunnel.inside()?.map(|(_, outer)| outer),
+            (Some(false), Some(address)) => Some(underlay_mtu(&mut self.links, address)?),
+            _ => None,
+        };
+        Ok(outer.map_or(mtu, |outer| mtu.min(outer - OVERHEAD)))
     }
 
     /// Sends the packets of all overlays from another address. Their containers stay connected.

@@ -93,6 +93,15 @@ pub(super) fn find(bundle: &Bundle) -> Result<PreparedCgroup, RuntimeError> {
     Ok(found)
 }
 
+/// Opens the v2 cgroup that the container's first process has moved to. None unless that is below the container's own.
+pub(super) fn of_init(bundle: &Bundle, init: i32) -> Option<OwnedFd> {
+    let listed = fs::read_to_string(format!("/proc/{init}/cgroup")).ok()?;
+    let path = listed.lines().find_map(|line| line.strip_prefix("0::"))?;
+    let below = Path::new(path).strip_prefix(&bundle.cgroup).ok()?;
+    let directory = Cgroup::new(&bundle.cgroup).unified_directory()?.join(below);
+    File::open(directory).ok().map(OwnedFd::from)
+}
+
 /// Copies CPUs and memory nodes from the parent cgroup if there are none. Returns the resulting values.
 fn inherit(path: &Path) -> io::Result<[String; 2]> {
     let read = |name: &str| fs::read_to_string(path.join(name)).map(|text| text.trim().to_owned());

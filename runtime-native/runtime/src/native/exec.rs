@@ -1,7 +1,7 @@
 //! Runs another process in a running container.
 
 use std::fs::{self, File};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::PathBuf;
 
 use libcontainer::workload::Executor;
@@ -62,7 +62,15 @@ pub(super) fn make(
         entered.map_err(|err| failed("enter the container's pid namespace", err))?;
     }
     // SAFETY: the format is called in a process with a single thread.
-    let forked = unsafe { sys::fork(CloneParent::ParentOfCaller, 0, unified.as_ref()) };
+    let fork = |into: Option<&OwnedFd>| unsafe { sys::fork(CloneParent::ParentOfCaller, 0, into) };
+    let forked = fork(unified.as_ref()).or_else(|err| {
+        // A cgroup takes no processes once it has enabled controllers for its children, as systemd and dockerd do.
+        let is_inner = err.raw_os_error() == Some(libc::EBUSY) && bundle.sub_cgroup.is_none();
+        match cgroup::of_init(bundle, init) {
+            Some(leaf) if is_inner => fork(Some(&leaf)),
+            _ => Err(err),
+        }
+    });
     let pid = forked.map_err(|err| failed("make the process", err))?;
     if pid == 0 {
         drop(channel);

@@ -247,6 +247,10 @@ pub(super) fn join_cgroups(tasks: Vec<File>) -> Outcome<()> {
     for mut task in tasks {
         context(task.write_all(b"0"), || "join the cgroup".into())?;
     }
+    // Since Linux 6.2, a process keeps the daemon's CPU affinity in its new cpuset. The kernel narrows this mask to the cpuset.
+    let all = [u64::MAX; 128];
+    // SAFETY: the mask has the given size. After a failure the process keeps its CPUs.
+    unsafe { libc::sched_setaffinity(0, size_of_val(&all), all.as_ptr().cast()) };
     Ok(())
 }
 

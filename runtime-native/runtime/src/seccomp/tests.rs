@@ -69,11 +69,15 @@ fn the_default_policy_depends_on_architecture_and_capabilities() {
         (1, true),
         (2, true),
         (16, true),
-        (37, true),
+        (5, false),
+        (10, true),
+        (16, true),
+        (37, false),
         (38, false),
         (39, true),
         (40, false),
         (41, true),
+        (46, false),
     ] {
         assert_eq!(
             call(&plain, X86_64, socket, family) == ALLOW,

@@ -9,6 +9,7 @@ use oci_spec::runtime::{
 
 use super::{DeviceInput, ResourcesInput, invalid};
 use crate::RuntimeError;
+use crate::kernel_features::KernelFeatures;
 
 const DEFAULT_PERIOD: u64 = 100_000;
 
@@ -103,7 +104,7 @@ fn memory(input: &ResourcesInput) -> Result<Option<oci_spec::runtime::LinuxMemor
         }
         swap => swap,
     };
-    if swap != 0 && swap_can_be_limited() {
+    if swap != 0 && KernelFeatures::detect().swap_limit {
         memory = memory.swap(swap);
     }
     if let Some(swappiness) = input.memory_swappiness {
@@ -113,15 +114,6 @@ fn memory(input: &ResourcesInput) -> Result<Option<oci_spec::runtime::LinuxMemor
         memory = memory.disable_oom_killer(true);
     }
     invalid(memory.build()).map(Some)
-}
-
-fn swap_can_be_limited() -> bool {
-    let v1 = Path::new("/sys/fs/cgroup/memory");
-    if v1.exists() {
-        v1.join("memory.memsw.limit_in_bytes").exists()
-    } else {
-        true
-    }
 }
 
 fn cpu(input: &ResourcesInput) -> Result<Option<oci_spec::runtime::LinuxCpu>, RuntimeError> {

@@ -37,6 +37,58 @@ pub fn drop_unsupported(resources: &mut Resources, support: &KernelFeatures) -> 
             "Your kernel does not support {what} or the cgroup is not mounted. {discarded} discarded."
         ));
     };
+    if !support.memory_limit {
+        resources.memory_swap = 0;
+    }
+    let mut check = |value: &mut i64, is_supported: bool, what: &str, discarded: &str| {
+        if !is_supported && std::mem::take(value) > 0 {
+            lacks(what, discarded);
+        }
+    };
+    let KernelFeatures {
+        memory_limit,
+        cpu_shares,
+        cpu_quota,
+        pids_limit,
+        ..
+    } = *support;
+    check(
+        &mut resources.memory,
+        memory_limit,
+        "memory limit capabilities",
+        "Limitation",
+    );
+    check(
+        &mut resources.memory_reservation,
+        memory_limit,
+        "memory soft limit capabilities",
+        "Limitation",
+    );
+    check(&mut resources.cpu_shares, cpu_shares, "CPU shares", "Shares");
+    check(
+        &mut resources.nano_cpus,
+        cpu_quota,
+        "CPU CFS scheduler",
+        "CPU limit",
+    );
+    check(&mut resources.cpu_quota, cpu_quota, "CPU CFS scheduler", "Quota");
+    check(
+        &mut resources.cpu_period,
+        cpu_quota,
+        "CPU CFS scheduler",
+        "Period",
+    );
+    check(
+        &mut resources.pids_limit,
+        pids_limit,
+        "PIDs limit capabilities",
+        "PIDs limit",
+    );
+    for set in [&mut resources.cpuset_cpus, &mut resources.cpuset_mems] {
+        if !support.cpuset && !std::mem::take(set).is_empty() {
+            lacks("cpuset", "Cpuset");
+        }
+    }
     if resources.blkio_weight != 0 && !support.blkio_weight {
         lacks("Block I/O weight", "Weight");
         resources.blkio_weight = 0;
@@ -86,12 +138,8 @@ mod tests {
     #[test]
     fn unsupported_limits_are_dropped_with_a_warning() {
         let none = KernelFeatures {
-            blkio_weight: false,
-            blkio_weight_device: false,
-            blkio_throttle: false,
-            oom_kill_disable: false,
-            memory_swappiness: false,
-            swap_limit: false,
+            memory_limit: true,
+            ..KernelFeatures::default()
         };
         let device = || {
             vec![BlkioDevice {
