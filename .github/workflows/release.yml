@@ -28,6 +28,7 @@ jobs:
       - name: Check the tag
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
       - run: apt-get install -qy --no-install-recommends gcc-aarch64-linux-gnu libc6-dev-arm64-cross openssh-client
+      - run: npm run build:client && npm run upstream
       - name: Make the release
         env:
           CREEL_RELEASE_URL: ${{ vars.CREEL_RELEASE_URL || format('{0}/{1}/releases/download/{2}', github.server_url, github.repository, github.ref_name) }}

@@ -146,16 +146,19 @@ describe("what setup asks of the machine", () => {
 });
 
 describe("the pinned Node", () => {
-  it("is locked at one version for each platform, and needs no install script", () => {
+  it("is locked at one version for Linux and its major version elsewhere, and needs no install script", () => {
     const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"));
     for (const platform of ["linux x64", "linux arm64", "darwin x64", "darwin arm64", "win32 x64"]) {
       const { name, path } = pinnedNode(...(platform.split(" ") as [string, string]));
       const { os, cpu, version, bin, hasInstallScript } = packages[`node_modules/${name}`];
+      // Not every release is published for every platform.
+      const compared = (text: string) => (os === "linux" ? text : text.split(".")[0]);
       assert.deepEqual(
-        [`${os} ${cpu}`, version, bin.node, hasInstallScript],
-        [platform, process.versions.node, `bin/${basename(path)}`, undefined],
+        [`${os} ${cpu}`, compared(version), bin.node, hasInstallScript],
+        [platform, compared(pinnedNode("linux", "x64").version), `bin/${basename(path)}`, undefined],
       );
     }
+    assert.equal(process.versions.node, pinnedNode().version);
     assert.throws(() => pinnedNode("aix", "ppc64"), /aix on ppc64 is not supported/);
   });
 });
