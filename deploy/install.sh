@@ -31,6 +31,13 @@ download() {
   fi || fail "cannot download $url/$1"
 }
 
+# Minimal RHEL has no tar.
+require_tar() {
+  for program in tar gzip; do
+    has $program || { [ "$(id -u)" = 0 ] && has dnf && dnf -qy install $program; } || fail "$program is needed: install it"
+  done
+}
+
 open_release() {
   [ -n "$url" ] || fail "this release has no address: set CREEL_RELEASE_URL to that of its folder"
   [ -n "$key" ] || fail "this script has no key: use that of a release, or set CREEL_RELEASE_KEY to its publisher's public key"
@@ -72,6 +79,7 @@ install_client() {
   if [ -e "$link" ] && [ "$(readlink "$link")" != "$root/build/creel/main.cjs" ]; then
     fail "$link exists, and is not from this script: remove that installation, or choose another --prefix"
   fi
+  require_tar
   open_release
   fetch 'creel-client-[[:alnum:].+-]+\.tgz' client
   mkdir -p "$root" "$prefix/bin"
@@ -98,6 +106,7 @@ install_node() {
     fail "Creel is installed here from an archive or a checkout: upgrade it with creel cluster upgrade"
   fi
   if has apt-get; then kind=deb; else kind=tgz; fi
+  [ $kind = deb ] || require_tar
   open_release
   fetch "creel_[[:alnum:].+-]+_$architecture\\.$kind" ".$kind for $architecture"
   if [ $kind = deb ]; then

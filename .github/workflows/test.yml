@@ -28,9 +28,7 @@ jobs:
           package-manager-cache: false
       - run: npm install --global npm@${{ matrix.npm }}
       - run: npm run package:client
-      # Some unit tests need a POSIX shell.
       - run: npm run test:unit
-        if: runner.os != 'Windows'
   test:
     strategy:
       fail-fast: false

@@ -79,6 +79,26 @@ describe("credentials for registries", () => {
     assert.throws(() => store.find("other"), { message: /docker-credential-nowhere failed/ });
   });
 
+  for (const [platform, helper, extension] of [
+    ["darwin", "osxkeychain", ""],
+    ["win32", "wincred", ".cmd"],
+  ])
+    it(`go to ${helper} by default on ${platform}`, () => {
+      writeFileSync(join(dir, `docker-credential-${helper}${extension}`), HELPER, { mode: 0o755 });
+      process.env.PATH = `${dir}:${PATH}`;
+      const real = process.platform;
+      Object.defineProperty(process, "platform", { value: platform });
+      // Node's shell on Windows
+      process.env.comspec = "/bin/sh";
+      try {
+        assert.equal(new Credentials(dir).save(HUB, { username: "me", password: "secret" }), helper);
+        assert.equal(new Credentials(dir).find(HUB)?.password, "secret");
+      } finally {
+        Object.defineProperty(process, "platform", { value: real });
+        delete process.env.comspec;
+      }
+    });
+
   it("are read for all registries, even if a credential helper fails", () => {
     write({ auths: { "registry:5000": { auth: Buffer.from("me:secret").toString("base64") }, none: {} } });
     const failures: string[] = [];

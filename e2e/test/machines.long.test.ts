@@ -21,6 +21,9 @@ import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/storef
 import { Terminal } from "../src/terminal.ts";
 import { eventually, requireStatus, until } from "../src/wait.ts";
 
+/** As on minimal RHEL. Debian's dnf has no repository, so a script stands in for it. */
+const WITHOUT_TAR = `mv /usr/bin/tar /run; echo '[ "$*" = "-qy install tar" ] && mv /run/tar /usr/bin' > /usr/bin/dnf; chmod +x /usr/bin/dnf`;
+
 describe("machines that become a cluster over SSH", function () {
   this.timeout(900_000);
   // node1 to node3 are the cluster, node4 comes and goes, and node5 stays bare.
@@ -461,7 +464,7 @@ describe("machines that become a cluster over SSH", function () {
     it(`makes a machine a node by a release's script, from the .${kind}`, async () => {
       const file = kind === "deb" ? deb : build("script", packNpm, 1);
       const dir = publish({ [basename(deb).replace(/deb$/, kind)]: file });
-      const withoutApt = kind === "tgz" ? "mv /usr/bin/apt-get /run" : "";
+      const withoutApt = kind === "tgz" ? `mv /usr/bin/apt-get /run; ${WITHOUT_TAR}` : "";
       try {
         const output = hosts.sh(
           "node5",

@@ -3,8 +3,9 @@ import { delimiter, join } from "node:path";
 
 /** Where a program is; undefined if it is not installed. */
 export function findProgram(name: string, path = process.env.PATH ?? ""): string | undefined {
+  const extensions = process.platform === "win32" ? [".exe", ".com", ".cmd", ".bat"] : [""];
   return path
     .split(delimiter)
-    .flatMap((dir) => (dir === "" ? [] : join(dir, name)))
+    .flatMap((dir) => (dir === "" ? [] : extensions.map((extension) => join(dir, name + extension))))
     .find((file) => existsSync(file));
 }

@@ -94,6 +94,7 @@ const SERVICE_TOOLS = ["deb-systemd-helper", "deb-systemd-invoke", "invoke-rc.d"
  * package that is new on the machine depends on that.
  */
 export function installQuietly(command: "install" | "satisfy", wanted: string[]): void {
+  if (wanted.length === 0) return;
   if (spawnSync("apt-get", ["--version"]).error)
     throw new Error(`this machine has no apt: install what Debian calls ${wanted.join(", ")}`);
   console.log(`apt-get ${command} ${wanted.join(" ")}`);

@@ -10,6 +10,7 @@ export const HUB = "https://index.docker.io/v1/";
 /** The user name by which credential helpers mark an identity token. */
 const TOKEN_USER = "<token>";
 const HELPER = "docker-credential-";
+const SYSTEM_STORES: Partial<Record<NodeJS.Platform, string>> = { darwin: "osxkeychain", win32: "wincred" };
 
 /** Credentials for a registry, as Docker's API expects them. */
 export interface AuthConfig {
@@ -96,7 +97,9 @@ export class Credentials {
           auth: Buffer.from(`${username}:${storedPassword}`).toString("base64"),
           ...(identitytoken && { identitytoken }),
         };
-    writeConfig({ ...config, auths: { ...authsOf(config), [server]: entry } }, this.#dir);
+    // Once `auths` has an entry, the system's store is used only if the file names it.
+    const store = helper && config.credHelpers === undefined && { credsStore: helper };
+    writeConfig({ ...config, ...store, auths: { ...authsOf(config), [server]: entry } }, this.#dir);
     return helper;
   }
 
@@ -123,7 +126,7 @@ function helperFor(config: ConfigFile, server: string): string {
   if (typeof config.credsStore === "string") return config.credsStore;
   // Without any configuration docker uses the helper of the machine's password store, if it is installed.
   if (config.credHelpers !== undefined || Object.keys(authsOf(config)).length > 0) return "";
-  const defaultHelper = findProgram("pass") ? "pass" : "secretservice";
+  const defaultHelper = SYSTEM_STORES[process.platform] ?? (findProgram("pass") ? "pass" : "secretservice");
   return findProgram(HELPER + defaultHelper) ? defaultHelper : "";
 }
 
@@ -140,7 +143,12 @@ function runHelper(
   action: "get" | "store" | "erase" | "list",
   input: string,
 ): string | undefined {
-  const { status, stdout, stderr, error } = spawnSync(HELPER + helper, [action], { input, encoding: "utf8" });
+  const program = findProgram(HELPER + helper) ?? HELPER + helper;
+  const options = { input, encoding: "utf8" } as const;
+  // Windows runs batch files, such as gcloud's helper, only through its shell.
+  const { status, stdout, stderr, error } = /\.(cmd|bat)$/.test(program)
+    ? spawnSync(`"${program}" ${action}`, { ...options, shell: true })
+    : spawnSync(program, [action], options);
   if (status === 0) return stdout;
   const output = error?.message ?? (stdout.trim() || stderr.trim());
   if (action === "get" && /credentials not found/i.test(output)) return undefined;

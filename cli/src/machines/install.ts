@@ -34,6 +34,7 @@ const INSTALL = {
     mount=$(cut -d' ' -f5 /proc/self/mountinfo | sed 's/\\\\040/ /g; s,$,/,' |
       grep -F -e "$root/" -e "$root.new/" -e "$root.old/" || true)
     [ -z "$mount" ] || { echo "unmount $mount"; exit 1; }
+    for program in tar gzip; do command -v $program >/dev/null || add $program; done
     rm -rf "$root.new" "$root.old"; mkdir -p "$root.new"
     tar -xzf "$dir/creel.tgz" -C "$root.new" --strip-components=1 --no-same-owner
     "$root.new/build/native/node" --version 2>/dev/null || add libatomic1 || add libatomic

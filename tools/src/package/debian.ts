@@ -72,6 +72,7 @@ export function packDebian(tree: string, directory: string, level: number): stri
     unit("creel.tmpfiles", "tmpfiles.d/creel.conf");
     cpSync(join(tree, "LICENSE"), join(stage, "usr/share/doc/creel/copyright"));
     symlinkSync(`../../../lib/creel/${NOTICES}`, join(stage, "usr/share/doc/creel", NOTICES));
+    cpSync(join(tree, "systemd/creel.needrestart"), join(stage, "etc/needrestart/conf.d/creel.conf"));
     // For daemon.json.
     mkdirSync(join(stage, "etc/creel"), { recursive: true });
     mkdirSync(join(stage, "usr/bin"));

@@ -20,6 +20,12 @@ const MOCHA = node(
 /** These count failed requests under load, and need both cores for it. */
 const ALONE = ["stacks/releases.long.test.ts", "cluster/fifty-nodes.long.test.ts"];
 
+/** Windows runs only the client. These of its tests need a POSIX shell, UNIX sockets, links or file modes. */
+const NEEDS_POSIX =
+  /^cli\/test\/(client|container|contexts|credentials|doctor|program|service|service-logs|compose\/(convert|paths)|environments\/file)\.test/;
+const runsHere = (file: string): boolean =>
+  process.platform !== "win32" || (file.startsWith("cli/") && !NEEDS_POSIX.test(file));
+
 function testFiles(tier: Tier, folder: string, pattern: string): string[] {
   return globSync(pattern, { cwd: join(root, folder) })
     .map((file) => file.replaceAll("\\", "/"))
@@ -40,7 +46,7 @@ function checks(): Stage[] {
 /** One stage for each workspace, the largest first. System tests need more than Node. */
 function workspaceTests(tier: Tier, area: "unit" | "system", needs: PackageName[]): Stage[] {
   const all = testFiles(tier, ".", "*/test/**/*.test.ts").filter(
-    (file) => !file.startsWith("e2e/") && file.includes(".system.") === (area === "system"),
+    (file) => !file.startsWith("e2e/") && runsHere(file) && file.includes(".system.") === (area === "system"),
   );
   return [...Map.groupBy(all, (file) => file.split("/")[0])]
     .sort(([, a], [, b]) => b.length - a.length)
