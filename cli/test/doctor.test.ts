@@ -28,8 +28,9 @@ describe("doctor", () => {
     );
     assert.deepEqual(
       ["version", "veth", "vxlan", "bridge", "overlayfs", "nftables"].map((name) => of(found, name).status),
-      ["ok", "ok", "ok", "ok", "ok", "missing"],
+      ["ok", "missing", "ok", "ok", "ok", "missing"],
     );
+    assert.match(of(found, "veth").found, /module is not installed/);
     assert.match(of(found, "nftables").means, /ports cannot be published/);
   });
   it("reports unknown features, old versions, and which namespaces are missing", () => {

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
+import { root } from "../../tools/src/root.ts";
 import { unpacked } from "../../tools/src/servers.ts";
 import { SshClient } from "./ssh-client.ts";
 import { requireStatus } from "./wait.ts";
@@ -25,6 +26,19 @@ export class SshHosts extends SshClient {
     const { code, stdout, stderr } = this.#lab.exec(node, ["sh", "-ec", script]);
     requireStatus(code, 0, `${node}: ${script}: ${stdout}${stderr}`);
     return stdout.trim();
+  }
+
+  /** Makes a host look like a machine with systemd on which this checkout is installed. */
+  installCheckout(node: string): void {
+    const socket = this.#lab.socket(node);
+    this.sh(
+      node,
+      `mkdir -p /run/creel /run/checkout /run/systemd/system; ln -s ${socket} /run/creel/creel.sock
+      mount --bind ${root} /run/checkout; ln -s /run/checkout/bin/creel /run/checkout/bin/creeld /usr/bin
+      groupadd -f creel; chgrp creel ${socket}; chmod 660 ${socket}
+      # apt has no mirror here
+      rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /var/lib/apt/lists/*`,
+    );
   }
 
   /** Ends the host's SSH sessions, as a lost connection does. */

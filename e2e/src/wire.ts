@@ -14,10 +14,17 @@ const SNIFFER = `
 `;
 
 /** Records what passes a host's interfaces while `work` runs. Frames inside its overlay networks are not among them. */
-export async function recordWire(lab: Lab, node: string, work: () => Promise<unknown>): Promise<Buffer> {
-  const path = join(lab.dir, `wire-${node}`);
+export function recordWire(lab: Lab, node: string, work: () => Promise<unknown>): Promise<Buffer> {
+  return recordNamespace(String(lab.node(node).pid), join(lab.dir, `wire-${node}`), work);
+}
+
+/** The same for the network namespace of the process `host`. `path` is a temporary file. */
+export async function recordNamespace(
+  host: string,
+  path: string,
+  work: () => Promise<unknown>,
+): Promise<Buffer> {
   const file = openSync(path, "w");
-  const host = String(lab.node(node).pid);
   const sniffer = spawn("nsenter", ["-t", host, "-n", "perl", "-e", SNIFFER], {
     stdio: ["ignore", file, "inherit"],
   });

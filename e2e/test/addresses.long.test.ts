@@ -124,10 +124,10 @@ describe("subnets and addresses", () => {
 
     it("avoid the routes of all nodes, also for the ingress network", async () => {
       addRoute("node1", "10.0.0.0/23");
-      addRoute("node2", "10.0.3.0/24");
+      addRoute("node2", "10.1.3.0/24");
       await createCluster(fixture.lab, { node2: "worker" });
       await run("network create -d overlay app");
-      assert.deepEqual([await subnetOf("ingress"), await subnetOf("app")], ["10.0.2.0/24", "10.0.4.0/24"]);
+      assert.deepEqual([await subnetOf("ingress"), await subnetOf("app")], ["10.1.0.0/24", "10.2.0.0/24"]);
       await run("service create -q --name web -p 8080:8080 whoami");
       for (const { name, address } of fixture.lab.nodes) {
         await until(`${name} answers`, () => requestWhoami(address, 8080));

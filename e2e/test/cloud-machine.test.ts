@@ -51,15 +51,7 @@ describe("a new cloud machine", () => {
   before(() => {
     const { lab } = fixture;
     hosts = new SshHosts(lab);
-    for (const { name } of lab.nodes)
-      hosts.sh(
-        name,
-        `mkdir -p /run/creel /run/checkout /run/systemd/system; ln -s ${lab.socket(name)} /run/creel/creel.sock
-        mount --bind ${root} /run/checkout; ln -s /run/checkout/bin/creel /run/checkout/bin/creeld /usr/bin
-        groupadd -f creel; chgrp creel ${lab.socket(name)}; chmod 660 ${lab.socket(name)}
-        # apt has no mirror here
-        rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /var/lib/apt/lists/*`,
-      );
+    for (const { name } of lab.nodes) hosts.installCheckout(name);
     // ssh reaches it at an address that the cloud translates
     const proxy = "ProxyCommand ssh -W 127.0.0.1:22 root@node1";
     hosts.configure(`Host cloud\n  HostName 10.255.0.1\n  ${proxy}\n  ControlPath ${hosts.dir}/shared-%r`);

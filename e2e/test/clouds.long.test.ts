@@ -64,7 +64,7 @@ describe("nodes in two clouds, each behind one-to-one NAT", () => {
     await loadTestImages(fixture.lab);
     const [first, second] = fixture.lab.nodes.map(({ address }) => address);
     for (const { name } of fixture.lab.nodes) moveBehindNat(name);
-    await run(`swarm init --advertise-addr ${first}`);
+    await run(`swarm init --advertise-addr ${first} --default-addr-pool 10.0.0.0/16`);
     const token = await run("swarm join-token -q manager");
     await run(
       `swarm join --token ${token} --advertise-addr ${second} --data-path-addr ${second} ${first}`,

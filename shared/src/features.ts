@@ -100,6 +100,12 @@ export const SECRET_DRIVERS: Feature = {
   task: ({ container }) => container?.secrets.some(({ fromDriver }) => fromDriver),
 };
 
+/** Another address pool for an existing cluster. */
+export const POOL_CHANGES: Feature = { what: "changing the address pool", level: 4 };
+
+/** Records of the nodes whose ports for routes are closed. */
+export const EXPOSURE: Feature = { what: "checking the ports of routes", level: 4 };
+
 /** The features of specs. Add one with each field that changes how something runs. */
 const FEATURES: readonly Feature[] = [
   {
@@ -112,6 +118,11 @@ const FEATURES: readonly Feature[] = [
   SCALING,
   SECRET_DRIVERS,
   { what: "allowing access to hosts", level: 0, cluster: (spec) => spec.allowHostAccess },
+  {
+    what: "a setting for encrypting all traffic",
+    level: 4,
+    cluster: (spec) => spec.encryptTraffic !== undefined,
+  },
   { what: "a time for spreading replicas", level: 3, cluster: (spec) => spec.spreadAfter !== undefined },
   {
     what: "mounting an image",

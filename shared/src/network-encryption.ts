@@ -1,9 +1,9 @@
 import type { Network, Node } from "./gen/creel/cluster/v1/objects.ts";
 import { hostnameOf } from "./node-name.ts";
 
-/** Whether the user wants packets between nodes to be encrypted: `docker network create --opt encrypted`. */
-export function isEncryptionRequested({ spec }: Network): boolean {
-  return spec?.options.encrypted !== undefined;
+/** Whether the network has the option `encrypted`, or the cluster's setting has encrypted it. */
+export function isEncryptionRequested({ spec, encrypted }: Network): boolean {
+  return encrypted || spec?.options.encrypted !== undefined;
 }
 
 /** Whether the node can encrypt networks. A node that has not described itself yet is not known to. */

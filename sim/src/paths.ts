@@ -36,6 +36,7 @@ export function servePaths(
           overlay,
           encrypted: [],
           proxyBlocked: [],
+          addresses: [],
           behindNat: false,
           now: clock.now(),
         }),

@@ -38,6 +38,10 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
     (await cluster.requireManager()).features.sites.proxies(),
   );
 
+  rest.add("GET /creel/routes/exposure", "read:route", async () =>
+    (await cluster.requireManager()).features.sites.exposure(),
+  );
+
   rest.add("GET /creel/routes/log", "read:route", async ({ query }) => {
     const [asked, tail] = [text(query, "host"), integer(query, "tail", 100)];
     const host = asked === "" ? "" : (hostName(asked) ?? refuse(asked, "a host name"));

@@ -74,7 +74,10 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
     };
     if (Object.values(wanted).every(({ length }) => length === 0))
       throw invalid("give an address, an interface or a manager");
-    const { addr, isLocal } = await membership.setAddress(wanted);
+    const { addr, isLocal } = await membership.setAddress({
+      ...wanted,
+      followAddress: body.FollowAddress ?? false,
+    });
     return { Addr: addr, IsLocal: isLocal };
   });
 
@@ -86,6 +89,7 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
   rest.add("POST /swarm/update", "admin:cluster", async (request, reply) => {
     const { query } = request;
     const body = readSpec(request.body);
+    const { DefaultAddrPool: subnets, SubnetSize: subnetSize } = body.NetworkConfig ?? {};
     const before = (await cluster.view({ linearizable: true })).cluster();
     await cluster.control(
       ControlRequest.fromPartial({
@@ -94,6 +98,8 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
           value: {
             version: integer(query, "version", 0),
             spec: fromSwarmSpec(body, before.spec),
+            addressPool:
+              subnets || subnetSize ? { subnets: subnets ?? [], subnetSize: subnetSize ?? 0 } : undefined,
             rotateWorkerToken: flag(query, "rotateWorkerToken"),
             rotateManagerToken: flag(query, "rotateManagerToken"),
             tokenTtl: integer(query, "tokenTTL", 0) * 1000,

@@ -90,6 +90,7 @@ export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
     Internal: spec?.internal ?? false,
     Attachable: spec?.attachable ?? false,
     Ingress: spec?.ingress ?? false,
+    ...(network.encrypted && { Encrypted: true }),
     Containers: {},
     Options: { ...vni, ...spec?.options, ...encryption },
     Labels: spec?.labels ?? {},

@@ -88,6 +88,7 @@ function toSwarmSpec(spec: ClusterSpec | undefined): Api.Cluster["Spec"] {
       ? { LogDriver: { Name: spec.logDriver.name, Options: spec.logDriver.options } }
       : {},
     EncryptionConfig: { AutoLockManagers: spec?.autolock ?? false },
+    ...(spec?.encryptTraffic !== undefined && { NetworkConfig: { EncryptTraffic: spec.encryptTraffic } }),
     ServiceConfig: spec?.allowHostAccess ? { AllowHostAccess: true } : undefined,
   };
 }
@@ -113,6 +114,7 @@ export function fromSwarmSpec(body: Api.SwarmSpec, before?: ClusterSpec): Cluste
     logDriver: driver?.Name ? { name: driver.Name, options: driver.Options ?? {} } : before?.logDriver,
     oldSnapshots: body.Raft?.KeepOldSnapshots ?? before?.oldSnapshots ?? 0,
     allowHostAccess: body.ServiceConfig?.AllowHostAccess ?? before?.allowHostAccess ?? false,
+    encryptTraffic: body.NetworkConfig?.EncryptTraffic ?? before?.encryptTraffic,
     forceRotate: body.CAConfig?.ForceRotate ?? before?.forceRotate ?? 0,
     logEntriesForSlowFollowers: body.Raft?.LogEntriesForSlowFollowers || before?.logEntriesForSlowFollowers,
     electionTick: body.Raft?.ElectionTick || before?.electionTick,

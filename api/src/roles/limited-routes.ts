@@ -14,6 +14,7 @@ export function limitedRoutes(routes: Served["sites"], scope: Scope): Served["si
   }
   return {
     list: (check) => routes.list(check),
+    exposure: () => routes.exposure(),
     proxies: () => routes.proxies(),
     checkDnsProvider: (provider) => routes.checkDnsProvider(provider),
     async why(host) {

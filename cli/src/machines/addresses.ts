@@ -1,17 +1,35 @@
 // Chooses the addresses on which machines reach each other. They try the cluster's port before anything listens on it: a refused
 // connection shows that the way is open, while firewalls and wrong networks give no answer.
-import { execFile } from "node:child_process";
-import { lookup } from "node:dns/promises";
+
 import { BlockList, isIPv4 } from "node:net";
-import { promisify } from "node:util";
+import { isPrivate } from "@creel/shared/public-address";
 import { InvalidArgumentError } from "commander";
-import { quote, type SshTarget, targetArguments } from "../ssh/target.ts";
+import { quote } from "../ssh/target.ts";
 import type { Facts } from "./facts.ts";
 import type { Machine } from "./machine.ts";
 
 /** The port on which nodes serve each other. */
 export const CLUSTER_PORT = 2377;
+/** The UDP port of overlay networks. */
+export const DATA_PATH_PORT = 4789;
 const PROBE_SECONDS = 5;
+
+/** The ports of a cluster, from which its others follow. */
+export interface ClusterPorts {
+  port?: number;
+  dataPathPort?: number;
+}
+
+/** The ports that must be open between nodes. */
+export function nodePortsText({ port = CLUSTER_PORT, dataPathPort = DATA_PATH_PORT }: ClusterPorts): string {
+  return `${port}/tcp, ${port + 10}/tcp and ${dataPathPort}-${dataPathPort + 1}/udp`;
+}
+
+/** Parses the value of `--port` or `--data-path-port`. */
+export function parseClusterPort(text: string): number {
+  if (/^\d+$/.test(text) && Number(text) >= 1024 && Number(text) <= 49_151) return Number(text);
+  throw new InvalidArgumentError("a port from 1024 to 49151 is needed");
+}
 
 /** Parses the value of `--subnet`. */
 export function parseSubnet(text: string): BlockList {
@@ -23,24 +41,6 @@ export function parseSubnet(text: string): BlockList {
   return subnet;
 }
 
-/** Whether the Internet does not route an address. Includes the range that VPNs such as Tailscale use. */
-export function isPrivate(address: string): boolean {
-  return /^(10|192\.168|172\.(1[6-9]|2\d|3[01])|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\./.test(address);
-}
-
-/** The IPv4 address that ssh connects to, if this computer can tell. */
-export async function sshAddress(target: SshTarget): Promise<string | undefined> {
-  try {
-    const { stdout } = await promisify(execFile)("ssh", ["-G", ...targetArguments(target)], {
-      timeout: 10_000,
-    });
-    return (await lookup(/^hostname (\S+)/m.exec(stdout)![1]!, 4)).address;
-  } catch {
-    // a name that only a jump host resolves has no address here
-    return undefined;
-  }
-}
-
 /** The addresses that a machine could use, best first: private ones, public ones, then the one that NAT translates for it. */
 export function candidatesOf({ addresses, bridged, uplink }: Facts, ssh: string | undefined): string[] {
   const own = addresses.filter(
@@ -50,6 +50,19 @@ export function candidatesOf({ addresses, bridged, uplink }: Facts, ssh: string 
     (isPrivate(address) ? 0 : 3) + (address === ssh ? 0 : address === uplink ? 1 : 2);
   const translated = ssh && !own.includes(ssh) && !isPrivate(ssh) && !ssh.startsWith("127.") ? [ssh] : [];
   return [...own.toSorted((a, b) => rank(a) - rank(b)), ...translated];
+}
+
+/** The address of a cluster's only node: in its private network if it has one, where later nodes will probably be. */
+export function soleAddress(
+  { addresses, uplink }: Facts,
+  candidates: string[],
+  ssh: string | undefined,
+): string | undefined {
+  const own = candidates.filter((address) => addresses.includes(address));
+  const usual = [ssh, uplink].find((address) => address && own.includes(address));
+  // A VPN such as Tailscale is often only for logging in.
+  const inNetwork = own.find((address) => isPrivate(address) && !address.startsWith("100."));
+  return usual && isPrivate(usual) ? usual : (inNetwork ?? usual);
 }
 
 /** The best address for a machine that joins nodes at `peer`: one of the same kind, and as near as possible. */

@@ -35,6 +35,8 @@ export interface Facts {
   bridged: string[];
   /** The address of the default route; empty if there is none. */
   uplink: string;
+  /** The UDP ports that are in use. */
+  udpPorts: number[];
   /** How Creel is installed. An installation that was cut off counts as none. */
   installed: "deb" | "tgz" | "checkout" | undefined;
   root: string;
@@ -58,6 +60,7 @@ const SCRIPT = String.raw`
   ip -o -4 address 2>/dev/null | sed -n 's/^[0-9]*: *\([^ ]*\) *inet \([0-9.]*\).*/interface=\1 \2/p'
   # This asks the kernel, and sends nothing.
   ip -o -4 route get 192.0.2.1 2>/dev/null | sed -n 's/.* src \([0-9.]*\).*/uplink=\1/p'
+  cat /proc/net/udp /proc/net/udp6 2>/dev/null | sed -n 's/^ *[0-9]*: [0-9A-F]*:\([0-9A-F]*\) .*/udp=\1/p'
   echo "time=$(date +%s)"`;
 
 /** cloud-init writes its status when it begins, and its result when it has ended. */
@@ -111,6 +114,7 @@ function parseFacts(output: string, now: number): Facts {
       return isContainerInterface(name) ? [address] : [];
     }),
     uplink: one("uplink"),
+    udpPorts: all("udp").map((hex) => Number.parseInt(hex, 16)),
     installed: installed(),
     root,
     digest: one("digest"),

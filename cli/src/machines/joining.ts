@@ -7,9 +7,10 @@ import type { Info } from "@creel/shared/api/system";
 import { invalid } from "@creel/shared/errors";
 import { unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
+import { sshAddress } from "../ssh/address.ts";
 import { SshError } from "../ssh/process.ts";
 import { targetUrl } from "../ssh/target.ts";
-import { CLUSTER_PORT, candidatesOf, probe, sshAddress } from "./addresses.ts";
+import { CLUSTER_PORT, type ClusterPorts, candidatesOf, DATA_PATH_PORT, probe } from "./addresses.ts";
 import { type Facts, factsOf, unfitness, waitForCloudInit } from "./facts.ts";
 import { install, prepareSystem } from "./install.ts";
 import { type Machine, onAll, throwAll } from "./machine.ts";
@@ -23,6 +24,8 @@ const PATHS_MS = 15_000;
 /** With an older release, a machine that has just left a cluster sends its tries from its old address, until it has sent none for 30 s. */
 const FORGET_MS = 35_000;
 const JOIN_MS = 60_000;
+/** Every node of a Docker Swarm listens here. */
+const SWARM_GOSSIP_PORT = 7946;
 
 /** A machine that is to be a node. */
 export interface JoiningMachine {
@@ -34,9 +37,11 @@ export interface JoiningMachine {
   package?: Package;
   /** The addresses that it could use, best first. */
   candidates: string[];
+  /** The port on which it will serve other nodes. */
+  port: number;
 }
 
-export interface JoiningOptions {
+export interface JoiningOptions extends ClusterPorts {
   package?: string[];
   subnet?: BlockList;
 }
@@ -79,19 +84,36 @@ async function examineOne(machine: Machine, o: JoiningOptions, report: Report): 
   const facts = await factsOf(machine);
   const problem = unfitness(machine.name, facts);
   if (problem) throw invalid(problem);
-  const joining: JoiningMachine = { machine, facts, candidates: [] };
+  const joining: JoiningMachine = { machine, facts, candidates: [], port: o.port ?? CLUSTER_PORT };
   if (facts.installed) joining.info = await settledInfo(machine, 30_000);
   if (isMember(joining)) return { ...joining, candidates: [joining.info!.Swarm.NodeAddr] };
-  const own = `127.0.0.1:${CLUSTER_PORT}`;
-  if ((await probe(machine, [own])).get(own) === "open")
-    throw invalid(
-      `another program uses port ${CLUSTER_PORT} on ${machine.name}: if it is Swarm, run docker swarm leave there`,
-    );
+  await refuseTakenPorts(joining, o);
   const candidates = candidatesOf(facts, await sshAddress(machine.target));
   joining.candidates = candidates.filter((address) => o.subnet?.check(address) ?? true);
   if (joining.candidates.length > 0) return joining;
   throw invalid(
     `${machine.name} has no IPv4 address${o.subnet ? " in the --subnet" : ""}: give it one, which other nodes reach`,
+  );
+}
+
+async function refuseTakenPorts(
+  { machine, facts, port }: JoiningMachine,
+  { dataPathPort = DATA_PATH_PORT }: ClusterPorts,
+): Promise<void> {
+  const own = `127.0.0.1:${port}`;
+  const isTcpTaken = (await probe(machine, [own])).get(own) === "open";
+  const hasSwarm = facts.udpPorts.includes(SWARM_GOSSIP_PORT);
+  // A Creel that has just left a cluster may still have these itself.
+  const udp = [dataPathPort, dataPathPort + 1].find(
+    (each) => facts.udpPorts.includes(each) && (hasSwarm || !facts.installed),
+  );
+  if (!isTcpTaken && !udp) return;
+  const taken = [isTcpTaken && `${port}/tcp`, udp && `${udp}/udp`].filter(Boolean).join(" and ");
+  const options = [isTcpTaken && `--port ${port + 100}`, udp && `--data-path-port ${dataPathPort + 100}`]
+    .filter(Boolean)
+    .join(" ");
+  throw invalid(
+    `${hasSwarm ? "Docker Swarm" : "another program"} uses ${taken} on ${machine.name}: to run Creel beside it, ${udp ? "create the cluster with" : "add"} ${options}`,
   );
 }
 
@@ -171,13 +193,14 @@ export function managerAddresses(nodes: Node[]): string[] {
   );
 }
 
-async function requestJoin(cluster: Client, { machine, candidates }: JoiningMachine): Promise<void> {
+async function requestJoin(cluster: Client, { machine, candidates, port }: JoiningMachine): Promise<void> {
   const { JoinTokens } = await cluster.call("GET /swarm");
   if (Date.parse(JoinTokens.WorkerExpiresAt ?? "") < Date.now())
     throw invalid(
       `${machine.name} cannot join, as the token has expired: run creel swarm join-token --rotate worker`,
     );
   const request = {
+    ListenAddr: `0.0.0.0:${port}`,
     AdvertiseAddr: candidates[0],
     FollowAddress: true,
     RemoteAddrs: managerAddresses(await cluster.call("GET /nodes")),

@@ -3,6 +3,7 @@ import { networkInterfaces } from "node:os";
 import type { RequestedAddresses } from "@creel/api";
 import { invalid } from "@creel/shared";
 import { isContainerInterface } from "@creel/shared/container-interfaces";
+import { uplinkName } from "@creel/shared/firewall";
 import {
   type InterfaceAddress,
   interfaceAddresses,
@@ -10,7 +11,6 @@ import {
   machineId,
   type OwnAddress,
   ownAddress,
-  uplinkName,
 } from "./own-addresses.ts";
 
 const DEFAULT_PORT = 2377;
@@ -106,6 +106,12 @@ function externalAddresses(bridgeAddresses: ReadonlySet<string>): InterfaceAddre
   return interfaceAddresses().filter(
     ({ name, address }) => name !== "lo" && !isContainerInterface(name) && !bridgeAddresses.has(address),
   );
+}
+
+/** The addresses at which other machines may reach this one, that of the default route first. */
+export function machineAddresses(): string[] {
+  const all = [uplinkAddress() ?? [], externalAddresses(new Set())].flat();
+  return [...new Set(all.map(({ address }) => address))];
 }
 
 /** The address of the default route's interface, or else any external one. */

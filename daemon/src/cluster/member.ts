@@ -35,6 +35,7 @@ import { assignmentFile } from "./assignment-file.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, OpenMembership } from "./membership-files.ts";
+import { serveNodeFirewall } from "./node-firewall.ts";
 import { serveNodePaths } from "./node-paths.ts";
 import { CertificateRenewal } from "./renewal.ts";
 import { fetchDriverSecret, serveSecretDrivers } from "./secret-drivers.ts";
@@ -334,6 +335,7 @@ export class Member {
     serveTaskLoads(this.#server, { engine, containerOf: (id) => worker.containerOf(id), clock, logger });
     serveProxy(this.#server, proxy, engine);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock, () => this.connected);
+    serveNodeFirewall(this.#server, addresses.dataPath);
     serveAnnouncements(this.#server, (addrs) => worker.addManagers(addrs));
   }
 

@@ -8,6 +8,7 @@ import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { proxyAddress } from "@creel/shared/kinds/routes";
 import { isReachable, type NodeServer, tryPort } from "@creel/shared/tls";
 import type { EngineClient } from "@creel/worker";
+import { machineAddresses } from "./addresses.ts";
 import { isLocal } from "./own-addresses.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
@@ -36,6 +37,7 @@ export function serveNodePaths(
       unreachable: addrs.filter((_, i) => !reached[i]),
       proxyBlocked: addrs.filter((_, i) => reached[i] && proxies[i] === "blocked"),
       now: clock.now(),
+      addresses: machineAddresses(),
       behindNat: !isLocal(dataPath),
     };
   }

@@ -32,11 +32,6 @@ export function isLocal(address: string): boolean {
   return routes.includes(`-- ${address} /32 host LOCAL`);
 }
 
-/** The name of the default route's interface. */
-export function uplinkName(): string | undefined {
-  return /^(\S+)\t0{8}\t/m.exec(readFileSync("/proc/net/route", "utf8"))?.[1];
-}
-
 /** Records an address; nothing if no interface has it. */
 export function ownAddress(address: string, follows: boolean, all: InterfaceAddress[]): OwnAddress[] {
   const name = all.find((each) => each.address === address)?.name;

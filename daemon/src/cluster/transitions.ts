@@ -2,6 +2,7 @@ import type { LocalNode, MembershipBackend, RequestedAddresses } from "@creel/ap
 import { type JoinOptions, joinCluster, newCluster, recertify, restoreCluster } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isPublic } from "@creel/shared/public-address";
 import { answersAs, lostAddress, movedTo, requestInstead } from "./address-changes.ts";
 import { hostOf, managerAddress, type NodeAddresses, resolveAddresses } from "./addresses.ts";
 import { decodeBackup } from "./backup-file.ts";
@@ -68,7 +69,11 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       if (request.forceNewCluster && !isIn("inactive")) return await forceNewCluster(request);
       if (!isIn("inactive")) throw new CreelError("already_in_swarm");
       const addresses = await resolve(request);
-      const create = await newCluster(request, dependencies);
+      const encryptTraffic = request.spec?.encryptTraffic ?? (isPublic(addresses.dataPath) || undefined);
+      const create = await newCluster(
+        { ...request, spec: { ...request.spec, encryptTraffic } },
+        dependencies,
+      );
       const dataPathPort = request.dataPathPort || DATA_PATH_PORT;
       await node.create({ addresses, dataPathPort, managers: [addresses.advertise] }, create.identity, {
         create,
@@ -86,7 +91,7 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       await node.create(state, identity, { join: managers });
     }),
 
-    setAddress: inTurn(async ({ advertiseAddr, dataPathAddr, remoteAddrs }) => {
+    setAddress: inTurn(async ({ advertiseAddr, dataPathAddr, remoteAddrs, followAddress = false }) => {
       if (isIn("locked")) throw new CreelError("swarm_locked");
       const stored = node.member?.storedMembership();
       if (!stored) throw new CreelError("not_in_swarm");
@@ -95,7 +100,7 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       const addresses =
         advertiseAddr === "" && dataPathAddr === ""
           ? before
-          : await resolve(requestInstead(before, advertiseAddr, dataPathAddr));
+          : await resolve({ ...requestInstead(before, advertiseAddr, dataPathAddr), followAddress });
       const isManager = stored.identity.role === NodeRole.NODE_ROLE_MANAGER;
       if (isManager && lostAddress(before) && (await answersAs(stored.identity, before.advertise)))
         throw new CreelError("node_copied", { id: stored.identity.nodeId, addr: hostOf(before.advertise) });

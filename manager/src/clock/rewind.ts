@@ -7,6 +7,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Kind, type Stored, write } from "@creel/shared/kind";
 import { ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
@@ -28,6 +29,7 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [DEPLOYMENTS, ["startedAt", "endedAt", "appliedAt", "servingSince"], ["probationUntil"]],
   [ROLLOUTS, ["phaseSince", "lookedAt"], []],
   [SITE_WATCHES, ["passedAt"], []],
+  [CLOSED_PORTS, ["since"], []],
   [SITE_FAILURES, ["since"], []],
   [SLEEPS, ["since"], ["retryAt"]],
   [NODE_TROUBLES, ["since"], []],

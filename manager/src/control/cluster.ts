@@ -1,10 +1,12 @@
 import { CreelError, invalid, type Millis } from "@creel/shared";
 import type { UpdateCluster } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Cluster, ClusterSpec, RootCa } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { encryptionObstacle } from "@creel/shared/network-encryption";
 import { MIN_CERT_LIFE_MS, type RootKeys } from "../ca/certificates.ts";
 import { newRotation } from "../ca/root-rotation.ts";
 import { newToken } from "../ca/tokens.ts";
 import { newUnlockKey } from "../ca/unlock-key.ts";
+import { parseCidr } from "../store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
 const MIN_TOKEN_TTL_MS = 1_000;
@@ -19,11 +21,15 @@ export async function updateCluster(request: UpdateCluster, context: RequestCont
   if (request.version !== existing.meta?.version) throw new CreelError("out_of_sequence");
   const spec = request.spec ?? existing.spec;
   checkClusterSpec(spec);
+  const obstacle =
+    spec.encryptTraffic && !existing.spec?.encryptTraffic && encryptionObstacle(context.view.nodes());
+  if (obstacle) throw new CreelError("unsupported", { message: `traffic cannot be encrypted: ${obstacle}` });
   const rootCa = await updatedRoot(request, existing, existing.rootCa, spec, context);
   // Whoever knows the root's key has read the managers' state, and knows the network key too.
   const rotatesRoot = rootCa.rotation !== existing.rootCa.rotation;
   const cluster: Cluster = {
     ...existing,
+    ...updatedPool(request, existing),
     spec,
     rootCa,
     networkKeys: existing.networkKeys.map((key) => (rotatesRoot ? { ...key, rotateAt: 0 } : key)),
@@ -34,6 +40,14 @@ export async function updateCluster(request: UpdateCluster, context: RequestCont
     id: existing.id,
     warnings: [],
   };
+}
+
+function updatedPool({ addressPool }: UpdateCluster, existing: Cluster): Partial<Cluster> {
+  if (!addressPool) return {};
+  const defaultAddrPool = addressPool.subnets.length > 0 ? addressPool.subnets : existing.defaultAddrPool;
+  const subnetSize = addressPool.subnetSize || existing.subnetSize;
+  checkPool(defaultAddrPool, subnetSize);
+  return { defaultAddrPool, subnetSize };
 }
 
 async function updatedRoot(
@@ -117,5 +131,17 @@ export function checkClusterSpec(spec: ClusterSpec): void {
   }
   if (spec.oldSnapshots > MAX_OLD_SNAPSHOTS) {
     throw invalid(`at most ${MAX_OLD_SNAPSHOTS} old snapshots can be kept`);
+  }
+}
+
+/** Refuses an invalid address pool. */
+export function checkPool(pool: string[], subnetSize: number): void {
+  if (subnetSize < 1 || subnetSize > 29) throw invalid(`subnet size ${subnetSize} is not between 1 and 29`);
+  for (const range of pool) {
+    const parsed = parseCidr(range);
+    if (!parsed) throw invalid(`invalid default address pool ${range}: not an IPv4 CIDR`);
+    if (parsed.size > subnetSize) {
+      throw invalid(`default address pool ${range} is smaller than one subnet of size /${subnetSize}`);
+    }
   }
 }

@@ -3,6 +3,7 @@ import {
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
+  POOL_CHANGES,
   RESTARTS,
   requireFeatures,
   STORED_KINDS,
@@ -32,7 +33,10 @@ function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[]
     case "createNetwork":
       return featuresOfNetwork(kind.value.spec);
     case "updateCluster":
-      return added(featuresOfCluster(kind.value.spec), featuresOfCluster(view.cluster().spec));
+      return [
+        ...added(featuresOfCluster(kind.value.spec), featuresOfCluster(view.cluster().spec)),
+        ...(kind.value.addressPool ? [POOL_CHANGES] : []),
+      ];
     case "writeObjects":
       return [STORED_KINDS];
     default:

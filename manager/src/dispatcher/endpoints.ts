@@ -138,12 +138,16 @@ export class Endpoints {
   #rebuild(view: StoreView): void {
     this.#tables.clear();
     for (const network of view.networks()) this.#add(network.id);
+    this.#setAllPeers(view);
+    for (const service of view.services()) this.#setService(service, view);
+  }
+
+  #setAllPeers(view: StoreView): void {
     for (const node of view.nodes()) {
       this.#setNode(node.id, node, view);
       this.#setAttachments(undefined, node, view);
     }
     for (const task of view.records()) if (holdsAddresses(task)) this.#setTask(task, view);
-    for (const service of view.services()) this.#setService(service, view);
   }
 
   #update(changes: ChangeSet, view: StoreView): void {
@@ -153,6 +157,13 @@ export class Endpoints {
       if (!after) this.#tables.delete(id);
       else if (!this.#tables.has(id)) this.#add(id);
     }
+    // the peers of a network that becomes encrypted need their keys
+    if (
+      changes.networks
+        .values()
+        .some(({ before, after }) => before?.vni && !before.encrypted && after?.encrypted)
+    )
+      this.#setAllPeers(view);
     for (const [id, { before, after }] of changes.nodes) {
       this.#setNode(id, after, view);
       this.#setAttachments(before, after, view);

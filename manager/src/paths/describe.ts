@@ -31,9 +31,10 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }
   const clusterPort = (of: Node) => `${nodeAddress(of).split(":").at(-1)}/tcp`;
   const proxyPort = (of: Node) => `${proxyAddress(nodeAddress(of)).split(":").at(-1)}/tcp`;
   const overlayPort = view.cluster().dataPathPort || DEFAULT_DATA_PATH_PORT;
+  const ingressPort = view.ingressNetwork()?.encrypted ? tunnelPort(overlayPort) : overlayPort;
   switch (kind) {
     case SymptomKind.SYMPTOM_OVERLAY:
-      return `containers on ${name} and on ${peers} cannot reach each other: open ${overlayPort}/udp between these nodes`;
+      return `containers on ${name} and on ${peers} cannot reach each other: open ${ingressPort}/udp between these nodes`;
     case SymptomKind.SYMPTOM_ENCRYPTED:
       return `containers on ${name} and on ${peers} cannot reach each other on encrypted networks: open ${tunnelPort(overlayPort)}/udp between these nodes`;
     case SymptomKind.SYMPTOM_PINGS:

@@ -38,6 +38,7 @@ export async function tryPaths(
     (node) => node.status?.state !== NodeState.NODE_STATE_DOWN && nodeAddress(node) !== "",
   );
   const port = view.cluster().dataPathPort || 4789;
+  const isEncrypted = view.ingressNetwork()?.encrypted;
   const turns = new Semaphore(AT_ONCE);
 
   const replies = new Map<string, TryPathsReply>();
@@ -57,6 +58,7 @@ export async function tryPaths(
       replies.set(node.id, reply);
       return {
         BehindNAT: reply.behindNat,
+        Addresses: reply.addresses,
         ClockOffsetMs: Math.round(now - Math.min(Math.max(now, asked), clock.now())),
       };
     } catch (error) {
@@ -70,7 +72,7 @@ export async function tryPaths(
     Hostname: hostnameOf(node),
     Version: node.description?.engineVersion ?? "",
     Addr: nodeAddress(node),
-    DataPath: `${node.dataPathAddr}:${port}`,
+    DataPath: `${node.dataPathAddr}:${isEncrypted ? tunnelPort(port) : port}`,
     SeenFrom: node.status?.addr ?? "",
     BehindNAT: false,
     Paths: [],

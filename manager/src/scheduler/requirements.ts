@@ -62,7 +62,9 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
     constraints: constraintsOf(spec),
     plugins: pluginsOf(view, spec),
     features: featuresOfTask(spec),
-    encrypted: spec.networks.some(({ target }) => view.network(target)?.encrypted),
+    encrypted:
+      spec.networks.some(({ target }) => view.network(target)?.encrypted) ||
+      (template.ports.some(isIngress) && view.ingressNetwork()?.encrypted === true),
     ipv6:
       spec.networks.some(({ target }) => view.network(target)?.spec?.ipv6) ||
       (template.ports.some(isIngress) && view.ingressNetwork()?.spec?.ipv6 === true),

@@ -5,6 +5,7 @@ import type { OrderByDns } from "./acme/lego.ts";
 import type { FindDnsProviders } from "./acme/providers.ts";
 import { checkRoutes, checkSecretRemoval, checkSecretValue } from "./checks.ts";
 import { routeChanges } from "./claims.ts";
+import { closedPortRisks, closedPortsWatch, hiddenSites } from "./closed-ports.ts";
 import { clusterCertificates } from "./cluster-certificates.ts";
 import { removeDnsDomain, setDnsDomain } from "./dns-domains.ts";
 import { siteFindings } from "./failing.ts";
@@ -32,10 +33,16 @@ export const sites = {
   controllers: ({ peers, web, orderByDns }) => ({
     "cluster certificates": clusterCertificates(),
     "site failures": new FailureWatch(peers),
+    "closed ports": closedPortsWatch(peers),
     "port trials": portTrials(peers),
     acme: new AcmeController(web, orderByDns),
   }),
-  findings: ({ view, now }, services) => [...siteFindings(view, services, now), ...routeFindings(view, now)],
+  findings: ({ view, now }, services) => [
+    ...siteFindings(view, services, now),
+    ...routeFindings(view, now),
+    ...hiddenSites(view),
+  ],
+  risks: closedPortRisks,
   routeChanges,
   serve: (parts) => new RouteQueries(parts),
 } satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns; findDnsProviders: FindDnsProviders }>;

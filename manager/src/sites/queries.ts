@@ -1,5 +1,5 @@
 import { createPromiseClient, messageOf, type PromiseClient, Semaphore, type Why } from "@creel/shared";
-import type { AccessLogEntry, HttpRoute, ProxyStatus } from "@creel/shared/api/http-routes";
+import type { AccessLogEntry, HttpRoute, NodeExposure, ProxyStatus } from "@creel/shared/api/http-routes";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   NodeProxyClient,
@@ -15,6 +15,7 @@ import { isDown } from "../store/mod.ts";
 import { checkDnsProvider, type FindDnsProviders } from "./acme/providers.ts";
 import { isOrderedByHttp } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
+import { checkExposure } from "./exposure.ts";
 import { listRoutes } from "./list.ts";
 import { checkName, probeOf } from "./name-check.ts";
 import type { Web } from "./web.ts";
@@ -29,6 +30,7 @@ type Answer<T> = { node: Node; name: string; value?: T; error?: string };
 /** Answers users' questions about routes. */
 export class RouteQueries {
   readonly #parts: Parts;
+  #exposure: Promise<NodeExposure[]> | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -52,11 +54,21 @@ export class RouteQueries {
     const whyService = (id: string) => why(view, "service", id);
     const host = routedHost(view, asked);
     const isTried = isOrderedByHttp(view, host) && !httpSettings(view).acmeSkipCheck;
-    const [name, problems] = await Promise.all([
+    const [name, problems, exposure] = await Promise.all([
       isTried ? checkName(web, host, probeOf(view.cluster().id)).then(({ problem }) => problem) : "",
       this.#problems(),
+      this.exposure(),
     ]);
+    for (const { Cause } of exposure) if (Cause) problems.push({ text: Cause, serviceId: "" });
     return whyRoute(view, host, { name, problems, whyService }, clock.now());
+  }
+
+  /** Calls that overlap share one check. */
+  async exposure(): Promise<NodeExposure[]> {
+    const { replica, peers, logger } = this.#parts;
+    const view = await replica.linearizableView();
+    this.#exposure ??= checkExposure(view, peers, logger).finally(() => (this.#exposure = undefined));
+    return await this.#exposure;
   }
 
   /** Refuses a provider that this manager's lego lacks. Returns warnings. */

@@ -14,8 +14,7 @@ import {
 } from "../ca/certificates.ts";
 import { newToken } from "../ca/tokens.ts";
 import { newUnlockKey } from "../ca/unlock-key.ts";
-import { checkClusterSpec } from "../control/cluster.ts";
-import { parseCidr } from "../store/mod.ts";
+import { checkClusterSpec, checkPool } from "../control/cluster.ts";
 
 const DEFAULT_POOL = ["10.0.0.0/8"];
 const DEFAULT_SUBNET_SIZE = 24;
@@ -99,14 +98,3 @@ const DEFAULT_SPEC: ClusterSpec = {
   oldSnapshots: 0,
   forceRotate: 0,
 };
-
-function checkPool(pool: string[], subnetSize: number): void {
-  if (subnetSize < 1 || subnetSize > 29) throw invalid(`subnet size ${subnetSize} is not between 1 and 29`);
-  for (const range of pool) {
-    const parsed = parseCidr(range);
-    if (!parsed) throw invalid(`invalid default address pool ${range}: not an IPv4 CIDR`);
-    if (parsed.size > subnetSize) {
-      throw invalid(`default address pool ${range} is smaller than one subnet of size /${subnetSize}`);
-    }
-  }
-}

@@ -3,6 +3,7 @@ import { type Finding, toProblem } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
 import { hasLeft, isJob, isReady, isShuttingDown } from "../store/mod.ts";
 import { addressFindings } from "./addresses.ts";
+import { clearTextFindings } from "./clear-text.ts";
 import { clusterName } from "./cluster-name.ts";
 import { expiryFindings } from "./expiry.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
@@ -33,6 +34,7 @@ export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
     ...managerFindings(view, raft, now),
     ...nodeFindings(facts),
     ...addressFindings(view),
+    ...clearTextFindings(view),
     ...sources.flatMap((source) => source.firstFindings?.(facts, services) ?? []),
     ...services.flatMap((each) => each.findings),
     ...oomFindings(view, services, now),

@@ -4,6 +4,8 @@ import type { StoreView } from "./view.ts";
 
 const DEFAULT_POOLS = ["10.0.0.0/8"];
 const DEFAULT_SUBNET_SIZE = 24;
+/** The usual size of a cloud's private network, of which a node has a route only to its own part. */
+const CLOUD_NETWORK_SIZE = 16;
 /** Room for 16,000 tasks. */
 const SECOND_SUBNET_SIZE = 18;
 
@@ -19,7 +21,7 @@ export function takenSubnets(view: StoreView): Cidr[] {
 
 /**
  * A subnet of the cluster's address pools that overlaps none of `taken`; undefined if there is none. It also avoids the
- * nodes' routes or, where these cover the pools (a VPN's route to 10.0.0.0/8), at least the nodes' addresses.
+ * likely cloud network and the nodes' routes or, where these cover the pools (a VPN's route to 10.0.0.0/8), at least the nodes' addresses.
  */
 export function freeSubnet(view: StoreView, taken: Cidr[]): Cidr | undefined {
   const { pools, size } = poolsOf(view);
@@ -58,12 +60,16 @@ function poolsOf(view: StoreView): { pools: Cidr[]; size: number } {
   return { pools: texts.flatMap((text) => parseCidr(text) ?? []), size: subnetSize || DEFAULT_SUBNET_SIZE };
 }
 
-/** The nodes' addresses with their routes, and without them. */
+/** The networks around the nodes' addresses and routes; only those; only the addresses. */
 function whatToAvoid(view: StoreView): Cidr[][] {
   const nodes = view.nodes();
   const addresses = nodes.flatMap(({ dataPathAddr }) => parseCidr(`${dataPathAddr}/32`) ?? []);
   const routed = new Set(nodes.flatMap(({ description }) => description?.routedSubnets ?? []));
-  return [[...addresses, ...[...routed].flatMap((subnet) => parseCidr(subnet) ?? [])], addresses];
+  const known = [...addresses, ...[...routed].flatMap((subnet) => parseCidr(subnet) ?? [])];
+  const around = known.flatMap(
+    ({ base, size }) => parseCidr(`${formatIp(base)}/${Math.min(size, CLOUD_NETWORK_SIZE)}`) ?? [],
+  );
+  return [around, known, addresses];
 }
 
 function firstOutside(pools: Cidr[], size: number, taken: Cidr[]): Cidr | undefined {

@@ -4,6 +4,7 @@ export interface Finding {
     | "kernel"
     | "cgroups"
     | "ports"
+    | "firewall"
     | "disk"
     | "programs"
     | "clock"

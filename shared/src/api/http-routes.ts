@@ -85,6 +85,20 @@ export interface ProxyStatus {
   Routes: RouteMetrics[];
 }
 
+/** Whether visitors can connect to a node. */
+export interface NodeExposure {
+  NodeID: string;
+  Hostname: string;
+  /** Absent if the node does not know one, as behind a cloud's NAT. */
+  PublicAddress?: string;
+  /** The ports of routes that should be open to everybody, and are as far as the cluster can tell. */
+  Open: number[];
+  /** Those that its firewall closes, or to which another node cannot connect. */
+  Closed: number[];
+  /** What closes them, and how to open them. */
+  Cause?: string;
+}
+
 /** One request in the access log. */
 export interface AccessLogEntry {
   /** RFC 3339 */
@@ -194,6 +208,8 @@ export interface HttpRouteApi {
   "GET /creel/routes": { query: { check?: boolean }; response: HttpRoute[] };
   /** Asks the proxies of all nodes for their state and counters. Empty while there are no routes. */
   "GET /creel/routes/proxies": { response: ProxyStatus[] };
+  /** Reads the nodes' firewalls, and has the nodes connect to each other's ports 80 and 443. Empty while there are no routes. */
+  "GET /creel/routes/exposure": { response: NodeExposure[] };
   /** The last requests to all nodes, the oldest first. `Missing` are the nodes that have not answered. */
   "GET /creel/routes/log": {
     query: { host?: string; tail?: number };

@@ -63,6 +63,8 @@ export interface Network {
   Internal: boolean;
   Attachable: boolean;
   Ingress: boolean;
+  /** Creel's own: its packets between nodes are encrypted, by its option or the cluster's setting. */
+  Encrypted?: boolean;
   ConfigFrom: { Network: string };
   ConfigOnly: boolean;
   Containers: Record<

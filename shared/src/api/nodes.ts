@@ -68,6 +68,8 @@ export interface NodeCheck {
   /** Whether it answers, but is of a release that cannot try paths. */
   Unsupported?: boolean;
   BehindNAT: boolean;
+  /** The IPv4 addresses of its machine. Empty for nodes up to 0.4.0. */
+  Addresses?: string[];
   /** How far its clock is ahead of that of the manager that answers. */
   ClockOffsetMs?: number;
   Paths: PathCheck[];

@@ -10,6 +10,7 @@ export type ProblemKind =
   | "wrong-clock"
   | "disk-full"
   | "address-lost"
+  | "unencrypted-traffic"
   | "replicas-missing"
   | "crash-loop"
   | "out-of-memory"
@@ -28,6 +29,7 @@ export type ProblemKind =
   | "expiring"
   | "route-failed"
   | "site-failing"
+  | "sites-hidden"
   | "certificate-failed";
 
 /** `pending`: work in progress, such as a first start; it becomes a problem if it takes too long. */
@@ -65,6 +67,7 @@ export const EXPIRING_USERS_ID = "expiring/users";
 export type RiskKind =
   | "two-managers"
   | "shared-hostname"
+  | "closed-ports"
   | "full-network"
   | "no-backups"
   | "alerts-refused"

@@ -40,6 +40,14 @@ export const SwarmSpecSchema = Type.Object({
   EncryptionConfig: maybe(Type.Object({ AutoLockManagers: maybe(Type.Boolean()) })),
   // Creel's own
   ServiceConfig: maybe(Type.Object({ AllowHostAccess: maybe(Type.Boolean()) })),
+  // Creel's own. The pool is only for updates: the cluster shows it beside its spec
+  NetworkConfig: maybe(
+    Type.Object({
+      EncryptTraffic: maybe(Type.Boolean()),
+      DefaultAddrPool: maybe(Type.Array(Type.String())),
+      SubnetSize: Count,
+    }),
+  ),
 });
 /** `Spec` of a swarm. */
 export type SwarmSpec = Static<typeof SwarmSpecSchema>;
@@ -77,6 +85,7 @@ export const SwarmJoinSchema = Type.Object({
 export const NodeAddressSchema = Type.Object({
   AdvertiseAddr: maybe(Type.String()),
   DataPathAddr: maybe(Type.String()),
+  FollowAddress: maybe(Type.Boolean()),
   RemoteAddrs: maybe(Type.Array(Type.String())),
 });
 

@@ -94,6 +94,11 @@ export const AREAS: Record<string, Area> = {
     needs: ["iptables"],
     longNeeds: [...DOCKERD, "ufw", "dbus-daemon", "python-firewall", "python-nftables"],
   },
+  providers: {
+    paths: ["providers"],
+    needs: [...SSH, ...BACKUPS, "sudo", "iptables"],
+    longNeeds: ["ufw", "dbus-daemon", "python-firewall", "python-nftables"],
+  },
   install: {
     paths: ["cloud-machine", "machines", "package", "purge"],
     needs: [...SSH, ...BACKUPS, "sudo", "xz"],
@@ -115,6 +120,7 @@ export const AREAS: Record<string, Area> = {
   },
   growth: { paths: ["faults/growth"] },
   "fifty-nodes": { paths: ["cluster/fifty-nodes"] },
+  server: { paths: ["server"], longNeeds: ["ssh", "mmdebstrap", "qemu-system-x86_64", "xz"] },
   vm: { paths: ["vm"], longNeeds: [...DATABASE, "mmdebstrap", "qemu-system-x86_64", "apparmor", "go", "xz"] },
 };
 

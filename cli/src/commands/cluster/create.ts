@@ -1,10 +1,21 @@
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
+import { isPublic } from "@creel/shared/public-address";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { ContextStore, checkName, withHosts } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
-import { CLUSTER_PORT, isPrivate, parseSubnet, probe, sshAddress } from "../../machines/addresses.ts";
+import {
+  CLUSTER_PORT,
+  type ClusterPorts,
+  nodePortsText,
+  parseClusterPort,
+  parseSubnet,
+  probe,
+  soleAddress,
+} from "../../machines/addresses.ts";
+import { checkUp } from "../../machines/checkup.ts";
+import { encryptByDefault } from "../../machines/first-node.ts";
 import {
   examine,
   installAll,
@@ -23,7 +34,9 @@ import { parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { plural } from "../../output/format.ts";
 import { compareNatural } from "../../output/natural-order.ts";
 import type { Client } from "../../rest/client.ts";
+import { sshAddress } from "../../ssh/address.ts";
 import { parseTarget, targetUrl } from "../../ssh/target.ts";
+import { type NetworkSettings, networkOptions, requireNetworkSettings } from "../swarm/settings.ts";
 
 /** In the cluster's labels its name, by which a second run knows it; in a context's metadata the cluster's id. */
 const CLUSTER_KEY = "creel.cluster";
@@ -31,7 +44,7 @@ const CLUSTER_KEY = "creel.cluster";
 const FIRST_WITH_SSH = "0.3.0";
 
 /** The options of the commands that make machines a cluster. */
-export interface CreateOptions extends JoiningOptions {
+export interface CreateOptions extends JoiningOptions, NetworkSettings {
   managers?: number;
   dispatcherHeartbeat?: number;
 }
@@ -50,7 +63,12 @@ export interface Bootstrap {
 
 /** `creel cluster create` */
 export function create(command: Command, bind: Bind): void {
-  clusterArguments(command)
+  networkOptions(clusterArguments(command))
+    .option(
+      "--data-path-port <port>",
+      "UDP port for the traffic between containers; the next one is used too (default: 4789)",
+      parseClusterPort,
+    )
     .option("--dispatcher-heartbeat <duration>", "time between two heartbeats of a node", parseDuration)
     .action(
       bind((context: Context, name: string, machines: string[], o: CreateOptions) =>
@@ -61,6 +79,7 @@ export function create(command: Command, bind: Bind): void {
     command,
     "creel cluster create prod root@a root@b root@c",
     "creel cluster create prod admin@10.0.0.1 --package creel_0.4.0_arm64.deb",
+    "creel cluster create prod root@swarm-node --port 2477 --data-path-port 4889",
   );
 }
 
@@ -73,6 +92,7 @@ export function clusterArguments(command: Command): Command {
       "number of managers, which are the first machines (default: 3, or 1 of fewer machines)",
       parseWholeNumber,
     )
+    .option("--port <port>", "TCP port on which nodes serve each other (default: 2377)", parseClusterPort)
     .option(
       "--subnet <cidr>",
       "network in which the nodes talk (default: one that works, private if possible)",
@@ -102,15 +122,23 @@ function newCluster({ print }: Context, name: string, o: CreateOptions): Bootstr
   return {
     isFirstManager: async (client) => (await client.call("GET /swarm")).Spec.Labels?.[CLUSTER_KEY] === name,
     replacesContext: false,
-    async init({ machine, candidates }, report) {
+    async init({ machine, candidates, port }, report) {
       report("creating the cluster");
       const Dispatcher =
         o.dispatcherHeartbeat === undefined ? {} : { HeartbeatPeriod: o.dispatcherHeartbeat };
       await machine.client.call("POST /swarm/init", {
         body: {
+          ListenAddr: `0.0.0.0:${port}`,
+          DataPathPort: o.dataPathPort,
+          DefaultAddrPool: o.defaultAddrPool,
+          SubnetSize: o.defaultAddrPoolMaskLength,
           AdvertiseAddr: candidates[0],
           FollowAddress: true,
-          Spec: { Labels: { [CLUSTER_KEY]: name }, Dispatcher },
+          Spec: {
+            Labels: { [CLUSTER_KEY]: name },
+            Dispatcher,
+            NetworkConfig: { EncryptTraffic: o.encryptTraffic },
+          },
         },
       });
     },
@@ -131,8 +159,8 @@ async function createCluster(
   const lines = new MachineLines(machines.map((machine) => machine.name));
   const all = await examine(machines, o, lines);
   await findFirstManager(name, all, bootstrap);
-  await chooseAddresses(all);
-  const warnings = await installAll(all, lines);
+  await chooseAddresses(all, o);
+  let warnings = await installAll(all, lines);
   // A machine may have kept its data from an earlier installation.
   const first = (await findFirstManager(name, all, bootstrap)) ?? all[0]!;
   const cluster = first.machine.client;
@@ -141,6 +169,10 @@ async function createCluster(
       await bootstrap.init(first, report, knownIdOf(name));
       first.info = await cluster.call("GET /info");
     });
+  await requireNetworkSettings(cluster, o);
+  const isGrowing = all.length > 1 && all.filter(isMember).length === 1;
+  if (isGrowing && all.some(({ candidates }) => candidates.some(isPublic)))
+    warnings = warnings.concat(await encryptByDefault(cluster));
   const ids = new Map<JoiningMachine, string>();
   for (const each of new Set([first, ...all]))
     await lines.on(each.machine.name, async (report) => {
@@ -158,10 +190,6 @@ async function createCluster(
     });
   const hosts = (await managers()).flatMap(({ Spec }) => Spec.Labels[SSH_LABEL] ?? []);
   saveContext(name, (await cluster.call("GET /swarm")).ID, [targetUrl(first.machine.target), ...hosts]);
-  if (all.length > 1 && !all.every(({ candidates }) => isPrivate(candidates[0]!)))
-    warnings.push(
-      "the nodes talk on public addresses: open UDP port 4789 only to them, and use encrypted networks",
-    );
   if (all.some(({ info }) => compareNatural(info!.ServerVersion, FIRST_WITH_SSH) < 0))
     warnings.push(
       `the context works once all nodes are upgraded: run creel cluster upgrade ${machines.map((each) => each.name).join(" ")}`,
@@ -169,7 +197,7 @@ async function createCluster(
   for (const key of ["CREEL_HOST", "DOCKER_HOST", "DOCKER_CONTEXT"])
     if (process.env[key])
       warnings.push(`${key} is set, and overrides the context: unset it to use "${name}"`);
-  for (const warning of warnings) warn(`Warning: ${warning}`);
+  for (const warning of [...warnings, ...(await checkUp(cluster, machines))]) warn(`Warning: ${warning}`);
   await bootstrap.finish(cluster, [...ids.values()]);
 }
 
@@ -202,13 +230,10 @@ async function findFirstManager(
 }
 
 /** Leaves each machine with the one address at which all others reach it. */
-async function chooseAddresses(all: JoiningMachine[]): Promise<void> {
+async function chooseAddresses(all: JoiningMachine[], ports: ClusterPorts): Promise<void> {
   const [only] = all;
   if (only && all.length === 1) {
-    const { facts, candidates } = only;
-    const best = [await sshAddress(only.machine.target), facts.uplink].find(
-      (address) => address && facts.addresses.includes(address) && candidates.includes(address),
-    );
+    const best = soleAddress(only.facts, only.candidates, await sshAddress(only.machine.target));
     if (best) only.candidates = [best];
     return;
   }
@@ -216,7 +241,7 @@ async function chooseAddresses(all: JoiningMachine[]): Promise<void> {
   // An address that several have is that of a bridge, or behind NAT.
   const unique = (one: JoiningMachine): string[] =>
     one.candidates.filter((address) => !othersOf(one).some(({ facts }) => facts.addresses.includes(address)));
-  const endpoint = (address: string): string => `${address}:${CLUSTER_PORT}`;
+  const endpoint = (address: string): string => `${address}:${ports.port ?? CLUSTER_PORT}`;
   const reached = await onAll(all, (each) =>
     probe(each.machine, othersOf(each).flatMap(unique).map(endpoint)),
   );
@@ -234,7 +259,7 @@ async function chooseAddresses(all: JoiningMachine[]): Promise<void> {
       const names = cutOff(one, best).map(({ machine }) => machine.name);
       if (names.length === 0) return [];
       return [
-        `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${CLUSTER_PORT}/tcp, 2387/tcp and 4789-4790/udp between the machines`,
+        `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${nodePortsText(ports)} between the machines`,
       ];
     }),
   );

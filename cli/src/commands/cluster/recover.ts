@@ -153,13 +153,13 @@ function stateText(snapshot: StateSnapshot): string {
 }
 
 async function restoreState(
-  { machine, candidates }: JoiningMachine,
+  { machine, candidates, port }: JoiningMachine,
   report: Report,
   what: { repository: Repository; snapshot: StateSnapshot; unlockKey: string; rehearse: boolean },
 ): Promise<void> {
   report("restoring the cluster's state and its images");
   const creel = `"$root/bin/creel" -H unix://${NODE_SOCKET}`;
-  const options = `--password-file "$keys/password" --advertise-addr ${quote(candidates[0] ?? "")}`;
+  const options = `--password-file "$keys/password" --listen-addr 0.0.0.0:${port} --advertise-addr ${quote(candidates[0] ?? "")}`;
   const script = `restic restore ${quote(what.snapshot.id)} --target "$files"
     [ ! -e "$files/images.tar" ] || ${creel} load -i "$files/images.tar"
     ${creel} cluster restore "$files/cluster.backup" ${options} ${what.rehearse ? "--rehearse" : ""} < "$keys/unlock"`;

@@ -66,7 +66,7 @@ function checkPath(
   if (!Connects) add("missing", `no connection to ${to.Addr}/tcp`, "open this port to all nodes");
   if (BlockedProxy)
     add("poor", `no connection to ${BlockedProxy}/tcp`, "routes need it: open this port to all nodes");
-  if (BlockedTunnel)
+  if (BlockedTunnel && BlockedTunnel !== to.DataPath)
     add(
       "missing",
       `no answer from ${BlockedTunnel}/udp`,

@@ -13,6 +13,7 @@ import { checkCluster } from "./cluster.ts";
 import { checkDaemon, fetchDaemonFacts } from "./daemon.ts";
 import { checkDisk } from "./disk.ts";
 import type { Finding } from "./finding.ts";
+import { checkFirewall, checkRoutes } from "./firewall.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
 import { checkPrograms } from "./programs.ts";
@@ -56,6 +57,7 @@ async function checkThisMachine(dataRoot: string, isActive: boolean): Promise<Fi
     ...checkDisk(dataRoot),
     ...checkPrograms(),
     ...checkClock(),
+    await checkFirewall(),
   ];
 }
 
@@ -77,12 +79,21 @@ async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding
     return found || [unexamined("missing", `${addressOf(client.host)} does not answer`, "see below")];
   };
   const isNode = client.host.advice === undefined;
-  return [...(await machine()), ...checkDaemonClock(facts?.date), ...checkDaemon(daemon, VERSION, isNode)];
+  const routes = facts?.isActive && client.host.socketPath === undefined ? await checkRoutes(client) : [];
+  return [
+    ...(await machine()),
+    ...routes,
+    ...checkDaemonClock(facts?.date),
+    ...checkDaemon(daemon, VERSION, isNode),
+  ];
 }
 
 async function run(context: Context, o: DoctorOptions): Promise<void> {
   const findings = o.cluster
-    ? checkCluster((await context.client.call("POST /creel/paths")).Nodes)
+    ? [
+        ...checkCluster((await context.client.call("POST /creel/paths")).Nodes),
+        ...(await checkRoutes(context.client)),
+      ]
     : await checkMachine(context, o);
   const missing = findings.filter(({ status }) => status === "missing");
   if (o.json) context.print(JSON.stringify({ ok: missing.length === 0, findings }, undefined, 2));

@@ -71,6 +71,14 @@ const FEATURES: Feature[] = [
     means: "ports cannot be published",
   },
   {
+    name: "WireGuard or TUN",
+    option: "WIREGUARD",
+    modules: ["wireguard"],
+    sign: "/dev/net/tun",
+    isNeeded: false,
+    means: "traffic between nodes cannot be encrypted",
+  },
+  {
     name: "dummy devices",
     option: "DUMMY",
     modules: ["dummy"],
@@ -118,6 +126,7 @@ export interface Kernel {
   version: string;
   /** CONFIG_ options that are y or m; undefined if the configuration cannot be read. */
   options: Map<string, string> | undefined;
+  /** Those that are loaded, built in or can be loaded. */
   modules: Set<string>;
   filesystems: Set<string>;
 }
@@ -158,9 +167,20 @@ function judge(feature: Feature, kernel: Kernel, exists: (path: string) => boole
   if (name === "overlayfs" && kernel.filesystems.has("overlay"))
     return finding("kernel", name, true, "yes", status, means);
   if (loaded !== undefined) return finding("kernel", name, true, `module ${loaded}`, status, means);
+  if (kernel.options?.get(option) === "m") {
+    const advice = `${means}: install the kernel's extra modules, or reboot if it was upgraded`;
+    return finding(
+      "kernel",
+      name,
+      false,
+      "its module is not installed, or may not be loaded",
+      status,
+      advice,
+    );
+  }
   if (kernel.options !== undefined) {
     const value = kernel.options.get(option);
-    const found = value === "y" ? "built in" : value === "m" ? "a module" : `CONFIG_${option} is not set`;
+    const found = value === "y" ? "built in" : `CONFIG_${option} is not set`;
     return finding("kernel", name, value !== undefined, found, status, means);
   }
   return {
@@ -189,7 +209,9 @@ function readKernel(): Kernel {
   const version = release();
   const modules = new Set(existsSync("/sys/module") ? readdirSync("/sys/module") : []);
   const dir = `/lib/modules/${version}`;
-  for (const file of ["modules.builtin", "modules.dep"]) {
+  const lock = "/proc/sys/kernel/modules_disabled";
+  const mayLoad = !existsSync(lock) || readFileSync(lock, "utf8").trim() === "0";
+  for (const file of ["modules.builtin", ...(mayLoad ? ["modules.dep"] : [])]) {
     if (!existsSync(`${dir}/${file}`)) continue;
     for (const [, name] of readFileSync(`${dir}/${file}`, "utf8").matchAll(/^[^:\n]*\/([^/:\n]+?)\.ko/gm))
       modules.add(name!.replaceAll("-", "_"));

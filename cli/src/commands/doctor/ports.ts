@@ -31,6 +31,8 @@ async function check({ port, protocol, use }: Port, isActive: boolean): Promise<
   const found =
     owner === undefined ? (protocol === "udp" ? "in use by the kernel" : "in use") : `in use by ${owner}`;
   if (isOurs) return { area: "ports", name, status: "ok", found: "in use by Creel", means: "" };
+  if (isActive && protocol === "tcp")
+    return { area: "ports", name, status: "ok", found: `${found}; Creel has another port`, means: "" };
   return {
     area: "ports",
     name,

@@ -1,11 +1,23 @@
 import { invalid } from "@creel/shared/errors";
+import { isPublic } from "@creel/shared/public-address";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { nearest, parseSubnet, probe } from "../../machines/addresses.ts";
+import {
+  CLUSTER_PORT,
+  type ClusterPorts,
+  nearest,
+  nodePortsText,
+  parseClusterPort,
+  parseSubnet,
+  probe,
+} from "../../machines/addresses.ts";
+import { checkUp } from "../../machines/checkup.ts";
+import { betterAddress, encryptByDefault, moveNode } from "../../machines/first-node.ts";
 import {
   examine,
   installAll,
+  isMember,
   type JoiningMachine,
   type JoiningOptions,
   join,
@@ -39,12 +51,17 @@ export function add(command: Command, bind: Bind): void {
       "network in which the nodes talk (default: the one nearest to the managers)",
       parseSubnet,
     )
+    .option(
+      "--port <port>",
+      "TCP port on which the new nodes serve other nodes (default: that of the managers)",
+      parseClusterPort,
+    )
     .action(
       bind(async (context: Context, machines: string[], o: AddOptions) => {
         const targets = machines.map(parseTarget);
         // Fails for a user who may not read the join token.
-        await context.client.call("GET /swarm");
-        await withMachines(targets, (all) => addNodes(context, all, o));
+        const { DataPathPort } = await context.client.call("GET /swarm");
+        await withMachines(targets, (all) => addNodes(context, all, { ...o, dataPathPort: DataPathPort }));
       }),
     );
   examples(command, "creel node add root@d", "creel node add --role manager admin@10.0.0.5 admin@10.0.0.6");
@@ -57,12 +74,22 @@ async function addNodes(
 ): Promise<void> {
   const lines = new MachineLines(machines.map((machine) => machine.name));
   const nodes = await client.call("GET /nodes");
-  const all = await examine(machines, o, lines);
+  const ports = { ...o, port: Number(managerAddresses(nodes)[0]?.split(":")[1] ?? CLUSTER_PORT) };
+  const all = await examine(machines, { ...ports, ...o }, lines);
   refuseForeignNodes(all, nodes);
-  await onAll(all, (each) => chooseAddress(each, managerAddresses(nodes)));
-  const warnings = await installAll(all, lines);
+  const only = nodes.length === 1 && !all.some(isMember) ? nodes[0] : undefined;
+  const better = only && (await betterAddress(client, only, all));
+  await onAll(all, (each) => chooseAddress(each, better ? [better] : managerAddresses(nodes), ports));
+  let warnings = await installAll(all, lines);
   // A machine may have kept its data from an earlier installation.
   refuseForeignNodes(all, nodes);
+  if (only && better)
+    await lines.on(all[0]!.machine.name, async (report) => {
+      report(`moving ${only.Description.Hostname} to ${better}`);
+      await moveNode(client, only, better);
+    });
+  if (only && all.some(({ candidates }) => candidates.some(isPublic)))
+    warnings = warnings.concat(await encryptByDefault(client));
   for (const each of all)
     await lines.on(each.machine.name, async (report) => {
       const id = await join(client, each, report);
@@ -79,16 +106,21 @@ async function addNodes(
     warnings.push(
       "the cluster does not survive the loss of a manager: make three with creel node add --role manager",
     );
-  for (const warning of warnings) warn(`Warning: ${warning}`);
+  if (only && better) warn(`${only.Description.Hostname} now serves other nodes at ${better}.`);
+  for (const warning of [...warnings, ...(await checkUp(client, machines))]) warn(`Warning: ${warning}`);
 }
 
-async function chooseAddress(joining: JoiningMachine, managers: string[]): Promise<void> {
+async function chooseAddress(
+  joining: JoiningMachine,
+  managers: string[],
+  ports: ClusterPorts,
+): Promise<void> {
   const { machine, candidates } = joining;
   const reached = await probe(machine, managers);
   const closed = managers.filter((address) => reached.get(address) !== "open");
   if (closed.length > 0)
     throw invalid(
-      `${machine.name} does not reach the managers at ${closed.join(", ")}: open this TCP port, 2387/tcp and 4789-4790/udp between all nodes`,
+      `${machine.name} does not reach the managers at ${closed.join(", ")}: open ${nodePortsText(ports)} between all nodes`,
     );
   joining.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
 }

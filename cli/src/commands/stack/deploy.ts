@@ -11,6 +11,7 @@ import { applyScale } from "../../compose/scale.ts";
 import type { Context } from "../../context.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
+import { exposureProblems } from "../../machines/exposure.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
@@ -268,8 +269,16 @@ async function run(
   // behind another deployment, its changes are known only when it begins
   if (changes.length === 0 && !Deployment.Behind) context.print(`Nothing to change in stack ${name}`);
   if (New || Deployment.State !== "completed")
-    return await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, waiting);
-  await waitFor(context, await unready(context, name, prepared), waiting);
+    await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, waiting);
+  else await waitFor(context, await unready(context, name, prepared), waiting);
+  if (!o.detach && prepared.services.some(({ Spec }) => hasRoutes(Spec)))
+    for (const problem of await exposureProblems(client)) context.warn(`WARNING: ${problem}`);
+}
+
+function hasRoutes({ Labels, TaskTemplate }: Prepared["services"][number]["Spec"]): boolean {
+  return Object.keys({ ...Labels, ...(TaskTemplate.ContainerSpec.Labels as object) }).some((key) =>
+    key.startsWith("creel.http."),
+  );
 }
 
 /** Says where the images and paths of the services that change are from. */

@@ -3,7 +3,9 @@ import { invalid } from "@creel/shared/errors";
 import { type Command, InvalidArgumentError } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { parseSubnet } from "../../machines/addresses.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
+import type { Client } from "../../rest/client.ts";
 import {
   changeRouteSettings,
   type RouteSettings,
@@ -13,8 +15,15 @@ import {
 import { merge } from "../service/changes.ts";
 import { autolockText } from "./lock.ts";
 
+/** The settings of the cluster's networks on the command line. */
+export interface NetworkSettings {
+  defaultAddrPool?: string[];
+  defaultAddrPoolMaskLength?: number;
+  encryptTraffic?: boolean;
+}
+
 /** The cluster's settings on the command line. */
-export interface ClusterSettings {
+export interface ClusterSettings extends NetworkSettings {
   name?: string;
   taskHistoryLimit?: number;
   spreadAfter?: number;
@@ -37,9 +46,27 @@ function parseName(text: string): string {
   throw new InvalidArgumentError("a name of up to 64 characters on one line is needed");
 }
 
+function collectPool(text: string, before: string[] = []): string[] {
+  const subnets = text.split(",");
+  for (const subnet of subnets) parseSubnet(subnet);
+  return [...before, ...subnets];
+}
+
+/** Adds the options for the cluster's networks. */
+export function networkOptions(command: Command): Command {
+  return command
+    .option("--default-addr-pool <cidr>", "address pool for the subnets of new networks", collectPool)
+    .option("--default-addr-pool-mask-length <bits>", "prefix length of these subnets", parseWholeNumber)
+    .option(
+      "--encrypt-traffic [true|false]",
+      "encrypt all overlay networks (default: true for a new cluster on public addresses)",
+      parseBoolean,
+    );
+}
+
 /** Adds the options for the cluster's settings. */
 export function settingOptions(command: Command): Command {
-  return command
+  return networkOptions(command)
     .option("--autolock [true|false]", "require a key to unlock managers after a restart", parseBoolean)
     .option("--cert-expiry <duration>", "validity period of node certificates", parseDuration)
     .option("--dispatcher-heartbeat <duration>", "time between two heartbeats of a node", parseDuration)
@@ -71,7 +98,24 @@ export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSet
   merge(spec, "Raft", { SnapshotInterval: o.snapshotInterval, KeepOldSnapshots: o.maxSnapshots });
   merge(spec, "EncryptionConfig", { AutoLockManagers: o.autolock });
   merge(spec, "ServiceConfig", { AllowHostAccess: o.hostAccess });
+  merge(spec, "NetworkConfig", {
+    EncryptTraffic: o.encryptTraffic,
+    DefaultAddrPool: o.defaultAddrPool,
+    SubnetSize: o.defaultAddrPoolMaskLength,
+  });
   return spec as Spec;
+}
+
+/** Throws unless the cluster has these settings: an older manager ignores them. */
+export async function requireNetworkSettings(client: Client, o: NetworkSettings): Promise<void> {
+  const wanted = [o.encryptTraffic, o.defaultAddrPool?.join(), o.defaultAddrPoolMaskLength || undefined];
+  if (wanted.every((value) => value === undefined)) return;
+  const { Spec, DefaultAddrPool, SubnetSize } = await client.call("GET /swarm");
+  const found = [Spec.NetworkConfig?.EncryptTraffic, DefaultAddrPool.join(), SubnetSize];
+  if (wanted.some((value, i) => value !== undefined && value !== found[i]))
+    throw invalid(
+      "the cluster has not taken the network settings: upgrade managers of 0.4.0 or older, and use creel swarm update",
+    );
 }
 
 /** `creel swarm update` */
@@ -82,12 +126,15 @@ export function update(command: Command, bind: Bind): void {
       if (Object.keys(o).length === 0) throw invalid("no setting to change was given: see --help");
       await changeRouteSettings(context, o);
       if (withoutRouteSettings(o).length === 0) return print("Swarm updated.");
+      if (o.encryptTraffic === false) context.warn("Networks that are encrypted stay encrypted.");
       const { Version, Spec } = await client.call("GET /swarm");
       const before = Spec.EncryptionConfig;
       await client.call("POST /swarm/update", {
         query: { version: Version.Index },
         body: withSettings(Spec, o),
       });
+      await requireNetworkSettings(client, o);
+      if (o.defaultAddrPool) context.warn("Existing networks keep their subnets until you recreate them.");
       print("Swarm updated.");
       if (!o.autolock || before?.AutoLockManagers) return;
       const { UnlockKey } = await client.call("GET /swarm/unlockkey");

@@ -2,9 +2,9 @@ import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
+import { parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { autolockText } from "./lock.ts";
-import { type ClusterSettings, settingOptions, withSettings } from "./settings.ts";
+import { type ClusterSettings, requireNetworkSettings, settingOptions, withSettings } from "./settings.ts";
 
 interface AddressOptions {
   advertiseAddr: string;
@@ -15,8 +15,6 @@ interface AddressOptions {
 
 interface InitOptions extends AddressOptions, ClusterSettings {
   dataPathPort: number;
-  defaultAddrPool?: string[];
-  defaultAddrPoolMaskLength?: number;
   forceNewCluster?: boolean;
 }
 
@@ -35,8 +33,6 @@ function addressOptions(command: Command): Command {
 export function init(command: Command, bind: Bind): void {
   settingOptions(addressOptions(command))
     .option("--data-path-port <port>", "UDP port for the traffic between containers", parseWholeNumber, 0)
-    .option("--default-addr-pool <cidr>", "address pool for the subnets of networks", collect)
-    .option("--default-addr-pool-mask-length <bits>", "prefix length of these subnets", parseWholeNumber)
     .option(
       "--force-new-cluster",
       "restart the cluster with this manager as the only one, and keep its state",
@@ -96,9 +92,8 @@ async function initCluster({ client, print }: Context, o: InitOptions): Promise<
   print("To add a worker to this swarm, run the following command:\n");
   print(`    creel swarm join --token ${JoinTokens.Worker} ${await managerAddr(client)}\n`);
   print("To add a manager to this swarm, run 'creel swarm join-token manager' and follow the instructions.");
-  if (!o.autolock) return;
-  const { UnlockKey } = await client.call("GET /swarm/unlockkey");
-  print(`\n${autolockText(UnlockKey)}`);
+  if (o.autolock) print(`\n${autolockText((await client.call("GET /swarm/unlockkey")).UnlockKey)}`);
+  if (o.encryptTraffic) await requireNetworkSettings(client, { encryptTraffic: true });
 }
 
 async function joinCluster(

@@ -12,6 +12,7 @@ import { type Context, forEachName } from "../../context.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { ago, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { outsideAddresses } from "./addresses.ts";
 import { type GrantOptions, grantOptions, grantsOf } from "./grants.ts";
 
 interface AddOptions extends GrantOptions {
@@ -36,7 +37,7 @@ export function add(command: Command, bind: Bind): void {
     )
     .option(
       "--address <host[:port]>",
-      "where the user reaches a manager; can be given several times (default: the managers' own addresses)",
+      "where the user reaches a manager; can be given several times (default: the managers' public addresses for SSH, and their own)",
       collect,
     )
     .option("--replace", "replace a user of this name, whose old file stops working")
@@ -69,7 +70,7 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
       Grants: grantsOf(o),
       PublicKey: publicKey,
       LifetimeSeconds: o.expires,
-      Addresses: o.address,
+      Addresses: o.address ?? (await outsideAddresses(client)),
       Replace: o.replace,
     },
   });

@@ -6,6 +6,7 @@ import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { whyLines } from "../../output/why-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
+import { exposureProblems } from "../../machines/exposure.ts";
 import { explainStack } from "../stack/history.ts";
 
 interface Options {
@@ -77,8 +78,15 @@ async function explainAny(context: Context, name: string, o: Options): Promise<b
   return byId !== undefined;
 }
 
-function ask({ client }: Context, kind: string, name: string): Promise<Explanation> {
-  return client.call("GET /creel/why", { query: { [kind]: name } });
+async function ask({ client }: Context, kind: string, name: string): Promise<Explanation> {
+  const [explanation, problems] = await Promise.all([
+    client.call("GET /creel/why", { query: { [kind]: name } }),
+    kind === "route" ? exposureProblems(client) : [],
+  ]);
+  for (const Text of problems)
+    if (!explanation.Causes.some((cause) => cause.Text === Text))
+      explanation.Causes.push({ Code: "route", Text });
+  return explanation;
 }
 
 async function show(context: Context, explanation: Explanation, o: Options): Promise<void> {

@@ -1,5 +1,5 @@
 // What each path of a stack is, and where.
-import { posix } from "node:path";
+import { basename, dirname, posix } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
@@ -98,7 +98,7 @@ function partOf(facts: Facts, outer: Decision, mounted: MountedPath): RecordedPa
   const { Kind, Volume, Subpath, NodePath, NodeIDs } = outer.record;
   if (mounted.declared === "configuration") return undefined;
   if (isConfigurationFile(mounted)) {
-    const isTracked = trackedFiles(posix.dirname(mounted.path))?.includes(posix.basename(mounted.path));
+    const isTracked = trackedFiles(dirname(mounted.path))?.includes(basename(mounted.path));
     if (Kind === "mixed" ? kindOf(facts, mounted) !== "mixed" : isTracked && Volume) return undefined;
   }
   const isData = Kind === "data" || mounted.guess() === "data";

@@ -69,7 +69,7 @@ class Round {
     const networks = allocateNetworks(this.view);
     for (const network of networks) this.addSubnet(network);
     const actions: Action[] = [];
-    if (networks.length > 0 || changed.full || changed.nodes.size > 0) {
+    if (networks.length > 0 || changed.cluster || changed.full || changed.nodes.size > 0) {
       for (const value of encryptNetworks(this.view))
         actions.push({ kind: { $case: "allocateNetwork", value } });
       append(actions, [...this.nodes(), ...this.attachments()]);

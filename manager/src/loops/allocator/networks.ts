@@ -22,11 +22,13 @@ function isAllocated(network: Network): boolean {
 }
 
 /**
- * Networks that an earlier release has left in clear although encryption was requested, once every node can encrypt. The
+ * Networks that are in clear although their option or the cluster's setting asks for encryption, once every node can encrypt. The
  * decision is final: a node that joins later and cannot encrypt gets no tasks on these networks.
  */
 export function encryptNetworks(view: StoreView): AllocateNetwork[] {
-  const inClear = view.networks().filter((n) => isAllocated(n) && !n.encrypted && isEncryptionRequested(n));
+  const isWanted = (network: Network) =>
+    view.cluster().spec?.encryptTraffic || isEncryptionRequested(network);
+  const inClear = view.networks().filter((n) => isAllocated(n) && !n.encrypted && isWanted(n));
   if (inClear.length === 0 || !view.nodes().every(canEncrypt)) return [];
   return inClear.map(({ id, vni, subnet, gateway }) => ({
     networkId: id,
@@ -50,6 +52,10 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
   const priority = (n: Network) => (n.spec?.ingress ? 0 : 1);
   waiting.sort((a, b) => priority(a) - priority(b) || (a.meta?.version ?? 0) - (b.meta?.version ?? 0));
 
+  // Once the ingress network is encrypted, a new node that cannot encrypt does not keep others in clear.
+  const encrypted =
+    view.cluster().spec?.encryptTraffic === true &&
+    (view.ingressNetwork()?.encrypted || view.nodes().every(canEncrypt));
   const allocated: AllocateNetwork[] = [];
   for (const network of waiting) {
     const requested = parseCidr(network.spec?.subnet ?? "");
@@ -59,7 +65,7 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
     vnis.add(vni);
     taken.push(range);
     const gateway = gatewayOf(network.spec, range);
-    allocated.push({ networkId: network.id, vni, subnet: formatCidr(range), gateway, encrypted: false });
+    allocated.push({ networkId: network.id, vni, subnet: formatCidr(range), gateway, encrypted });
   }
   return allocated;
 }

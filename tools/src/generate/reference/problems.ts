@@ -64,6 +64,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a user's access or a root certificate [expires](../resources.md#what-grows-and-what-expires) within weeks",
     "at once",
   ],
+  "sites-hidden": [
+    "a [firewall](../firewall.md#when-a-firewall-hides-your-sites) keeps visitors from every node",
+    "1 to 2 minutes",
+  ],
   "site-failing": [
     "no task of a route is ready or can be reached, or most of its requests have got a 5xx or no response for a minute ([routes](../routes.md#when-a-site-fails))",
     "at once; 30 s if no task is ready",
@@ -93,6 +97,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "90 % of the bytes or inodes of a node's data root are used; until it is below 85 %",
     "at once",
   ],
+  "unencrypted-traffic": [
+    "containers' traffic passes between public addresses [in clear text](../networks.md#encrypt-all-traffic)",
+    "5 minutes",
+  ],
   "address-lost": [
     "a machine no longer has its node's [address](../cluster.md#when-a-machine-gets-another-address)",
     "15 s",
@@ -108,6 +116,8 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
 const RISKS: Record<RiskKind, string> = {
   "two-managers": "the cluster needs both of its managers",
   "shared-hostname": "several nodes have one host name",
+  "closed-ports":
+    "a [firewall](../firewall.md#when-a-firewall-hides-your-sites) closes port 80 or 443 of a node",
   "full-network":
     "a network has given out four fifths of its addresses, and [cannot grow](../networks.md#addresses)",
   "alerts-refused": "a receiver has refused the last [alert](../alerts.md#delivery)",

@@ -1,0 +1,40 @@
+import { firewallAdvice, inspectFirewall, portsText } from "@creel/shared/firewall";
+import type { Client } from "../../rest/client.ts";
+import { exposureProblems } from "../../machines/exposure.ts";
+import { type Finding, finding } from "./finding.ts";
+
+const PORTS = [80, 443];
+
+/** Checks whether this machine's rules admit the visitors of routes. */
+export async function checkFirewall(): Promise<Finding> {
+  if (process.getuid?.() !== 0)
+    return {
+      area: "firewall",
+      name: "rules",
+      status: "unknown",
+      found: "only root can read them",
+      means: "",
+    };
+  const report = await inspectFirewall(PORTS);
+  const { closed, restricted, firewall } = report;
+  const open =
+    restricted.length > 0
+      ? `only some clients may use ${portsText(restricted)}`
+      : `none found that closes ${portsText(PORTS)}`;
+  const found = firewall ? `${firewall} closes ${portsText(closed)}` : open;
+  return finding(
+    "firewall",
+    "rules",
+    !firewall,
+    found,
+    "poor",
+    `visitors of routes cannot connect: ${firewallAdvice(report)}`,
+  );
+}
+
+/** Checks the ports of existing routes from other nodes and from this computer. */
+export async function checkRoutes(client: Client): Promise<Finding[]> {
+  return (await exposureProblems(client)).map((problem) =>
+    finding("firewall", "routes", false, problem, "poor", ""),
+  );
+}

@@ -1,0 +1,37 @@
+import { DaemonError } from "../error.ts";
+import type { Client } from "../rest/client.ts";
+import { type Machine, onAll } from "./machine.ts";
+
+/** Warnings after machines have joined: what `creel doctor` finds on them, and what `creel status` says about their joining. */
+export async function checkUp(cluster: Client, machines: Machine[]): Promise<string[]> {
+  const ofMachines = await onAll(machines, (machine) => orWarning(machine.name, doctorWarnings(machine)));
+  return [...ofMachines.flat(), ...(await orWarning("the cluster", statusWarnings(cluster)))];
+}
+
+/** The machines have joined, so a check that fails does not fail the command. */
+function orWarning(name: string, check: Promise<string[]>): Promise<string[]> {
+  return check.catch((error: Error) => {
+    const isOlder = error instanceof DaemonError && error.status === 404;
+    return isOlder ? [] : [`${name} was not checked (${error.message}): run creel doctor and creel status`];
+  });
+}
+
+async function doctorWarnings({ name: machine, client }: Machine): Promise<string[]> {
+  const { Findings } = await client.call("GET /creel/doctor");
+  // Ports and programs have been checked during the installation.
+  return Findings.filter(({ area }) => area !== "ports" && area !== "programs")
+    .filter(({ status }) => status === "poor" || status === "missing")
+    .map(({ area, name, found, means }) => `${machine}, ${area} (${name}): ${found}; ${means}`);
+}
+
+async function statusWarnings(cluster: Client): Promise<string[]> {
+  const { Problems, Risks = [] } = await cluster.call("GET /creel/status");
+  return [
+    ...Problems.filter(({ Kind }) => Kind === "unencrypted-traffic").map(
+      ({ Summary, Causes }) => `${Summary}: ${Causes[0]}`,
+    ),
+    ...Risks.filter(({ Kind }) => Kind === "shared-hostname").map(
+      ({ Summary, Advice }) => `${Summary}: ${Advice}`,
+    ),
+  ];
+}

@@ -1,0 +1,72 @@
+// The address of a cluster's only node was a guess. The next machines show which network the nodes share.
+import type { Node } from "@creel/shared/api/nodes";
+import { isPrivate, isPublic } from "@creel/shared/public-address";
+import { type DaemonError, isRefusal, unlessOlderDaemon } from "../error.ts";
+import type { Client } from "../rest/client.ts";
+import { sshAddress } from "../ssh/address.ts";
+import { probe } from "./addresses.ts";
+import type { JoiningMachine } from "./joining.ts";
+import { onAll } from "./machine.ts";
+import { STEP_MS, sshTargetOf, troubleOf } from "./nodes.ts";
+import { waitUntilWell } from "./progress.ts";
+
+/** The `ADDRESS:PORT` to which the only node should move: a private one that all machines reach, or else any that they reach. */
+export async function betterAddress(
+  cluster: Client,
+  node: Node,
+  all: JoiningMachine[],
+): Promise<string | undefined> {
+  const target = sshTargetOf(node);
+  // Without it, the user has set the node up by hand.
+  if (!target) return undefined;
+  const [current = "", port] = node.ManagerStatus?.Addr.split(":") ?? [];
+  const own = (await cluster.call("POST /creel/paths").catch(unlessOlderDaemon))?.Nodes[0]?.Addresses;
+  if (!own) return undefined;
+  const translated = [(await sshAddress(target, { direct: true })) ?? ""].filter(isPublic);
+  const suits = (address: string): boolean =>
+    all.every(
+      ({ facts, candidates }) =>
+        !facts.addresses.includes(address) &&
+        candidates.some((each) => isPrivate(each) === isPrivate(address)),
+    );
+  const endpoints = [...new Set([current, ...own, ...translated])]
+    .filter(suits)
+    .sort((a, b) => Number(isPrivate(b)) - Number(isPrivate(a)))
+    .map((address) => `${address}:${port}`);
+  const reached = await onAll(all, ({ machine }) => probe(machine, endpoints));
+  const best = endpoints.find((endpoint) => reached.every((each) => each.get(endpoint) === "open"));
+  return best === node.ManagerStatus?.Addr ? undefined : best;
+}
+
+/** Gives the only node another address. Its containers keep running. */
+export async function moveNode(cluster: Client, { ID: id }: Node, endpoint: string): Promise<void> {
+  await cluster.call("POST /creel/address", { body: { AdvertiseAddr: endpoint, FollowAddress: true } });
+  const trouble = async (): Promise<string | undefined> => {
+    const node = await cluster.call("GET /nodes/:id", { params: { id } });
+    return node.ManagerStatus?.Addr === endpoint ? troubleOf(node) : "it has its old address";
+  };
+  await waitUntilWell(
+    cluster,
+    STEP_MS,
+    trouble,
+    (problem) => `the manager has not moved to ${endpoint}: ${problem}`,
+  );
+}
+
+/** Turns encryption on before the first packet passes between nodes, unless the user has decided. Returns warnings. */
+export async function encryptByDefault(cluster: Client): Promise<string[]> {
+  const read = () => cluster.call("GET /swarm");
+  const { Version, Spec } = await read();
+  if (Spec.NetworkConfig?.EncryptTraffic !== undefined) return [];
+  const body = { ...Spec, NetworkConfig: { EncryptTraffic: true } };
+  try {
+    await cluster.call("POST /swarm/update", { query: { version: Version.Index }, body });
+  } catch (error) {
+    if (!isRefusal(error) && (error as DaemonError).status !== 501) throw error;
+    return [(error as Error).message];
+  }
+  if ((await read()).Spec.NetworkConfig?.EncryptTraffic) return [];
+  return [
+    "the nodes talk on public addresses in clear text: upgrade them, and run creel swarm update --encrypt-traffic",
+  ];
+}

@@ -1,0 +1,41 @@
+import { toGrpc } from "@creel/shared";
+import { inspectFirewall } from "@creel/shared/firewall";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type InspectFirewallReply,
+  type NodeFirewallServer,
+  NodeFirewallService,
+} from "@creel/shared/gen/cluster/v1/site_ports.ts";
+import { isPublic } from "@creel/shared/public-address";
+import { isReachable, type NodeServer } from "@creel/shared/tls";
+import { machineAddresses } from "./addresses.ts";
+
+const CONNECT_TIMEOUT_MS = 3_000;
+
+async function reachable<T>(items: T[], addrOf: (item: T) => string): Promise<T[]> {
+  const results = await Promise.all(items.map((item) => isReachable(addrOf(item), CONNECT_TIMEOUT_MS)));
+  return items.filter((_, i) => results[i]);
+}
+
+/** Lets managers ask what this node's firewall closes, and have it connect to other nodes as a visitor would. */
+export function serveNodeFirewall(server: NodeServer, dataPath: string): void {
+  const inspect = async (ports: number[]): Promise<InspectFirewallReply> => ({
+    ...(await inspectFirewall(ports)),
+    listening: await reachable(ports, (port) => `127.0.0.1:${port}`),
+    publicAddress: [...machineAddresses(), dataPath].find(isPublic),
+  });
+  const service: NodeFirewallServer = {
+    inspect: ({ request }, done) =>
+      inspect(request.ports).then(
+        (reply) => done(null, reply),
+        (error: unknown) => done(toGrpc(error)),
+      ),
+    probe: ({ request }, done) =>
+      reachable(request.addrs, String).then(
+        (open) => done(null, { open }),
+        (error: unknown) => done(toGrpc(error)),
+      ),
+  };
+  const managers = [NodeRole.NODE_ROLE_MANAGER];
+  server.add(NodeFirewallService, service, { inspect: managers, probe: managers });
+}

@@ -1,0 +1,74 @@
+import {
+  type Access,
+  accessBy,
+  certain,
+  interfaceMatch,
+  type Match,
+  negated,
+  type Rule,
+  type Visit,
+} from "./rules.ts";
+
+/** With other targets, such as LOG, the packet goes on to the next rule. */
+const TARGETS: Record<string, Rule["action"]> = {
+  ACCEPT: "accept",
+  NFQUEUE: "accept",
+  DROP: "drop",
+  REJECT: "drop",
+  RETURN: "return",
+};
+
+/** What the INPUT chain does with a visit, from the output of `iptables -S`. */
+export function iptablesAccess(listing: string, visit: Visit): Access {
+  const chains = new Map<string, Rule[]>();
+  for (const line of listing.split("\n")) {
+    const [command, chain = "", ...words] = line.match(/"(?:\\.|[^"\\])*"|\S+/g) ?? [];
+    const rule = command === "-A" && parseRule(words, visit);
+    if (!rule) continue;
+    if (!chains.has(chain)) chains.set(chain, []);
+    chains.get(chain)?.push(rule);
+  }
+  return accessBy(chains, "INPUT", /^-P INPUT DROP/m.test(listing) ? "drop" : "accept");
+}
+
+function parseRule(words: string[], visit: Visit): Rule | undefined {
+  const matches: Match[] = [];
+  for (const [i, option] of words.entries()) {
+    const value = words[i + 1] ?? "";
+    if (option === "-j" || option === "-g")
+      return { matches, action: TARGETS[value] ?? { chain: value, returns: option === "-j" } };
+    if (!option.startsWith("-")) continue;
+    const match = matchOf(option, value, visit);
+    matches.push(words[i - 1] === "!" ? negated(match) : match);
+  }
+  return undefined;
+}
+
+function matchOf(option: string, value: string, visit: Visit): Match {
+  const values = value.split(",");
+  switch (option) {
+    case "-m":
+    case "--comment":
+      return "yes";
+    case "-p":
+      return certain(["tcp", "6", "all"].includes(value));
+    case "-i":
+      return interfaceMatch(values, visit);
+    case "-s":
+    case "--src-range":
+    case "--match-set":
+      return "some";
+    case "--state":
+    case "--ctstate":
+      return certain(values.includes("NEW"));
+    case "--dst-type":
+      return certain(values.includes("LOCAL"));
+    case "--dport":
+    case "--dports": {
+      const ranges = values.map((range) => range.split(":").map(Number));
+      return ranges.some(([from = 0, to = from]) => from <= visit.port && visit.port <= to) ? "port" : "no";
+    }
+    default:
+      return "maybe";
+  }
+}

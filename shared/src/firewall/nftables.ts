@@ -1,0 +1,141 @@
+// Reads the JSON of `nft -j`, as described in libnftables-json(5).
+import {
+  type Access,
+  accessBy,
+  certain,
+  interfaceMatch,
+  type Match,
+  negated,
+  type Rule,
+  type Visit,
+} from "./rules.ts";
+
+/** A chain in a listing. */
+export interface NftChain {
+  family: string;
+  table: string;
+  name: string;
+  type?: string;
+  hook?: string;
+  policy?: "accept" | "drop";
+}
+
+interface Field {
+  meta?: { key: string };
+  ct?: { key: string };
+  payload?: { protocol?: string; field?: string };
+}
+
+type Value = string | number | Value[] | { set?: Value[]; range?: [number, number] };
+
+interface Statement {
+  match?: { op: string; left: Field; right: Value };
+  vmap?: { key: Field; data: string | { set: [Value, Statement][] } };
+  jump?: { target: string };
+  goto?: { target: string };
+}
+
+interface Item {
+  table?: { flags?: string | string[] };
+  chain?: NftChain;
+  rule?: { chain: string; expr: Statement[] };
+}
+
+const VERDICTS: Record<string, Rule["action"]> = {
+  accept: "accept",
+  queue: "accept",
+  drop: "drop",
+  reject: "drop",
+  return: "return",
+};
+
+function itemsOf(listing: string): Item[] {
+  try {
+    return (JSON.parse(listing) as { nftables: Item[] }).nftables;
+  } catch {
+    // nft is missing, or has printed a rule of iptables as text
+    return [];
+  }
+}
+
+/** The chains that filter incoming IPv4 packets, from `nft -j list chains`. */
+export function inputChains(listing: string): NftChain[] {
+  return itemsOf(listing)
+    .flatMap(({ chain }) => chain ?? [])
+    .filter(
+      ({ family, type, hook }) => hook === "input" && type === "filter" && ["ip", "inet"].includes(family),
+    );
+}
+
+/** What such a chain does with a visit, from `nft -j list table`. */
+export function nftablesAccess(listing: string, base: NftChain, visit: Visit): Access {
+  const items = itemsOf(listing);
+  if (items.length === 0 || items.some(({ table }) => table?.flags?.includes("dormant"))) return "open";
+  const byChain = Map.groupBy(
+    items.flatMap(({ rule }) => rule ?? []),
+    ({ chain }) => chain,
+  );
+  const chains = new Map(
+    [...byChain].map(([name, rules]) => [name, rules.flatMap(({ expr }) => parseRule(expr, visit))]),
+  );
+  return accessBy(chains, base.name, base.policy ?? "accept");
+}
+
+/** A verdict map becomes a rule for each of its entries. */
+function parseRule(statements: Statement[], visit: Visit, before: Match[] = []): Rule[] {
+  const matches = [...before];
+  for (const statement of statements) {
+    const { match, vmap, jump, goto } = statement;
+    const [kind = ""] = Object.keys(statement);
+    const chain = (jump ?? goto)?.target;
+    const action = chain === undefined ? VERDICTS[kind] : { chain, returns: jump !== undefined };
+    if (action) return [{ matches, action }];
+    if (vmap) {
+      if (typeof vmap.data === "string") return [{ matches, action: "accept" }];
+      return vmap.data.set.flatMap(([value, verdict]) =>
+        parseRule([verdict], visit, [...matches, matchOf(vmap.key, value, visit)]),
+      );
+    }
+    if (match && ["==", "in", "!="].includes(match.op)) {
+      const found = matchOf(match.left, match.right, visit);
+      matches.push(match.op === "!=" ? negated(found) : found);
+    } else if (kind !== "counter" && kind !== "log") matches.push("maybe");
+  }
+  return [];
+}
+
+function matchOf({ meta, ct, payload }: Field, right: Value, visit: Visit): Match {
+  const field = meta?.key ?? (ct ? `ct ${ct.key}` : `${payload?.protocol} ${payload?.field}`);
+  if (/^(udp|sctp|icmp|icmpv6|igmp|ip6) /.test(field)) return "no";
+  if (field === "ip saddr") return "some";
+  const values = Array.isArray(right) ? right : (typeof right === "object" && right.set) || [right];
+  if (field === "tcp dport" || field === "th dport") return portMatch(values, visit);
+  if (values.some((value) => typeof value !== "string" || value.startsWith("@"))) return "maybe";
+  switch (field) {
+    case "iif":
+    case "iifname":
+      return interfaceMatch(values.map(String), visit);
+    case "l4proto":
+    case "ip protocol":
+      return certain(values.includes("tcp"));
+    case "nfproto":
+      return certain(values.includes("ipv4"));
+    case "protocol":
+      return certain(values.includes("ip"));
+    case "ct state":
+      return certain(values.includes("new"));
+    case "ct status":
+      return "no";
+    default:
+      return "maybe";
+  }
+}
+
+function portMatch(values: Value[], { port }: Visit): Match {
+  const ranges = values.map((value) => {
+    if (typeof value === "number") return [value, value] as const;
+    return typeof value === "object" && "range" in value ? value.range : undefined;
+  });
+  if (ranges.some((range) => range && range[0] <= port && port <= range[1])) return "port";
+  return ranges.includes(undefined) ? "maybe" : "no";
+}

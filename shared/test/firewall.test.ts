@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { iptablesAccess } from "../src/firewall/iptables.ts";
+import type { Access } from "../src/firewall/rules.ts";
+
+const CASES: [string, Access, ...string[]][] = [
+  ["a range", "open", "INPUT -p tcp -m multiport --dports 22,400:500 -j ACCEPT"],
+  ["UDP", "closed", "INPUT -p udp -m udp --dport 443 -j ACCEPT"],
+  [
+    "a rule after a rejection",
+    "closed",
+    "INPUT -j REJECT --reject-with icmp-host-prohibited",
+    "INPUT -j ACCEPT",
+  ],
+  ["a banned client", "open", "INPUT -s 192.0.2.1/32 -j DROP", "INPUT -j LOG", "INPUT -j ACCEPT"],
+  ["a rate limit", "open", "INPUT -m recent --update --hitcount 6 -j DROP", "INPUT -j ACCEPT"],
+  ["a trusted network", "closed", "INPUT -s 10.0.0.0/8 -j ACCEPT", "INPUT -i wg0 -j ACCEPT"],
+  ["the uplink", "open", "INPUT -i eth+ -j ACCEPT"],
+  ["a VPN's interface", "restricted", "INPUT -i tailscale0 -p tcp --dport 443 -j ACCEPT"],
+  ["a CDN's chain", "restricted", "INPUT -p tcp --dport 443 -j cdn", "cdn -s 192.0.2.0/24 -j ACCEPT"],
+  ["a negation", "closed", "INPUT -p tcp ! --dport 22 -j DROP", "INPUT -j ACCEPT"],
+  ["a return", "open", "INPUT -j own", "own -j RETURN", "own -j DROP", "INPUT -j ACCEPT"],
+  ["a goto", "closed", "INPUT -g own", "INPUT -j ACCEPT"],
+  ["a comment", "closed", 'INPUT -m comment --comment "was -j ACCEPT once" -j DROP'],
+  ["an unknown match", "open", "INPUT -m geoip --source-country DE -j ACCEPT"],
+];
+
+describe("port 443 behind iptables with the policy DROP", () => {
+  for (const [name, expected, ...rules] of CASES)
+    it(`is ${expected} with ${name}`, () => {
+      const listing = ["-P INPUT DROP", ...rules.map((rule) => `-A ${rule}`)].join("\n");
+      assert.equal(iptablesAccess(listing, { port: 443, uplink: "eth0" }), expected);
+    });
+});
