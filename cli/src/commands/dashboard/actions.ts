@@ -3,9 +3,11 @@ import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import type { PlannedRequest } from "@creel/shared/api/plan";
 import type { RestKey } from "@creel/shared/api/rest";
 import { CreelError, invalid } from "@creel/shared/errors";
+import { OUTAGE_MS, polled, until } from "../../live/follow.ts";
 import { balancedNodes, DEFAULT_WAIT_MS, turnAwayBefore } from "../../machines/balancers.ts";
 import type { Client } from "../../rest/client.ts";
 import { startDrain } from "../node/drain.ts";
+import { requireSuccess } from "../operation/procedures.ts";
 import { author } from "../stack/prepare.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";
 
@@ -94,7 +96,12 @@ export async function carryOut(client: Client, action: Action): Promise<{ Warnin
   if (action.Kind !== "drain") return await send(client, action);
   const node = await client.call("GET /nodes/:id", { params: { id: action.ID } });
   if (node.Version.Index !== action.Version) throw new CreelError("out_of_sequence");
-  if (await startDrain(client, node.ID, {})) return { Warnings: [] };
+  const started = await startDrain(client, node.ID, {});
+  if (started) {
+    const ask = () => client.call("GET /creel/procedures/:id", { params: { id: started.ID } });
+    requireSuccess(await until(polled(ask, { outageMs: OUTAGE_MS }), ({ State }) => State !== "running"));
+    return { Warnings: [] };
+  }
   // With older managers, the client waits. The plan has told of that.
   const say = (): void => {};
   await turnAwayBefore(client, node, DEFAULT_WAIT_MS, say, () => send(client, action));
