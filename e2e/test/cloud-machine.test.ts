@@ -114,5 +114,7 @@ describe("a new cloud machine", () => {
       /Host names or a load balancer may point at node1 \(10\.213/,
     );
     await leaderIs(/node2/);
+    const { Swarm } = await lab.rest("node1").get<{ Swarm: { LocalNodeState: string } }>("/info");
+    assert.equal(Swarm.LocalNodeState, "inactive");
   });
 });
