@@ -57,6 +57,7 @@ export const KEYS: Record<string, { option: string; kind: Kind; example: unknown
   "node-generic-resources": { option: "nodeGenericResource", kind: "strings", example: ["ssd=3"] },
   "storage-driver": { option: "storageDriver", kind: "string", example: "btrfs" },
   "engine-socket": { option: "engineSocket", kind: "string", example: "/run/engine.sock" },
+  "docker-socket": { option: "dockerSocket", kind: "string", example: "/run/docker/docker.sock" },
   "engine-binary": { option: "engineBinary", kind: "string", example: "/opt/creel-engine" },
   "cdi-spec-dirs": { option: "cdiSpecDir", kind: "strings", example: ["/opt/cdi"] },
   "cgroup-parent": { option: "cgroupParent", kind: "string", example: "/apps" },

@@ -22,6 +22,7 @@ export interface DaemonConfig extends Omit<EngineOptions, "binary" | "socket"> {
   group: string;
   labels: string[];
   genericResources: GenericResources;
+  dockerSocket: string;
   engineSocket: string;
   engineBinary: string;
   bridges: BridgeSettings;
@@ -132,6 +133,10 @@ export function command(version: string): Command {
     .option("--dns <address>", "DNS server of containers (can be repeated)", collect)
     .option("--dns-opt <option>", "DNS option of containers (can be repeated)", collect)
     .option("--dns-search <domain>", "DNS search domain of containers (can be repeated)", collect)
+    .option(
+      "--docker-socket <path>",
+      "socket of a dockerd on this machine, for migrations and checks (default: EXEC-ROOT/../docker.sock)",
+    )
     .option("--engine-binary <path>", "path of creel-engine (default: the one of this installation)")
     .option("--engine-socket <path>", "socket of creel-engine (default: EXEC-ROOT/engine.sock)")
     .option("--exec-root <dir>", "directory for runtime data (default: /run/creel)")
@@ -310,6 +315,7 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     labels: (given.label as string[] | undefined) ?? [],
     genericResources: parseGenericResources((given.nodeGenericResource as string[] | undefined) ?? []),
     storageDriver: text("storageDriver", ""),
+    dockerSocket: text("dockerSocket", join(execRoot, "../docker.sock")),
     engineSocket: text("engineSocket", `${execRoot}/engine.sock`),
     engineBinary: text("engineBinary", join(root, "build/native/creel-engine")),
     cdiSpecDirs: (given.cdiSpecDir as string[] | undefined)?.map((dir) => resolve(dir)),

@@ -109,6 +109,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       hostname,
       registry,
       dataRoot: config.dataRoot,
+      dockerSocket: config.dockerSocket,
       hostPaths: hostPaths(config),
       imageSocketDir: join(config.execRoot, "images"),
       volumes: {

@@ -1,5 +1,6 @@
 import { alerts } from "./alerts/feature.ts";
 import { backups } from "./backups/feature.ts";
+import { docker } from "./docker/feature.ts";
 import { drains } from "./drains/feature.ts";
 import { environments } from "./environments/feature.ts";
 import type { ManagerFeature, ManagerParts } from "./feature.ts";
@@ -37,6 +38,7 @@ const BY_NAME = {
   members,
   volumes,
   backups,
+  docker,
   alerts,
   plugins,
 };

@@ -46,3 +46,8 @@ export function dataPathsIn(entries: { path: string; type: string; data: Buffer 
 export function entryDigest(type: string, data: Buffer | undefined): string {
   return type === "folder" || !data ? type : `${type} ${createHash("sha256").update(data).digest("hex")}`;
 }
+
+const PLACEHOLDERS = new Set([".gitkeep", ".gitignore", ".keep", ".placeholder", ".DS_Store"]);
+
+/** Whether a file only makes git keep its folder. */
+export const isPlaceholder = (path: string): boolean => PLACEHOLDERS.has(posix.basename(path));

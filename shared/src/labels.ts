@@ -205,6 +205,10 @@ export const labelGroups = (): LabelGroup[] => [
         "On a network, secret, config or service: the stacks whose [deployers](../users.md) may use it, such as `shop,blog` or `*`. Only an admin can set it.",
         "none",
       ],
+      "creel.docker.shared": [
+        "`true`: [Docker's containers](../from-compose.md#a-plain-creel-up-beside-docker) may write to the databases in the service's bind mounts.",
+        "`creel up` refuses, and `status` reports it",
+      ],
       "creel.volumes": [
         "`anywhere`: the service's volumes are only caches. Its tasks may move without them, and they are not backed up.",
         "tasks [stay with their data](../databases.md)",

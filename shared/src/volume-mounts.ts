@@ -59,3 +59,7 @@ export function hostPathOf({ type, source, volumeDriver, volumeOptions }: Mount)
 
 /** Whether a volume's label means nothing to Creel or Docker. Only such a one changes later: the others can decide what is pruned. */
 export const isUsersLabel = (name: string): boolean => !/^(creel|com\.docker)\./.test(name);
+
+/** What belongs to one run or one image: handed on, it would hide the new version's. */
+export const NOT_HANDED_ON: RegExp =
+  /^\/(tmp|run|var\/(tmp|run|cache))(\/|$)|\/(node_modules|vendor|\.venv|\.next|__pycache__)$/;

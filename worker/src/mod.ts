@@ -8,6 +8,7 @@ export type {
   HttpProxy,
   Obstacle,
 } from "./dependencies.ts";
+export { doDockerStep } from "./docker/steps.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
 export { nodeStreams } from "./engine/streams.ts";

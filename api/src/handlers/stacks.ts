@@ -35,6 +35,7 @@ import { bodyOf } from "../schema/body.ts";
 import { EnvValues, ignoredValues } from "../stack-env.ts";
 import { readStack } from "../stack-request.ts";
 import { checkStackVolumes } from "../stack-volumes.ts";
+import { dockerHandlers } from "./docker.ts";
 
 const readDeploy = bodyOf(DeploySchema);
 const readRollback = bodyOf(RollbackSchema);
@@ -79,8 +80,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   async function withDeploy<T>(
     request: StackRequest,
     use: (deploy: Deploy, warnings: string[], external: string[]) => Promise<T>,
+    body: DeployBody = readDeploy(request.body),
   ): Promise<T> {
-    const body = readDeploy(request.body);
     const view = await currentView();
     // an older leader would drop the field
     if (body.Now) requireFeatures([CANCELLING], view.nodes());
@@ -95,6 +96,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   async function rehearse(
     deploy: Deploy,
     external: string[],
+    explain?: () => Promise<string[]>,
   ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[]; volumeWarnings: string[] }> {
     let result: { id: string; before: ClusterView; view(): Promise<ClusterView> } | undefined;
     const plan = await (await cluster.requireManager()).plan(async (planned) => {
@@ -103,7 +105,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     });
     const { id, before, view } = result!;
     const deployment = (await view()).of(DEPLOYMENTS).get(id)!;
-    if (deployment.refused) throw invalid(deployment.error);
+    if (deployment.refused) throw invalid([deployment.error, ...((await explain?.()) ?? [])].join("\n"));
     const isNew = before.of(DEPLOYMENTS).get(id) === undefined;
     return {
       plan,
@@ -114,17 +116,33 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     };
   }
 
+  /** Docker's container often has the stack's port too, but a second writer is the more useful error. */
+  async function rehearseBesideDocker(deploy: Deploy, external: string[]) {
+    const specs = deploy.content?.services.map(({ spec }) => spec) ?? [];
+    const check = async () => (await cluster.requireManager()).features.docker.check(deploy.stack, specs);
+    const result = await rehearse(deploy, external, async () => (await check()).data);
+    const { data, warnings } = await check();
+    return { ...result, dockerData: data, volumeWarnings: [...result.volumeWarnings, ...data, ...warnings] };
+  }
+
   async function planOf(deploy: Deploy, warnings: string[], external: string[] = []): Promise<StackPlan> {
-    const { plan, changes, warnings: later, volumeWarnings } = await rehearse(deploy, external);
+    const {
+      plan,
+      changes,
+      warnings: later,
+      volumeWarnings,
+      dockerData,
+    } = await rehearseBesideDocker(deploy, external);
     return {
       ...toPlan(plan),
       Changes: changes,
+      ...(dockerData.length > 0 && { DockerData: dockerData }),
       Warnings: [...warnings, ...plan.warnings, ...later, ...volumeWarnings],
     };
   }
 
   async function start(deploy: Deploy, warnings: string[], external: string[] = []): Promise<DeployResponse> {
-    const { volumeWarnings } = await rehearse(deploy, external);
+    const { volumeWarnings } = await rehearseBesideDocker(deploy, external);
     const before = await cluster.view();
     const reply = await cluster.control(requestOf(deploy));
     const view = await cluster.view();
@@ -134,6 +152,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       Warnings: [...warnings, ...reply.warnings, ...volumeWarnings],
     };
   }
+
+  dockerHandlers(rest, context, { read: withDeploy, rehearse });
 
   rest.add("POST /creel/stacks/:name/deploy", "deploy:stack", (request) => withDeploy(request, start));
 
@@ -184,7 +204,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       Nodes: nodes.map((node) => ({
         ID: node.id,
         Hostname: hostnameOf(node),
-        Paths: found ? found.get(node.id) : [],
+        Paths: found ? found.get(node.id)?.paths : [],
+        Contents: found?.get(node.id)?.contents,
       })),
       Volumes: [...new Set(nodes.flatMap(({ description }) => description?.volumes ?? []))].filter((name) =>
         name.startsWith(prefix),

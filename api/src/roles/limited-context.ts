@@ -114,6 +114,11 @@ const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
       return all.map((job) => limitedJob(current, job));
     },
   }),
+  // only for a deployment that has been allowed
+  docker: (docker, scope) =>
+    onlyMethods<Served["docker"]>({ check: (stack, specs) => docker.check(stack, specs) }, () =>
+      scope.refuse("migrate from or to Docker"),
+    ),
   stacks: (stacks, { granted }) => ({
     findPaths: (paths) => stacks.findPaths(paths.filter((path) => granted.path(path, true))),
     // only for the mounts of a deployment that has been allowed

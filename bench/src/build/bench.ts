@@ -1,10 +1,10 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { docker26 } from "../../../e2e/src/docker26.ts";
 import { buildImage } from "../../../tools/src/image.ts";
 import type { Bench } from "../bench.ts";
 import { folder, startCreel } from "../creel.ts";
-import { docker26 } from "../docker26.ts";
 import { startDockerd } from "../dockerd.ts";
 import { type Measure, measure } from "../measure.ts";
 import { find } from "../peers.ts";

@@ -1,8 +1,8 @@
 import { join } from "node:path";
+import { docker26 } from "../../../e2e/src/docker26.ts";
 import type { Bench } from "../bench.ts";
 import type { Cleanup } from "../cleanup.ts";
 import { folder, startCreel } from "../creel.ts";
-import { docker26 } from "../docker26.ts";
 import { startDockerd } from "../dockerd.ts";
 import { cachedImage, compressedSize } from "../images/build.ts";
 import { LARGE } from "../images/layers.ts";

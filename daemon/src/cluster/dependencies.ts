@@ -24,6 +24,7 @@ export interface NodeDependencies {
   registry(): RegistryOptions;
   dataRoot: string;
   hostPaths: HostPaths;
+  dockerSocket: string;
   /** Directory for the sockets on which the engine finds other nodes' images. */
   imageSocketDir: string;
   /** The folders of backups, restores and moves; `recovered` resolves when what an earlier creeld has left of them is undone. */

@@ -3,7 +3,7 @@ import { checkState, type Manager } from "@creel/manager";
 import { CreelError, messageOf } from "@creel/shared";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import type { ClusterServer, IdentitySource } from "@creel/shared/tls";
-import { serveVolumes } from "@creel/worker";
+import { doDockerStep, serveVolumes } from "@creel/worker";
 import { decodeBackup, encodeBackup } from "./backup-file.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { ImageExchange } from "./image-exchange.ts";
@@ -44,6 +44,8 @@ export function serveVolumeSteps(dependencies: NodeDependencies, parts: MemberPa
   const password = () => manager().view().of(BACKUP_CONFIGS).get(BACKUP_CONFIG_ID)?.password ?? "";
   const environment = {
     ...{ engine, identity, describeNode, clock, random, dir: volumes.dir, runDir: volumes.runDir },
+    doDockerStep,
+    sockets: { docker: dependencies.dockerSocket, own: dependencies.hostPaths.apiSocket },
     engineBinary: volumes.engineBinary,
     logger: logger.child({ part: "volumes" }),
     ensureImage: images.ensure,

@@ -12,8 +12,9 @@ import { eventually, requireStatus, until } from "../wait.ts";
 import { installedPostgres } from "./official-image.ts";
 
 /** With characters that a shell, a URL or a password file would take for their own. */
-const PASSWORD = `s3 'c:r\\e"t$`;
-const PORT = 15_432;
+export const PASSWORD = `s3 'c:r\\e"t$`;
+/** The published one. */
+export const PORT = 15_432;
 const WAIT_MS = 240_000;
 
 interface Stream {

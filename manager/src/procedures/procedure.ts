@@ -37,7 +37,7 @@ export interface Progress<Data> {
 }
 
 /** What a step that waits for I/O may use. */
-export type StepIo = Pick<ManagerParts, "peers" | "control"> & {
+export type StepIo = Pick<ManagerParts, "peers" | "control" | "clock"> & {
   raft: Pick<ManagerParts["raft"], "status">;
   signal: AbortSignal;
 };
@@ -66,7 +66,7 @@ export type ProcedureStep<Data> = {
 );
 
 /** The fields of a procedure that hold the data of its kind. */
-export type DataField = "removal" | "drain";
+export type DataField = "removal" | "drain" | "migration";
 /** The type of such a field. */
 export type DataOf<Field extends DataField> = NonNullable<Procedure[Field]>;
 
@@ -76,6 +76,8 @@ export interface ProcedureType<Field extends DataField> {
   steps: readonly ProcedureStep<DataOf<Field>>[];
   /** Whether its goal was reached in another way. It then succeeds without further steps. */
   isObsolete?(turn: Turn<DataOf<Field>>): boolean;
+  /** Ends the current step instead of the procedure, whose later steps then undo its work. */
+  onCancel?(turn: Turn<DataOf<Field>>): Progress<DataOf<Field>>;
   /** What to store when it fails or is cancelled. */
   cleanUp?(turn: Turn<DataOf<Field>>): ObjectWrite[];
 }

@@ -61,7 +61,14 @@ function advance<F extends DataField>(
   const step = type.steps.find(({ name }) => name === procedure.step);
   if (type.isObsolete?.(turn))
     return [write([PROCEDURES.put({ ...procedure, ...SUCCEEDED }, procedure.meta?.version)])];
-  if (procedure.cancelled) return record(type, turn, { failure: "it was cancelled" });
+  if (procedure.cancelled) {
+    if (!type.onCancel) return record(type, turn, { failure: "it was cancelled" });
+    return record(
+      type,
+      { ...turn, procedure: { ...procedure, cancelled: false, cancellable: false } },
+      type.onCancel(turn),
+    );
+  }
   if (!step)
     return record(type, turn, { waiting: `waiting for a leader that knows the step ${procedure.step}` });
   if (procedure.stepSince === 0) {
@@ -128,9 +135,9 @@ function record<F extends DataField>(
 /** The controller for the procedures of a type. A slow one delays no other. */
 export function procedureController<F extends DataField>(
   type: ProcedureType<F>,
-  { peers, control, raft }: Omit<StepIo, "signal">,
+  { peers, control, raft }: Omit<StepIo, "signal" | "clock">,
 ): Controller {
-  const busy = new Set<string>();
+  const busy = new Map<string, AbortController>();
 
   function dueIn({ view, clock }: ControllerContext) {
     return turnsOf(type, view(), clock.now()).flatMap((turn) => {
@@ -141,13 +148,13 @@ export function procedureController<F extends DataField>(
     });
   }
 
-  async function repeat(context: ControllerContext, key: string): Promise<void> {
-    const { signal, clock, logger } = context;
+  async function repeat(context: ControllerContext, key: string, signal: AbortSignal): Promise<void> {
+    const { clock, logger } = context;
     for (let attempt = 1; !signal.aborted; attempt++) {
       const due = dueIn(context).find((each) => each.key === key);
       if (!due) break;
       const progress = await due.step
-        .perform(due.turn, { peers, control, raft, signal })
+        .perform(due.turn, { peers, control, raft, signal, clock })
         .catch((error: unknown) => ({ waiting: messageOf(error) }));
       await context
         .propose(record(type, due.turn, progress))
@@ -160,9 +167,13 @@ export function procedureController<F extends DataField>(
   return {
     concerns: (changes) => changesOf(PROCEDURES, changes).length > 0,
     async run(context) {
-      for (const { key } of dueIn(context).filter((each) => !busy.has(each.key))) {
-        busy.add(key);
-        void repeat(context, key);
+      const due = dueIn(context).map(({ key }) => key);
+      for (const [key, abort] of busy)
+        if (!due.includes(key)) abort.abort(new CreelError("stopped", { what: "the step" }));
+      for (const key of due.filter((each) => !busy.has(each))) {
+        const abort = new AbortController();
+        busy.set(key, abort);
+        void repeat(context, key, AbortSignal.any([context.signal, abort.signal]));
       }
       return undefined;
     },

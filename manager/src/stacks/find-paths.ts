@@ -1,5 +1,9 @@
 import { DEPLOYING, levelOf } from "@creel/shared/features";
-import { type NodeStacksServer, NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import {
+  type NodeStacksServer,
+  NodeStacksService,
+  type PathList,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
@@ -11,7 +15,7 @@ export async function findPaths(
   view: StoreView,
   peers: NodeConnector,
   paths: string[],
-): Promise<Map<string, string[]>> {
+): Promise<Map<string, PathList>> {
   const nodes = view
     .nodes()
     .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= DEPLOYING.level);
@@ -19,8 +23,8 @@ export async function findPaths(
     nodes.map(async (node) => {
       using peer = openNode<NodeStacksServer>(peers, NodeStacksService, node, TIMEOUT_MS);
       // a node that does not answer is left out, and so counts as unknown
-      const answer = await peer.calls.findPaths({ paths }).catch(() => undefined);
-      return answer ? [[node.id, answer.paths] as const] : [];
+      const answer = await peer.calls.findPaths({ paths, contents: {} }).catch(() => undefined);
+      return answer ? [[node.id, answer] as const] : [];
     }),
   );
   return new Map(answers.flat());

@@ -38,6 +38,7 @@ import { workOf } from "./deployments/phases.ts";
 import { goesFirst, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
 import { isChangedManually } from "./manual-changes.ts";
+import { checkNotMigrating } from "./migrations.ts";
 import { checkNetworks } from "./networks.ts";
 import { leaveOutJobs } from "./running-jobs.ts";
 
@@ -54,6 +55,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   if (immediate) requireFeatures([CANCELLING], view.nodes());
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
   checkNotBeingRemoved(view, stack);
+  checkNotMigrating(view, stack);
   if (!request.resetEnvironment) checkTarget(view, stack, request.target);
   const history = deploymentsOf(view, stack);
   const sent = new Map(request.values.map((value) => [checked(value).id, value]));
@@ -279,7 +281,7 @@ function withCurrentCredentials(service: StackService, view: StoreView): StackSe
 }
 
 /** The services by name, but each after those that it depends on. */
-function inOrder(services: StackService[]): StackService[] {
+export function inOrder(services: StackService[]): StackService[] {
   const byName = new Map(services.map((each) => [nameOf(each), each]));
   if (byName.size < services.length) throw invalid("two services of the stack have the same name");
   const ordered = new Set<StackService>();

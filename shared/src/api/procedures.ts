@@ -8,7 +8,7 @@ const Names = maybe(Type.Array(Type.String({ maxLength: 255 })));
 export interface Procedure {
   /** Such as `drain-3`. */
   ID: string;
-  Kind: "removal" | "drain" | "retirement";
+  Kind: "removal" | "drain" | "retirement" | "from-docker" | "to-docker";
   /** The name of the stack or node. */
   Subject: string;
   State: "running" | "succeeded" | "failed";

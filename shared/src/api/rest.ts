@@ -1,6 +1,7 @@
 import type { AlertApi } from "./alerts.ts";
 import type { ClusterVolumeApi } from "./cluster-volumes.ts";
 import type { ContainerApi } from "./containers.ts";
+import type { DockerApi } from "./docker.ts";
 import type { DoctorApi } from "./doctor.ts";
 import type { HttpRouteApi } from "./http-routes.ts";
 import type { ImageApi } from "./images.ts";
@@ -37,6 +38,7 @@ import type { WhyApi } from "./why.ts";
 export interface RestApi
   extends AlertApi,
     ContainerApi,
+    DockerApi,
     DoctorApi,
     HttpRouteApi,
     ImageApi,

@@ -120,7 +120,13 @@ export const PathsSchema = Type.Object({ Paths: Type.Array(Type.String({ maxLeng
 /** What a client has to know of the nodes before it deploys. */
 export interface StackPaths {
   /** `Paths`: those of the request that the node has; absent if it cannot tell. A deployer is told only of those that are granted. */
-  Nodes: { ID: string; Hostname: string; Paths?: string[] }[];
+  Nodes: {
+    ID: string;
+    Hostname: string;
+    Paths?: string[];
+    /** By path: empty if it has no content, and the same on nodes that share it. */
+    Contents?: Record<string, string>;
+  }[];
   /** The volumes of any node whose names begin with the stack's. */
   Volumes: string[];
   /** The caller is a deployer. */
@@ -200,6 +206,8 @@ export interface DeployResponse {
 
 /** What a deployment would do. */
 export interface StackPlan extends PlanResponse {
+  /** Those of the warnings that are about data which Docker has, and the stack would lack. */
+  DockerData?: string[];
   Changes: StackChange[];
 }
 

@@ -25,6 +25,7 @@ export type ProblemKind =
   | "backup-missing"
   | "backup-stream"
   | "commits-waiting"
+  | "second-writer"
   | "cluster-twin"
   | "expiring"
   | "route-failed"

@@ -37,6 +37,7 @@ export const AREAS: Record<string, Area> = {
     needs: [...DJANGO, "chromium"],
     longNeeds: [...SSH, ...BACKUPS, "strace"],
   },
+  docker: { paths: ["docker"], needs: ["runc", "iptables", "rsync"], longNeeds: ["postgres", "tmux"] },
   containers: {
     paths: ["containers", "engine", "security"],
     needs: ["tmux", "rsyslogd", "journalctl", "dnsmasq", "conntrack", "getfattr"],

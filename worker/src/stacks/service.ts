@@ -1,10 +1,12 @@
-import { stat } from "node:fs/promises";
+import { setTimeout as delay } from "node:timers/promises";
 import { isCreelError, type Logger, messageOf, Semaphore, unary } from "@creel/shared";
 import type { NodeStacksServer } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { PathList } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
 import type { ImageFetcher } from "../images/fetcher.ts";
+import { fingerprintOf } from "./path-content.ts";
 
 /** The repository whose tags keep the images of deployments. No service has this name, so no tag of a user changes its meaning. */
 export const KEPT = "creel-history";
@@ -52,19 +54,15 @@ export function nodeStacksService(
 
   return {
     findPaths: unary(async ({ paths }) => {
-      const found = await Promise.all(paths.map(exists));
-      return { paths: paths.filter((_, i) => found[i]) };
+      const reply = PathList.fromPartial({});
+      const look = async (path: string): Promise<void> => {
+        const found = await Promise.race([fingerprintOf(path), delay(STAT_TIMEOUT_MS, null, { ref: false })]);
+        if (found !== undefined) reply.paths.push(path);
+        if (typeof found === "string") reply.contents[path] = found;
+      };
+      await Promise.all(paths.map(look));
+      return { ...reply, paths: paths.filter((path) => reply.paths.includes(path)) };
     }),
     keepImages: unary(async (request) => ({ missing: await turns.run(() => keepOnly(request.images)) })),
   };
-}
-
-function exists(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    AbortSignal.timeout(STAT_TIMEOUT_MS).addEventListener("abort", () => resolve(true));
-    stat(path).then(
-      () => resolve(true),
-      () => resolve(false),
-    );
-  });
 }

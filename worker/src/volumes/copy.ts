@@ -1,19 +1,27 @@
 // The side of a move that gets the data.
-import { writeFileSync } from "node:fs";
+
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { LocalCopy } from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { Copy, Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { removeTree } from "@creel/shared/remove-tree";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { changesOf } from "./changes.ts";
 import type { StepContext } from "./environment.ts";
+import { placeNamed, stageOf } from "./folders.ts";
+import { DATA } from "./mirror.ts";
+import { patchFile } from "./patch.ts";
 import { flush, outputOf, requireProgram } from "./programs.ts";
 import { requireRoom, withinRoom } from "./room.ts";
-import { rsync } from "./rsync.ts";
-import { scratchFor } from "./scratch.ts";
+import { rsync, rsyncLocally } from "./rsync.ts";
+import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { prefetch } from "./unpack.ts";
 import { dataVolume, findVolume, requireUnused } from "./volume.ts";
 
 /** One pass from another node's volume into the operation's scratch volume, which is on disk afterwards. */
 export function copy(outer: StepContext, request: Copy): Promise<void> {
   return withinRoom(outer, async (context) => {
-    const { bytes, changed, allChanged, labels } = request.offered;
+    const { bytes, labels } = request.offered;
     requireProgram("rsync");
     const { mountpoint } = await scratchFor(context, request.volume, { labels, empty: request.first });
     if (request.first) {
@@ -22,27 +30,56 @@ export function copy(outer: StepContext, request: Copy): Promise<void> {
       requireRoom(context.dir, bytes);
       await prefetch(context, request.prefetch);
     }
-    const pass = async (options: string[]) => {
-      // A change in place would also reach the other names of a file, which the source may have separated.
-      const linked = await outputOf(context, [
-        "find",
-        mountpoint,
-        "-type",
-        "f",
-        "-links",
-        "+1",
-        "-print",
-        "-quit",
-      ]);
-      await rsync(context, request, [...options, ...(linked ? [] : ["--inplace"])], mountpoint);
-    };
-    // Size and time do not show every change: two may fall into one tick of the clock, and programs set times back.
-    if (changed.length > 0) {
-      const list = join(context.tempDir, "changed");
-      writeFileSync(list, changed);
-      await pass(["--ignore-times", "--from0", `--files-from=${list}`, "--ignore-missing-args"]);
-    }
-    await pass(["--delete", ...(allChanged ? ["--ignore-times"] : [])]);
-    await flush(context, mountpoint);
+    await applyChanges(context, request.offered, mountpoint, (options) =>
+      rsync(context, request, options, mountpoint),
+    );
   });
+}
+
+/** The same from a volume or folder of this node. Returns when the pass began. */
+export async function copyLocally(outer: StepContext, request: LocalCopy): Promise<number> {
+  const { from, to, labels, last } = request;
+  const first = request.changedSince === 0;
+  requireProgram("rsync");
+  const source = await placeNamed(outer, from, 0);
+  if (last) await requireUnused(outer, source);
+  if (first) await requireExchangeable(outer, to);
+  const scratch = await scratchFor(outer, to, { labels, empty: first });
+  const target = isFolder(to) ? join(stageOf(outer, to), DATA) : scratch.mountpoint;
+  if (first && isFolder(to)) await removeTree(target);
+  mkdirSync(target, { recursive: true, mode: 0o700 });
+  const changes = await changesOf(outer, source.mountpoint, request);
+  requireRoom(target, changes.bytes);
+  const pass = async (context: StepContext): Promise<void> => {
+    let rest = "";
+    for (const name of changes.changed.toString("latin1").split("\0").slice(0, -1))
+      if (!/^[ -~]+$/.test(name) || !(await patchFile(context, source.mountpoint, target, name)))
+        rest += `${name}\0`;
+    await applyChanges(context, { ...changes, changed: Buffer.from(rest, "latin1") }, target, (options) =>
+      rsyncLocally(context, { volume: from, last }, options, source.mountpoint, target),
+    );
+  };
+  await withinRoom(outer, pass, target);
+  return changes.at;
+}
+
+async function applyChanges(
+  context: StepContext,
+  { changed, allChanged }: Offered,
+  to: string,
+  run: (options: string[]) => Promise<void>,
+): Promise<void> {
+  const pass = async (options: string[]): Promise<void> => {
+    // A change in place would also reach the other names of a file, which the source may have separated.
+    const linked = await outputOf(context, ["find", to, "-type", "f", "-links", "+1", "-print", "-quit"]);
+    await run([...options, ...(linked ? [] : ["--inplace"])]);
+  };
+  // Size and time do not show every change: two may fall into one tick of the clock, and programs set times back.
+  if (changed.length > 0) {
+    const list = join(context.tempDir, "changed");
+    writeFileSync(list, changed);
+    await pass(["--ignore-times", "--from0", `--files-from=${list}`, "--ignore-missing-args"]);
+  }
+  await pass(["--delete", ...(allChanged ? ["--ignore-times"] : [])]);
+  await flush(context, to);
 }

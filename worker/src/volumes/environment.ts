@@ -1,4 +1,5 @@
 import { type Clock, CreelError, type Logger, type Random } from "@creel/shared";
+import type { DockerResult, DockerStep } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { IdentitySource } from "@creel/shared/tls";
 import type { EngineClient } from "../engine/client.ts";
@@ -8,6 +9,9 @@ export interface VolumeEnvironment {
   engine: EngineClient;
   /** The path of creel-engine, which is also the relay of moves. */
   engineBinary: string;
+  /** Where a dockerd of this node would listen, and where creeld does. The first may be a link to the second. */
+  sockets?: { docker: string; own: string | undefined };
+  doDockerStep?(context: StepContext, step: DockerStep): Promise<Partial<DockerResult> | undefined>;
   identity: IdentitySource;
   /** For dumps and restic's cache; on the file system of the volumes. */
   dir: string;

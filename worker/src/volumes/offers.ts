@@ -1,22 +1,17 @@
 // The side of a move that has the data: it lets one other node read a volume with rsync.
+
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import type { Timer } from "@creel/shared";
-import { type Offer, Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Offer, Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { acceptHandOver } from "@creel/shared/tls";
+import { changesOf } from "./changes.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
 import { startRelay } from "./link.ts";
-import {
-  changedAfter,
-  FILE_TIME_LAG_MS,
-  flush,
-  requireProgram,
-  runProgram,
-  startProgram,
-} from "./programs.ts";
+import { requireProgram, startProgram } from "./programs.ts";
 import { dataVolume, requireUnused } from "./volume.ts";
 
 /** An offer ends when nobody has used it for so long. */
@@ -46,23 +41,11 @@ export class Offers {
 
   /** Returns the ticket with which the node reads the volume, and what it has to know for this pass. */
   async add(context: StepContext, offer: Offer): Promise<Offered> {
-    const { clock } = context;
     const volume = await dataVolume(context, offer.volume, offer.createdAt);
     const path = volume.mountpoint;
     requireProgram("rsync");
     if (offer.last) await requireUnused(context, volume);
-    const offered = Offered.fromPartial({ at: clock.now(), labels: volume.labels });
-    if (!offer.last) await flush(context, path);
-    if (offer.changedSince === 0) {
-      offered.bytes =
-        Number.parseInt(String((await runProgram(context, ["du", "-sB1", path])).output), 10) || 0;
-    } else {
-      const since = changedAfter(offer.changedSince - FILE_TIME_LAG_MS);
-      const find = ["find", ".", "-ignore_readdir_race", "-type", "f", ...since, "-print0"];
-      const { output } = await runProgram(context, find, { cwd: path });
-      if (output) offered.changed = output;
-      else offered.allChanged = true;
-    }
+    const offered = { ...(await changesOf(context, path, offer)), labels: volume.labels };
     return { ...offered, ...this.addFolder(path, offer.toNodeId) };
   }
 

@@ -4,7 +4,7 @@ import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { refuseMounts } from "@creel/shared/remove-tree";
 import { failure, type StepContext } from "./environment.ts";
 import { openLink } from "./link.ts";
-import { lastLines, runProgram } from "./programs.ts";
+import { type Ended, lastLines, runProgram } from "./programs.ts";
 
 /** Owners, modes, times to the nanosecond, links, ACLs, extended attributes and holes. */
 const OPTIONS = ["-aHAXS", "--numeric-ids", "--modify-window=-1", "--force", "--blocking-io", "--timeout=60"];
@@ -27,16 +27,37 @@ export async function rsync(
   });
   try {
     const command = ["rsync", ...OPTIONS, "-e", link.shell, ...options, "source::data/", `${to}/`];
-    const { code, errors } = await runProgram(context, command, link.options);
-    if (code === 0) return;
-    // first, since a file that cannot be created gives the same status as one that has changed
-    if (/No space left|quota exceeded/.test(errors))
-      throw failure(`no room on ${hostname()} for volume ${volume}`);
-    if (!request.last && CHANGED.includes(code)) return;
-    const message = lastLines(errors.replace(/^rsync error: .*$/gm, "")) || `rsync: exit ${code}`;
-    if (CUT_OFF.includes(code)) throw new CreelError("remote_unreachable", { addr, message });
-    throw failure(`the copy of volume ${volume} failed: ${message}`);
+    check(await runProgram(context, command, link.options), request, addr);
   } finally {
     link.close();
   }
+}
+
+/** Copies between two folders of this node. */
+export async function rsyncLocally(
+  context: StepContext,
+  request: Pass,
+  options: string[],
+  from: string,
+  to: string,
+): Promise<void> {
+  refuseMounts(to);
+  check(
+    await runProgram(context, ["rsync", ...OPTIONS, "--timeout=0", ...options, `${from}/`, `${to}/`]),
+    request,
+    hostname(),
+  );
+}
+
+type Pass = Pick<Copy, "volume" | "last">;
+
+function check({ code, errors }: Ended, { volume, last }: Pass, addr: string): void {
+  if (code === 0) return;
+  // first, since a file that cannot be created gives the same status as one that has changed
+  if (/No space left|quota exceeded/.test(errors))
+    throw failure(`no room on ${hostname()} for volume ${volume}`);
+  if (!last && CHANGED.includes(code)) return;
+  const message = lastLines(errors.replace(/^rsync error: .*$/gm, "")) || `rsync: exit ${code}`;
+  if (CUT_OFF.includes(code)) throw new CreelError("remote_unreachable", { addr, message });
+  throw failure(`the copy of volume ${volume} failed: ${message}`);
 }

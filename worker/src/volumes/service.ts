@@ -1,6 +1,7 @@
 import { mkdirSync, mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, dropOldest, invalid, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import { DockerResult } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type NodeVolumesServer,
@@ -225,6 +226,10 @@ class Steps {
         return void (await tidy(context, kind.value));
       case "release":
         return void (await release(context, kind.value));
+      case "docker":
+        return {
+          docker: DockerResult.fromPartial((await context.doDockerStep?.(context, kind.value)) ?? {}),
+        };
       case undefined:
         throw new CreelError("unsupported", { message: "this step was added in a newer release" });
     }

@@ -9,6 +9,8 @@ import type { Client } from "../../rest/client.ts";
 const POLL_MS = 100;
 
 interface Following {
+  /** The number of notes that were printed already. */
+  printed?: number;
   /** Ends the wait before the procedure has ended. */
   until?(procedure: Procedure): boolean;
   /** The node to ask first, if the command's own manager is about to leave. */
@@ -19,13 +21,13 @@ interface Following {
 export async function followProcedure(
   context: Context,
   { ID: id }: Procedure,
-  { until, other }: Following = {},
+  { until, other, printed: before = 0 }: Following = {},
 ): Promise<Procedure> {
   const { client, print, warn } = context;
   const read = (manager: Client) => manager.call("GET /creel/procedures/:id", { params: { id } });
   const ask = () => (other ? read(other).catch(() => read(client)) : read(client));
   const lines = new StatusLines(!process.stdout.isTTY);
-  let printed = 0;
+  let printed = before;
   return await follow<Procedure>(context, {
     afterwards: `the cluster goes on: see creel operation wait ${id}, or creel operation cancel ${id}`,
     states: (signal) => polled(ask, { signal, everyMs: POLL_MS, outageMs: OUTAGE_MS, clock: client.clock }),

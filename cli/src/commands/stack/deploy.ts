@@ -16,6 +16,8 @@ import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { commitOf, creditedCommit } from "./commit.ts";
+import { askAboutDocker, fromDocker, inspectDocker } from "./docker/migrate.ts";
+import { type MigrationOptions, migrationOptions, refuseMigrationOptions } from "./docker/options.ts";
 import { loadWithEnv } from "./env-values.ts";
 import {
   collectFiles,
@@ -39,7 +41,9 @@ import { announce, headingOf, recordOf, sourceOf, summaryLines, summaryOf } from
 type UpOptions = FileOptions &
   WaitOptions &
   PlaceOptions & { yes?: boolean } & BuildOptions &
+  MigrationOptions &
   ScopeOptions & {
+    fromDocker?: boolean;
     scale?: string[];
     deps?: boolean;
     from?: string;
@@ -101,6 +105,11 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
           await run(each, await stackName(each, stack, o.project), stack, services, o, isPlan);
         };
         const { environment } = context;
+        if (!given.fromDocker) refuseMigrationOptions(given, "--from-docker");
+        else if (services.length > 0 || environment?.preview || given.from || given.now || given.build)
+          throw invalid(
+            "--from-docker takes the whole project as it runs: leave out services, --preview, --from, --now and --build",
+          );
         if (!environment?.preview) {
           if (given.expires !== undefined || (given.json && !isPlan))
             throw invalid(
@@ -114,12 +123,18 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
         await previewUp(context, environment.stack, (each, onStart) => deployIt(each, { ...o, onStart }), o);
       }),
     );
+  migrationOptions(
+    command,
+    "--from-docker",
+    "migrate the running Compose project or Swarm stack from Docker, with its data",
+  );
   if (!isPlan)
     command.option("--json", "with --preview: print its address and the result as one JSON document");
   examples(
     command,
     "creel up",
     "creel up web",
+    "creel up --from-docker",
     "creel up -e production --from staging",
     "creel up --preview pr-12",
     "creel up -f compose.yaml -f production.yaml --project shop --prune",
@@ -178,6 +193,8 @@ async function run(
   const isTold = isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (isTold) (isPlan ? context.print : context.warn)(heading);
   if (!isPlan) await openPreview(context, name, stack);
+  const takeover = o.fromDocker ? await inspectDocker(context, name, stack, paths, o, isPlan) : undefined;
+  if (o.fromDocker && !takeover) return;
   if (!paths) {
     if (o.from !== undefined) throw invalid("for --from, all managers need release 0.3.0 or newer");
     const { deployByClient } = await import("./older-managers/deploy.ts");
@@ -191,7 +208,12 @@ async function run(
   const promotion =
     o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from, isPlan });
   const commit = promotion?.built.size ? promotion.commit : (promotion?.commit ?? commitOf(stack.folder));
-  const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan, promotion });
+  const prepared = await prepare(context, name, stack, keys, takeover?.paths ?? paths, {
+    ...o,
+    isPlan,
+    promotion,
+    imported: takeover?.images,
+  });
   const scope = scopeOf(context, { name, stack, named, paths }, prepared, o);
   const keepsName =
     stack.nameInEnvFile &&
@@ -206,7 +228,7 @@ async function run(
     prune ? orphansOf(name, stack, prepared).map(({ Name }) => Name) : [],
     prune ? [] : checkOrphans(context, name, stack, prepared),
   );
-  if (!isPlan) await announce(context, isTold ? undefined : heading, summary, o);
+  if (!isPlan && !takeover) await announce(context, isTold ? undefined : heading, summary, o);
   const [Values, Commit] = await Promise.all([sendValues(context, prepared.values), commit]);
   const request = {
     params: { name },
@@ -220,11 +242,12 @@ async function run(
       Probation: o.probation,
       Now: o.now,
       Author: author(),
-      Commit: creditedCommit(context, Commit, prepared.services),
+      Commit: takeover ? undefined : creditedCommit(context, Commit, prepared.services),
       Preview: previewBody(context, { expires: o.expires, isOpen: !isPlan }),
     },
   };
 
+  if (takeover) return await fromDocker(context, name, { takeover, prepared, body: request.body }, o, isPlan);
   if (isPlan) {
     const plan = await client.call("POST /creel/stacks/:name/plan", request);
     const Paths = prepared.places.map(({ shown, kind, note, record }) => ({
@@ -251,12 +274,13 @@ async function run(
       { before, changes: plan.Changes.length > 0 },
     );
   }
+  const told = await askAboutDocker(context, name, prepared, request.body, o);
   const response = await client.call("POST /creel/stacks/:name/deploy", request);
   o.onStart?.(response);
   const { Deployment, New, Warnings } = response;
   const waiting = { ...o, quiet: o.quiet || o.json };
   const changes = New ? Deployment.Changes : [];
-  for (const warning of Warnings) context.warn(warning);
+  for (const warning of Warnings) if (!told.includes(warning)) context.warn(warning);
   if (o.now && !Deployment.Now && Deployment.State !== "completed")
     context.warn("WARNING: --now is ignored until the managers are upgraded");
   tellOrigins(

@@ -7,6 +7,8 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { Exit, unlessOlderDaemon } from "../../error.ts";
 import { confirm } from "../prune.ts";
+import { toDocker } from "./docker/migrate.ts";
+import { type MigrationOptions, migrationOptions, refuseMigrationOptions } from "./docker/options.ts";
 import {
   type FileOptions,
   loadFiles,
@@ -21,7 +23,14 @@ import { planRemoval, removeStack } from "./remove.ts";
 import { removeServices } from "./remove-services.ts";
 import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
 
-type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: boolean; json?: boolean };
+type DownOptions = FileOptions &
+  MigrationOptions & {
+    toDocker?: boolean;
+    detach?: boolean;
+    volumes?: boolean;
+    force?: boolean;
+    json?: boolean;
+  };
 
 /** `creel down` */
 export function down(command: Command, bind: Bind): void {
@@ -35,6 +44,11 @@ export function down(command: Command, bind: Bind): void {
     .option("--json", "with --preview: print the result as one JSON document")
     .addOption(new Option("--remove-orphans").hideHelp())
     .action(bind(run));
+  migrationOptions(
+    command,
+    "--to-docker",
+    "copy the data back to Docker's volumes, and start Docker's containers again",
+  );
   examples(
     command,
     "creel down",
@@ -46,6 +60,11 @@ export function down(command: Command, bind: Bind): void {
 }
 
 async function run(context: Context, services: string[], o: DownOptions): Promise<void> {
+  if (!o.toDocker) refuseMigrationOptions(o, "--to-docker");
+  else if (services.length > 0 || o.volumes || context.environment?.preview)
+    throw invalid(
+      "--to-docker is for a whole stack, and keeps its volumes: leave out services, --volumes and --preview",
+    );
   if (context.environment?.preview && services.length === 0)
     return await previewDown(context, context.environment.stack, o);
   if (o.json) throw invalid("--json is for a whole preview: name one with --preview");
@@ -56,6 +75,7 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
   const name = files ? await stackName(context, files, o.project) : validStackName(o.project!);
   await refuseUnnamedEnvironment(context, name, o);
   if (files && o.project === undefined && !o.force) await checkProject(context, name, files);
+  if (o.toDocker) return await toDocker(context, name, { ...o, yes: o.force });
   if (services.length > 0) {
     if (await removeServices(context, name, services, o.detach ?? false)) return;
     throw new Exit(1);

@@ -34,6 +34,9 @@ import { warnOfTraefikLabels } from "./traefik.ts";
 const MAX_INLINE_BYTES = 512 << 10;
 const PARALLEL_UPLOADS = 4;
 
+/** By the keys of the services whose images come from Docker: their `VOLUME` paths. */
+type ImportedImages = ReadonlyMap<string, string[]>;
+
 /** A deployment before it is sent. */
 export interface Prepared {
   body: DeployBody;
@@ -83,17 +86,19 @@ export async function prepare(
   stack: LoadedStack,
   keys: string[],
   paths: StackPaths,
-  o: BuildOptions & PlaceOptions & { isLikeDocker?: boolean },
+  o: BuildOptions & PlaceOptions & { isLikeDocker?: boolean; imported?: ImportedImages },
 ): Promise<Prepared> {
   const { model } = stack;
   const objects = await fetchObjects(context.client, name);
   const cluster = clusterPaths(name, paths, objects.services);
   const places = placePaths(name, stack, cluster, { ...o, keys });
-  checkExternal(
-    stackSpecs(name, stack),
-    objects,
-    keys.map((key) => clusterName(name, key)),
-  );
+  // a migration brings the external objects along
+  if (!o.imported)
+    checkExternal(
+      stackSpecs(name, stack),
+      objects,
+      keys.map((key) => clusterName(name, key)),
+    );
   warnOfAbsentPartners(context, name, stack, keys, objects);
   const foreign = await foreignServices(context, name, stack);
   await checkIgnoredKeys(context, name, stack, keys, objects);
@@ -105,13 +110,14 @@ export async function prepare(
   const mayBeBuilt = Object.entries(model.services)
     .flatMap(([key, { build }]) => (build ? [imageOf(key), ...(build.tags ?? [])] : []))
     .map(repositoryOf);
-  for (const key of keys)
+  const needed = keys.filter((key) => !o.imported?.has(key));
+  for (const key of needed)
     if (!mayBeBuilt.includes(repositoryOf(imageOf(key))))
       lookups.lookAhead(imageOf(key), model.services[key]?.pull_policy);
-  const built = o.promotion?.built ?? (await buildImages(context, name, stack, keys, lookups, o));
+  const built = o.promotion?.built ?? (await buildImages(context, name, stack, needed, lookups, o));
   const images = await Promise.all(
     keys.map((key) =>
-      built.has(key)
+      built.has(key) || o.imported?.has(key)
         ? withDefaultTag(imageOf(key))
         : lookups.pin(clusterName(name, key), imageOf(key), model.services[key]?.pull_policy),
     ),
@@ -123,7 +129,10 @@ export async function prepare(
   ) {
     const volumes = new Map<string, string[]>();
     for (const key of Object.keys(model.services))
-      volumes.set(key, await imageVolumes(context, lookups, built.get(key)?.id, imageOf(key)));
+      volumes.set(
+        key,
+        o.imported?.get(key) ?? (await imageVolumes(context, lookups, built.get(key)?.id, imageOf(key))),
+      );
     shareVolumes(
       model,
       (key) => volumes.get(key)!,
@@ -132,7 +141,9 @@ export async function prepare(
   }
   const ofImages = await Promise.all(
     keys.map((key, i) =>
-      built.has(key) ? imageVolumes(context, lookups, built.get(key)?.id, "") : lookups.volumesOf(images[i]!),
+      built.has(key)
+        ? imageVolumes(context, lookups, built.get(key)?.id, "")
+        : (o.imported?.get(key) ?? lookups.volumesOf(images[i]!)),
     ),
   );
   const handOn = (spec: StackServiceSpec, key: string) => {

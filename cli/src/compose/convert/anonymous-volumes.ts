@@ -1,12 +1,10 @@
 // Volumes without a name get one for each replica, so that a new task has the data of the one before it.
+
 import { posix } from "node:path";
-import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
+import { ANONYMOUS_LABEL, NOT_HANDED_ON } from "@creel/shared/volume-mounts";
 import { type DeployedMount, volumeName } from "../paths/known.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
 
-/** What belongs to one run or one image: handed on, it would hide the new version's. */
-const NOT_HANDED_ON =
-  /^\/(tmp|run|var\/(tmp|run|cache))(\/|$)|\/(node_modules|vendor|\.venv|\.next|__pycache__)$/;
 const SLOT = "-{{.Task.Slot}}";
 
 /** The name of the volume that `volumes_from` and `pre_start` share, within its stack. */

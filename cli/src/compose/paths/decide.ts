@@ -4,6 +4,7 @@ import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { trackedFiles } from "./git.ts";
+import { type Holders, holdersOf } from "./holders.ts";
 import { type ClusterPaths, type KnownData, volumeName } from "./known.ts";
 import { isLocalData, pathWithin } from "./local.ts";
 import type { MountedPath, Mounting } from "./mounted.ts";
@@ -16,6 +17,8 @@ export interface Decision {
   isNew: boolean;
   /** The folder with data that it is a part of. */
   outer?: Decision;
+  /** It is not certain which node has its data. */
+  doubt?: string | undefined;
 }
 
 /** What the decisions go by. */
@@ -52,7 +55,10 @@ export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]):
   const part = outer && !staysCopy && partOf(facts, outer, mounted);
   if (part) return { mounted, record: part, isNew: false, ...(root && { outer: root }) };
   const record = { Path: mounted.shown, ...placeAnew(facts, mounted, isReset) };
+  const { ids, doubt } = chooseHolders(facts, mounted, record, isReset);
+  if (ids) record.NodeIDs = ids;
   return {
+    doubt,
     mounted,
     record: mounted.isAbsolute ? { ...record, Absolute: mounted.path } : record,
     isNew: true,
@@ -170,4 +176,21 @@ function isDataOnNodes(mounted: MountedPath): boolean {
   return (
     mounted.isWritten && !(!mounted.isLocal && isSystemPath(mounted.path)) && !isConfigurationFile(mounted)
   );
+}
+
+/** A path that is deployed on all nodes which have it stays so. */
+function chooseHolders(
+  { stack, cluster, known }: Facts,
+  mounted: MountedPath,
+  { NodePath }: RecordedPath,
+  isReset: boolean,
+): Partial<Holders> {
+  const nodes = cluster.Nodes.filter(({ Paths }) => Paths?.includes(mounted.path));
+  const isDeployed = !isReset && cluster.mountsOf().some(({ Source }) => Source === mounted.path);
+  const recorded = known.recordOf(mounted)?.NodeIDs ?? [];
+  const wasChosen = recorded.length > 0 && nodes.some(({ ID }) => !recorded.includes(ID));
+  if (NodePath !== mounted.path || (isDeployed && !wasChosen)) return {};
+  const { ids, doubt } = holdersOf(mounted, stack, nodes);
+  // who resets a path has copied its data to another node
+  return { ...(ids.length < nodes.length && { ids }), ...(!isDeployed && !isReset && { doubt }) };
 }

@@ -1,13 +1,14 @@
 // The data that a stack has already: by its record, or else by the names and mounts that earlier releases have given it.
+
 import { createHash } from "node:crypto";
 import { homedir } from "node:os";
 import { basename, dirname, posix, resolve } from "node:path";
 import type { RecordedPath, SentListing } from "@creel/shared/api/stack-records";
 import type { StackPaths } from "@creel/shared/api/stacks";
-import { isWithin } from "@creel/shared/data-files";
+import { isPlaceholder, isWithin } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
-import { isPlaceholder, pathWithin } from "./local.ts";
+import { pathWithin } from "./local.ts";
 import { MountedPath, type Mounting } from "./mounted.ts";
 import { lastFolder } from "./moved.ts";
 

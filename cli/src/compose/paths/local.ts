@@ -1,4 +1,5 @@
 // What the client has at a path.
+
 import {
   closeSync,
   lstatSync,
@@ -10,16 +11,11 @@ import {
   type Stats,
   statSync,
 } from "node:fs";
-import { basename, dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
-import { DATA_START_BYTES, isDatabaseFolder, isDataFile } from "@creel/shared/data-files";
+import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
+import { DATA_START_BYTES, isDatabaseFolder, isDataFile, isPlaceholder } from "@creel/shared/data-files";
 import { invalid } from "@creel/shared/errors";
 import type { TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { MAX_SENT_BYTES, MAX_SENT_FILES } from "@creel/shared/stack";
-
-const PLACEHOLDERS = new Set([".gitkeep", ".gitignore", ".keep", ".placeholder", ".DS_Store"]);
-
-/** Whether a file only makes git keep its folder. */
-export const isPlaceholder = (path: string): boolean => PLACEHOLDERS.has(basename(path));
 
 /** What the client has at a path. An `empty folder` has at most placeholders. */
 export type LocalKind = "nothing" | "file" | "empty file" | "folder" | "empty folder" | "other";
@@ -44,7 +40,7 @@ export function localKind(path: string): LocalKind {
   }
   if (stats.isFile()) return stats.size === 0 ? "empty file" : "file";
   if (!stats.isDirectory()) return "other";
-  return readdirSync(path).every((name) => PLACEHOLDERS.has(name)) ? "empty folder" : "folder";
+  return readdirSync(path).every(isPlaceholder) ? "empty folder" : "folder";
 }
 
 /** A relative path with slashes; undefined unless `path` is within `folder`, or is it. */

@@ -1,9 +1,9 @@
 import { posix } from "node:path";
-import { isSystemPath } from "@creel/shared/data-files";
+import { isPlaceholder, isSystemPath } from "@creel/shared/data-files";
 import type { LoadedStack } from "../load.ts";
 import type { Model, Mount } from "../model.ts";
 import { trackedFiles } from "./git.ts";
-import { findData, isLocalData, isPlaceholder, type LocalKind, localKind, pathWithin } from "./local.ts";
+import { findData, isLocalData, type LocalKind, localKind, pathWithin } from "./local.ts";
 
 /** The keys of a mount with which the file says what its path is, and that it is not to be sent. */
 export const KIND_KEY = "x-creel-kind";

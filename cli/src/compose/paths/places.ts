@@ -145,7 +145,7 @@ function placeOf(
 }
 
 function onNodes(
-  { mounted, record }: Decision,
+  { mounted, record, doubt }: Decision,
   cluster: ClusterPaths,
   isPart: boolean,
 ): Pick<Place, "note" | "notices" | "constraints" | "isCreated"> {
@@ -174,6 +174,7 @@ function onNodes(
   const notices: DataNotice[] = isUnsent
     ? [{ Kind: "not sent", Text: `${mounted.shown} ${note}: the files of this machine are not sent` }]
     : [];
+  if (doubt) notices.push({ Kind: "unclear", Text: doubt });
   // The managers place tasks by the record of data. A node that does not answer may have configuration.
   const lacking = Nodes.filter(({ ID, Paths }) => !ids.includes(ID) && (Paths || isData));
   const isFree = ids.length === 0 || (isData && Memory?.Recording);

@@ -3,7 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { posix } from "node:path";
 import type { SentListing } from "@creel/shared/api/stack-records";
-import { entryDigest, isWithin } from "@creel/shared/data-files";
+import { entryDigest, isPlaceholder, isWithin } from "@creel/shared/data-files";
 import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { plural } from "../../output/format.ts";
@@ -11,7 +11,7 @@ import { isInFixedChunks } from "./chunks.ts";
 import type { Decision } from "./decide.ts";
 import { ignoredFiles, trackedFiles } from "./git.ts";
 import type { ClusterPaths } from "./known.ts";
-import { type Budget, findData, isPlaceholder, pathWithin, readTree } from "./local.ts";
+import { type Budget, findData, pathWithin, readTree } from "./local.ts";
 
 const MAX_NAMED = 5;
 
@@ -19,7 +19,7 @@ type SentEntry = SentListing["Entries"][number];
 
 /** Something that a deployment does to data, or leaves undone, and that its user has to be told. */
 export interface DataNotice {
-  Kind: "sent" | "dropped" | "left behind" | "not sent";
+  Kind: "sent" | "dropped" | "left behind" | "not sent" | "unclear";
   Text: string;
 }
 

@@ -1,5 +1,5 @@
 // The operations that give volumes other content or another node: the steps of restores and moves that the nodes do.
-import { messageOf } from "@creel/shared";
+import { type Clock, type Millis, messageOf } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { nodeAddress } from "../../grpc/addresses.ts";
@@ -35,14 +35,24 @@ export async function fill(work: Work): Promise<Partial<Operation>> {
     const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
     await work.persist(() => unpack(work, toNodeId, value));
   }
-  for (let passes = 0, before = Number.POSITIVE_INFINITY; kind === "move" && passes < MAX_PASSES; passes++) {
+  if (kind === "move") await repeatPasses(clock, () => pass(work, false));
+  return { stoppedAt: clock.now() };
+}
+
+/** Copies data that is in use, until little is left for the last pass. */
+export async function repeatPasses(clock: Clock, copy: () => Promise<void>): Promise<void> {
+  for (let passes = 0, before = Number.POSITIVE_INFINITY; passes < MAX_PASSES; passes++) {
     const began = clock.now();
-    await pass(work, false);
+    await copy();
     const took = clock.now() - began;
     if (took < SHORT_PASS_MS || took > 0.7 * before) break;
     before = took;
   }
-  return { stoppedAt: clock.now() };
+}
+
+/** Ends the name of what keeps the data that was replaced at this time. */
+export function replacedAt(time: Millis): string {
+  return `replaced-${timeText(time).slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`;
 }
 
 /** A preview's copy replaces no data, so it takes what can be reached. */
@@ -90,10 +100,9 @@ export async function pass(work: Work, last: boolean): Promise<void> {
   }
 }
 
-/** Ends the name of what keeps the replaced data. A second operation on a volume within one second adds its number. */
+/** A second operation on a volume within one second adds its number. */
 function replacedSuffix(view: StoreView, operation: Operation): string {
-  const timeOf = ({ meta }: Operation) =>
-    timeText(meta!.createdAt).slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
+  const timeOf = ({ meta }: Operation) => replacedAt(meta!.createdAt);
   const time = timeOf(operation);
   const isTaken = operationsIn(view).some(
     (each) =>
@@ -102,7 +111,7 @@ function replacedSuffix(view: StoreView, operation: Operation): string {
       operation.volumes.some(({ name }) => concerns(each, name)) &&
       timeOf(each) === time,
   );
-  return `replaced-${time}${isTaken ? `-${operation.id}` : ""}`;
+  return `${time}${isTaken ? `-${operation.id}` : ""}`;
 }
 
 /** Makes the content of the scratch volumes that of the volumes. */

@@ -10,6 +10,7 @@ import { awaitsCopy } from "../../previews/copy.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
 import { ongoingCrash } from "../excuses.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { awaitsDocker } from "../migrations.ts";
 import { abortRollouts } from "../rollout/end.ts";
 import { watchSites } from "../rollout/sites.ts";
 import { type Round, serviceIn } from "../round.ts";
@@ -54,7 +55,11 @@ export function advance(round: Round): void {
   }
   try {
     if (state === "queued") {
-      if (!round.planning && awaitsCopy(round.view, round.deployment.stack)) return;
+      if (
+        !round.planning &&
+        [awaitsCopy, awaitsDocker].some((awaits) => awaits(round.view, round.deployment.stack))
+      )
+        return;
       if (!begin(round)) return;
     }
     if (!STEPS.every((step) => step.run(round))) return;

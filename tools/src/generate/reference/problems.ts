@@ -43,6 +43,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a [gap in the backups](../backup.md#what-is-backed-up) that nobody has chosen, an overdue backup, or a volume that is suddenly nearly empty; all are one problem",
     "10 s",
   ],
+  "second-writer": [
+    "a container of [Docker](../from-compose.md#a-plain-creel-up-beside-docker) can write to a service's database",
+    "at once",
+  ],
   "commits-waiting": [
     "a database with [synchronous commits](../continuous-backup.md#lose-nothing) has had no receiver for 20 s",
     "10 s",

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../tools/src/debian-packages.ts";
-import { CACHE } from "./peers.ts";
+import { CACHE } from "./go.ts";
 
 const RELEASE = "trixie";
 const PACKAGES = [

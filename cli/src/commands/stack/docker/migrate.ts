@@ -1,0 +1,180 @@
+// `creel up --from-docker` and `creel down --to-docker`. The leader does the work, so a repeated command only follows it.
+
+import type { MigrationResponse } from "@creel/shared/api/docker";
+import type { Procedure } from "@creel/shared/api/procedures";
+import type { DeployBody, StackPaths } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
+import type { DeployedService } from "../../../compose/convert/deployment.ts";
+import { clusterName } from "../../../compose/convert/names.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import type { Context } from "../../../context.ts";
+import { DaemonError, Exit, unlessOlderDaemon } from "../../../error.ts";
+import { followProcedure, requireSuccess } from "../../operation/procedures.ts";
+import { confirm } from "../../prune.ts";
+import type { WaitOptions } from "../../service/wait.ts";
+import { followDeployment } from "../follow.ts";
+import { findServices } from "../objects.ts";
+import type { Prepared } from "../prepare.ts";
+import { askOnTerminal } from "../summary.ts";
+import type { MigrationOptions } from "./options.ts";
+import { type Takeover, takeoverOf } from "./takeover.ts";
+
+type Options = MigrationOptions & WaitOptions;
+
+const sourceOf = ({ dockerProject, dockerNode }: Options) => ({ Project: dockerProject, Node: dockerNode });
+
+/** What to take over; undefined if the migration was under way or complete, and nothing is left to do. */
+export async function inspectDocker(
+  context: Context,
+  name: string,
+  stack: LoadedStack,
+  paths: StackPaths | undefined,
+  o: Options,
+  isPlan: boolean,
+): Promise<Takeover | undefined> {
+  const query = { project: o.dockerProject, node: o.dockerNode };
+  const found = await context.client
+    .call("GET /creel/stacks/:name/docker", { params: { name }, query })
+    .catch(unlessOlderDaemon);
+  if (!found || !paths)
+    throw invalid("--from-docker needs a newer release on the nodes: run creel cluster upgrade");
+  if (found.Procedure) {
+    if (isPlan || !(await resume(context, name, "from-docker", o)))
+      throw invalid(`stack ${name} is being migrated: run creel operation wait ${found.Procedure}`);
+  } else if (found.Migrated)
+    context.print(
+      `Stack ${name} has already been migrated from Docker. Nothing was deployed: use a plain creel up for changes`,
+    );
+  else return takeoverOf(stack, paths, found.Replicas);
+  return undefined;
+}
+
+/** Shows the plan, and starts the migration with this deployment. */
+export async function fromDocker(
+  context: Context,
+  name: string,
+  given: { takeover: Takeover; prepared: Prepared; body: DeployBody },
+  o: Options,
+  isPlan: boolean,
+): Promise<void> {
+  const { takeover, prepared, body } = given;
+  const isMain = ({ key, Spec }: DeployedService): boolean => Spec.Name === clusterName(name, key);
+  const Services = prepared.services
+    .filter(isMain)
+    .map(({ key, Spec }) => ({ Name: Spec.Name, Key: key, ImportImage: takeover.images.has(key) }));
+  // an earlier trial may have put these paths into volumes
+  const Record = body.Record && {
+    ...body.Record,
+    Reset: prepared.places.filter(({ record }) => record.NodePath).map(({ record }) => record.Path),
+  };
+  const send = (flags: { DryRun?: true; AcceptRisks?: boolean }) =>
+    context.client.call("POST /creel/stacks/:name/from-docker", {
+      params: { name },
+      body: { ...sourceOf(o), ...flags, Services, Deployment: { ...body, Record } },
+    });
+  const plan = await send({ DryRun: true });
+  const sent = prepared.places
+    .filter(({ kind }) => kind === "sent")
+    .map(({ shown }) => `send ${shown} from this machine`);
+  const whole = { ...plan, Plan: [...sent, ...plan.Plan], Risks: [...takeover.risks, ...plan.Risks] };
+  show(context, "Migration from Docker:", whole, o);
+  if (isPlan) return;
+  await consent(whole, o);
+  await send({ AcceptRisks: plan.Risks.length > 0 }).then(({ Procedure = "" }) =>
+    followMigration(context, Procedure, o),
+  );
+}
+
+/** The way back. */
+export async function toDocker(context: Context, name: string, o: Options): Promise<void> {
+  if (await resume(context, name, "to-docker", o)) return;
+  const send = (flags: { DryRun?: true; AcceptRisks?: boolean }) =>
+    context.client.call("POST /creel/stacks/:name/to-docker", {
+      params: { name },
+      body: { ...sourceOf(o), ...flags },
+    });
+  const plan = await send({ DryRun: true });
+  show(context, `Migration of stack ${name} to Docker:`, plan, o);
+  await consent(plan, o);
+  await send({ AcceptRisks: plan.Risks.length > 0 }).then(({ Procedure = "" }) =>
+    followMigration(context, Procedure, o),
+  );
+}
+
+/** Follows the stack's last procedure if that is this migration. A way back also counts if it has ended, and left no service. */
+async function resume(context: Context, name: string, kind: Procedure["Kind"], o: Options): Promise<boolean> {
+  const all = await context.client.call("GET /creel/procedures");
+  const last = all.find(({ Subject, Kind }) => Subject === name && Kind.endsWith("-docker"));
+  if (last?.Kind !== kind) return false;
+  if (kind === "to-docker" && last.State !== "running") {
+    const isGone = (await findServices(context.client, name, [])).length === 0;
+    const removals = all.slice(0, all.indexOf(last)).filter(({ Subject }) => Subject === name);
+    if (last.State === "failed" || !isGone || removals.length > 1) return false;
+  }
+  await followMigration(context, last.ID, o);
+  return true;
+}
+
+function show({ print }: Context, heading: string, plan: MigrationResponse, { json }: Options): void {
+  const section = (title: string, lines: string[]): string[] =>
+    lines.length > 0 ? [title, ...lines.map((line) => `  ${line}`)] : [];
+  for (const line of json
+    ? [JSON.stringify(plan)]
+    : [...section(heading, plan.Plan), ...section("Risks:", plan.Risks)])
+    print(line);
+  if (plan.Blockers.length > 0)
+    throw invalid(section("the migration cannot start, and nothing has changed:", plan.Blockers).join("\n"));
+}
+
+async function consent({ Risks }: MigrationResponse, { yes, acceptRisks }: Options): Promise<void> {
+  const text = "Nothing has changed yet.";
+  if (Risks.length > 0 && !acceptRisks) {
+    if (!(await confirm(`The plan has risks. ${text}`, "--accept-risks"))) throw new Exit(1);
+  } else if (!yes) await askOnTerminal(text);
+}
+
+async function followMigration(context: Context, id: string, o: Options): Promise<void> {
+  const { client, print, warn } = context;
+  if (o.detach && !o.wait) return print(`The migration has started: see creel operation wait ${id}`);
+  let procedure = await client.call("GET /creel/procedures/:id", { params: { id } });
+  procedure = await followProcedure(context, procedure, { until: ({ Step }) => Step === "deploy" });
+  const { Subject: stack, Kind, Notes } = procedure;
+  if (procedure.State === "running") {
+    try {
+      const [deployment] = await client.call("GET /creel/deployments", { query: { stack } });
+      if (deployment) await followDeployment(context, deployment, o);
+    } catch (error) {
+      // the procedure has the outcome
+      if (!(error instanceof DaemonError || (error instanceof Exit && error.status === 1))) throw error;
+    }
+    procedure = await followProcedure(context, procedure, { printed: Notes.length });
+  }
+  requireSuccess(procedure);
+  if (Kind === "to-docker")
+    return print(
+      `Stack ${stack} runs on Docker. Creel keeps its copy of the volumes until you run creel down -v`,
+    );
+  print(`Stack ${stack} runs on Creel. Docker keeps its stopped containers and its volumes`);
+  warn("Do not start them by hand. To go back with the new data: creel down --to-docker");
+}
+
+/** On a terminal, a plain `up` asks before it starts without data that Docker has. Returns what it has printed. */
+export async function askAboutDocker(
+  { client, warn }: Context,
+  name: string,
+  prepared: Prepared,
+  body: DeployBody,
+  { yes }: Options,
+): Promise<string[]> {
+  const deployed = prepared.objects.services.flatMap(
+    ({ Spec }) => Spec.TaskTemplate.ContainerSpec.Mounts ?? [],
+  );
+  const hasNewVolume = prepared.services
+    .flatMap(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Mounts ?? [])
+    .some(({ Type, Source }) => Type === "volume" && !deployed.some((each) => each.Source === Source));
+  if (yes || !hasNewVolume || !process.stdin.isTTY || !process.stderr.isTTY) return [];
+  const { DockerData = [] } = await client.call("POST /creel/stacks/:name/plan", { params: { name }, body });
+  for (const text of DockerData) warn(text);
+  if (DockerData.length > 0) await askOnTerminal("Nothing has changed yet.");
+  return DockerData;
+}

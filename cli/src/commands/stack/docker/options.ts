@@ -1,0 +1,33 @@
+import { invalid } from "@creel/shared/errors";
+import type { Command } from "commander";
+
+/** The options of a migration in either direction. */
+export interface MigrationOptions {
+  dockerProject?: string;
+  dockerNode?: string;
+  acceptRisks?: boolean;
+  yes?: boolean;
+  detach?: boolean;
+  json?: boolean;
+}
+
+/** Adds them. `flag`: the option that asks for the migration. */
+export function migrationOptions(command: Command, flag: string, description: string): Command {
+  return command
+    .option(flag, description)
+    .option("--docker-project <name>", `with ${flag}: Docker's name for the project or stack, if it differs`)
+    .option(
+      "--docker-node <node>",
+      `with ${flag}: the node whose Docker has the Compose project, if several do`,
+    )
+    .option("--accept-risks", `with ${flag}: start although the plan lists risks`);
+}
+
+/** Refuses them without that flag. */
+export function refuseMigrationOptions(
+  { dockerProject, dockerNode, acceptRisks }: MigrationOptions,
+  flag: string,
+): void {
+  if (dockerProject !== undefined || dockerNode !== undefined || acceptRisks)
+    throw invalid(`--docker-project, --docker-node and --accept-risks need ${flag}`);
+}

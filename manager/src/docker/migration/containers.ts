@@ -1,0 +1,93 @@
+// Stops and starts Docker's containers.
+
+import { messageOf } from "@creel/shared";
+import type { DockerStep, MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import type { StepIo } from "../../procedures/procedure.ts";
+import { surveyNodes } from "../nodes.ts";
+import { replicasIn } from "../plan/draft.ts";
+import { allEnded, inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
+
+/** Groups of service keys, in the order of their start. What the stack lacks, such as a reverse proxy, comes last. */
+function stagesOf({ containers, services, order }: MigrationPlan): string[][] {
+  const keys = new Set([...containers, ...services].map(({ service }) => service));
+  const stages = Map.groupBy(keys, (key) =>
+    Object.hasOwn(order, key) ? (order[key] ?? 0) : Number.MAX_SAFE_INTEGER,
+  );
+  return [...stages].sort(([a], [b]) => a - b).map(([, stage]) => stage);
+}
+
+/** The plan names containers and their volumes, so it is void if Docker has started others during the copy. */
+export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const {
+    view,
+    procedure,
+    data: { plan },
+  } = turn;
+  const nodes = view
+    .nodes()
+    .filter(({ id }) => plan.services.length > 0 || plan.containers.some(({ nodeId }) => nodeId === id));
+  const surveys = await surveyNodes(io.peers, nodes, { project: plan.source.project }, io.signal);
+  const added = replicasIn(surveys).find(
+    ({ id, running }) => running && !plan.containers.some((each) => each.id === id),
+  );
+  if (added)
+    return { failure: `Docker has started the new container ${added.name} meanwhile: run the command again` };
+  await allEnded(
+    plan.containers
+      .filter(({ isTask }) => isTask)
+      .map((value) => inDocker(turn, io, value.nodeId, { $case: "hold", value })),
+  );
+  return {
+    data: { dockerStopped: true },
+    writes: [DOCKER_ORIGINS.put({ id: procedure.subject, meta: undefined, plan })],
+    notes: ["Stopping Docker's containers"],
+  };
+}
+
+/** Services stop before those that they depend on. */
+export async function stopDocker(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const { plan } = turn.data;
+  for (const stage of stagesOf(plan).reverse()) {
+    const isDue = ({ service }: { service: string }): boolean => stage.includes(service);
+    await allEnded(
+      plan.services
+        .filter(isDue)
+        .map((value) => inDocker(turn, io, plan.swarmManagerId, { $case: "stopService", value })),
+    );
+    await allEnded(
+      plan.containers
+        .filter(isDue)
+        .map((value) => inDocker(turn, io, value.nodeId, { $case: "stop", value })),
+    );
+  }
+  return {};
+}
+
+/** One that does not start holds up no other. */
+export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const { plan } = turn.data;
+  const errors: string[] = [];
+  const start = (name: string, nodeId: string, kind: DockerStep["kind"]): Promise<unknown> =>
+    inDocker(turn, io, nodeId, kind).catch((error: unknown) => errors.push(`${name}: ${messageOf(error)}`));
+  for (const stage of stagesOf(plan)) {
+    const isDue = ({ service }: { service: string }): boolean => stage.includes(service);
+    await Promise.all([
+      ...plan.services
+        .filter(isDue)
+        .map((value) => start(value.service, plan.swarmManagerId, { $case: "startService", value })),
+      ...plan.containers
+        .filter((each) => isDue(each) && !each.isTask)
+        .map((value) => start(value.name, value.nodeId, { $case: "start", value })),
+    ]);
+  }
+  for (const value of plan.services)
+    await start(value.service, plan.swarmManagerId, { $case: "awaitService", value });
+  const writes = [DOCKER_ORIGINS.remove(turn.procedure.subject)];
+  if (errors.length === 0) return { writes, notes: ["Docker's containers are running again"] };
+  const command = plan.services.length > 0 ? "docker stack deploy" : "docker compose up -d --force-recreate";
+  return {
+    writes,
+    failure: `Docker has the current data, but not all of its containers have started (${errors.join("; ")}). Fix that, and run ${command}`,
+  };
+}

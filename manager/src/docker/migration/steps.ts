@@ -1,0 +1,126 @@
+// The steps of a migration. The way back is both what a user can ask for and what follows a failure.
+
+import { messageOf } from "@creel/shared";
+import type { Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import type { ProcedureStep, ProcedureType } from "../../procedures/procedure.ts";
+import { prepareStop, startDocker, stopDocker } from "./containers.ts";
+import {
+  awaitDeployment,
+  hasServed,
+  importCertificates,
+  importImages,
+  pinImages,
+  recordPlaces,
+  redeploy,
+  removeRest,
+  stopStack,
+} from "./stack.ts";
+import { catchUp, copyVolumes, installVolumes, lastPass, removeScratch } from "./volumes.ts";
+import type { MigrationProgress, MigrationTurn } from "./work.ts";
+
+type MigrationStep = ProcedureStep<Migration>;
+
+const hasWrites = (data: Migration): boolean => data.hasWrites;
+
+const FORWARD: MigrationStep[] = [
+  { name: "images", perform: importImages },
+  { name: "digests", advance: pinImages },
+  { name: "certificates", perform: importCertificates },
+  { name: "copy", perform: copyVolumes },
+  { name: "catch-up", perform: catchUp },
+  { name: "check", perform: prepareStop },
+  { name: "stop-docker", irreversible: true, perform: stopDocker },
+  { name: "last-pass", perform: lastPass },
+  { name: "install", perform: installVolumes },
+  { name: "places", advance: recordPlaces },
+  { name: "deploy", advance: awaitDeployment },
+];
+
+const BACK: MigrationStep[] = [
+  { name: "copy-back", applies: hasWrites, perform: copyVolumes },
+  { name: "catch-up-back", applies: hasWrites, perform: catchUp },
+  { name: "stop-creel", irreversible: true, advance: stopStack },
+  { name: "last-pass-back", applies: hasWrites, perform: lastPass },
+  { name: "install-back", applies: hasWrites, perform: installVolumes },
+  { name: "start-docker", applies: (data) => data.dockerStopped, perform: startDocker },
+  { name: "remove", perform: removeRest },
+];
+
+/** A migration from or to Docker. */
+export const MIGRATION: ProcedureType<"migration"> = {
+  field: "migration",
+  steps: [
+    ...FORWARD.map((step) => directed("forward", step)),
+    ...BACK.map((step) => directed("back", step)),
+    { name: "clean-up", perform: removeScratch },
+    directed("abandoned", { name: "redeploy", applies: (data) => data.redeploys, perform: redeploy }),
+    { name: "end", advance: ({ data: { failure } }) => (failure ? { failure } : {}) },
+  ],
+  onCancel: (turn) => afterFailure(turn, "it was cancelled"),
+};
+
+/** The step applies in one direction, and its failure changes the direction instead of ending the procedure. */
+function directed(direction: Migration["direction"], step: MigrationStep): MigrationStep {
+  const applies = (data: Migration): boolean =>
+    data.direction === direction && (step.applies?.(data) ?? true);
+  const judged = (turn: MigrationTurn, { failure, ...rest }: MigrationProgress): MigrationProgress =>
+    failure === undefined ? rest : { ...rest, ...afterFailure(turn, failure) };
+  if ("advance" in step)
+    return {
+      ...step,
+      applies,
+      advance: (turn, checks) => judged(turn, deploymentFailure(turn) ?? step.advance(turn, checks)),
+    };
+  return {
+    ...step,
+    applies,
+    async perform(turn, io) {
+      const progress =
+        deploymentFailure(turn) ??
+        (await step.perform(turn, io).catch((error: unknown) => ({ failure: messageOf(error) })));
+      io.signal.throwIfAborted();
+      return judged(turn, progress);
+    },
+  };
+}
+
+function deploymentFailure({ view, data }: MigrationTurn): MigrationProgress | undefined {
+  if (data.direction !== "forward") return undefined;
+  const deployment = view.of(DEPLOYMENTS).get(data.deploymentId);
+  if (!deployment) return { failure: "the stack was removed" };
+  return deployment.state === "failed" ? { failure: deployment.error } : undefined;
+}
+
+function afterFailure(turn: MigrationTurn, cause: string): MigrationProgress {
+  const { data, procedure } = turn;
+  const { plan } = data;
+  const failure = [data.failure, cause].filter(Boolean).join("\n");
+  if (data.direction !== "forward") {
+    const isInDocker = ["start-docker", "remove"].includes(procedure.step);
+    const redeploys = ["last-pass-back", "install-back"].includes(procedure.step);
+    const warnings = isInDocker
+      ? []
+      : ["Creel has the current data, and Docker's containers stay stopped. creel up deploys the stack"];
+    return { data: { direction: "abandoned", failure, redeploys }, warnings };
+  }
+  const served = hasServed(turn);
+  // Docker's images might not read what other images have written
+  const isUpgrade = Object.entries(plan.source.services).some(
+    ([name, key]) =>
+      !plan.source.imported.includes(name) && plan.containers.some(({ service }) => service === key),
+  );
+  if (isUpgrade && (served || (procedure.step === "deploy" && plan.folders.length > 0)))
+    return {
+      data: { direction: "abandoned", failure },
+      warnings: [
+        "Other images than Docker's may have written to the data, so Docker's containers stay stopped. Fix the cause and run creel up, or go back with creel down --to-docker",
+      ],
+    };
+  const volumes = plan.volumes.map((volume) => ({ ...volume, copiedAt: 0 }));
+  const outcome = served ? "Going back to Docker, with what was written meanwhile" : "Going back to Docker";
+  return {
+    data: { direction: "back", failure, hasWrites: served, plan: { ...plan, volumes } },
+    warnings: [data.dockerStopped ? outcome : "Docker's containers were not stopped"],
+  };
+}

@@ -1,0 +1,61 @@
+// How a migration's steps reach the nodes.
+import { CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
+import { DockerResult, type DockerStep, type Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { doStep } from "../../backups/steps.ts";
+import type { Progress, StepIo, Turn } from "../../procedures/procedure.ts";
+
+/** A creeld or dockerd that restarts is back within this time. */
+const RETRIES = { forMs: 60_000, pauseMs: 500 };
+
+/** A turn of a migration. */
+export type MigrationTurn = Turn<Migration>;
+/** Its result. */
+export type MigrationProgress = Progress<Migration>;
+
+/** Has a node do a step, and repeats that after errors that may pass. Steps of one `lane` share their scratch volumes and never overlap. */
+export async function onNode(
+  { view, procedure }: MigrationTurn,
+  { peers, signal, clock }: StepIo,
+  nodeId: string,
+  kind: Step["kind"],
+  lane?: string,
+): Promise<StepResult> {
+  const node = view.node(nodeId);
+  if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  const { createdAt = 0, version = 0 } = procedure.meta ?? {};
+  const operationId = lane ? `${procedure.id}-${createdAt.toString(36)}-${lane}` : "";
+  for (let failingSince: number | undefined; ; await sleep(clock, RETRIES.pauseMs, signal)) {
+    try {
+      return await doStep(peers, node, { kind, operationId, version }, { signal });
+    } catch (error) {
+      failingSince ??= elapsed(clock);
+      if (
+        signal.aborted ||
+        isCreelError(error, "operation_failed") ||
+        elapsed(clock) > failingSince + RETRIES.forMs
+      )
+        throw error;
+    }
+  }
+}
+
+/** The same for a step with Docker. */
+export async function inDocker(
+  turn: MigrationTurn,
+  io: StepIo,
+  nodeId: string,
+  kind: DockerStep["kind"],
+  lane?: string,
+): Promise<DockerResult> {
+  return (
+    (await onNode(turn, io, nodeId, { $case: "docker", value: { kind } }, lane)).docker ??
+    DockerResult.fromPartial({})
+  );
+}
+
+/** Like `Promise.all`, but nothing is still under way when it throws. */
+export async function allEnded<T>(work: Promise<T>[]): Promise<T[]> {
+  await Promise.allSettled(work);
+  return await Promise.all(work);
+}

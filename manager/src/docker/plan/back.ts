@@ -1,0 +1,109 @@
+// Plans the way back to Docker.
+
+import { isWithin } from "@creel/shared/data-files";
+import { MigratedContainer } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { digestOf } from "@creel/shared/image-reference";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import { isNodeData, recordOf } from "@creel/shared/kinds/stack-record";
+import { routesOf } from "@creel/shared/route-labels";
+import { Locations, replacementOf, stateOf } from "../../locations/mod.ts";
+import { stackOf } from "../../store/mod.ts";
+import { checkOtherUsers, matchData, volumeNames } from "./data.ts";
+import type { Draft } from "./draft.ts";
+import { checkSource, planOrder } from "./forward.ts";
+import { WEB_PORTS } from "./traffic.ts";
+
+/** Completes the draft, whose content is what the stack runs. */
+export function planReturn(draft: Draft): Draft {
+  const { view, plan, stack, blockers, risks, lines } = draft;
+  const origin = view.of(DOCKER_ORIGINS).get(stack)?.plan;
+  // a stopped Swarm service has no container that shows its volumes
+  if (draft.swarm && origin) {
+    plan.volumes = structuredClone(origin.volumes).filter(({ nodeId, path }) =>
+      draft.surveys.byNode.get(nodeId)?.volumes.some((each) => each.path === path),
+    );
+    plan.folders = structuredClone(origin.folders);
+  }
+  matchData(draft);
+  if (draft.replicas.length === 0 && !draft.swarm && draft.surveys.byNode.size > 0)
+    blockers.add(
+      `Docker has no containers of ${plan.source.project}: run docker compose create on the node with the data`,
+    );
+  else checkSource(draft);
+  for (const { name } of draft.replicas.filter(({ running }) => running))
+    blockers.add(`Docker's container ${name} is running, and may have newer data: stop it first`);
+  if (blockers.size > 0) return draft;
+
+  checkPlaces(draft);
+  planOrder(draft);
+  plan.containers = draft.replicas
+    .filter(({ isTask }) => !isTask)
+    .map(
+      (each) =>
+        origin?.containers.find(({ id }) => id === each.id) ??
+        MigratedContainer.fromPartial({ ...each, running: true }),
+    );
+  plan.services = (draft.swarm?.services ?? []).map(
+    (each) => origin?.services.find(({ id }) => id === each.id) ?? { ...each, replicas: 1 },
+  );
+  for (const { name, task } of draft.specs) {
+    const key = plan.source.services[name];
+    const imported = origin?.images.find(({ services }) => services.includes(name));
+    if (![...plan.containers, ...plan.services].some(({ service }) => service === key))
+      risks.add(`Docker has no service for ${name}`);
+    else if (imported?.digest !== digestOf(task.container.image))
+      risks.add(
+        `Docker may have another image for ${name} than Creel runs: make sure that it can read the data`,
+      );
+  }
+  const routed = view.services().find((each) => stackOf(each) !== stack && routesOf(each.spec).length > 0);
+  if (routed && origin?.ports.some((port) => WEB_PORTS.includes(port)))
+    risks.add(
+      `Creel keeps ports 80 and 443 for the routes of ${routed.spec.name}, so Docker's containers with these ports will not start`,
+    );
+  lines.add(`remove stack ${stack} from Creel, and keep its volumes`);
+  const started = [...plan.containers.filter(({ running }) => running), ...plan.services].map(
+    ({ service }) => service,
+  );
+  lines.add(`start ${[...new Set(started)].sort().join(", ")} in Docker`);
+  return draft;
+}
+
+/** Data goes back on the node where Docker has it. */
+function checkPlaces(draft: Draft): void {
+  const { view, plan, blockers } = draft;
+  const names = volumeNames(draft.specs);
+  const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
+  for (const name of names)
+    for (const copy of copiesOf(name)) {
+      const targets = plan.volumes.filter((each) => each.name === name).map(({ nodeId }) => nodeId);
+      if (!targets[0]) draft.risks.add(`Docker has no place for the data of volume ${name}`);
+      else if (stateOf(view, name, copy) !== "present" || replacementOf(view, name))
+        blockers.add(`volume ${name} is missing, or is being moved or restored`);
+      else if (!targets.includes(copy.nodeId))
+        blockers.add(
+          `volume ${name} is on ${copy.hostname}: first run creel volume move ${name} ${draft.hostname(targets[0])}`,
+        );
+    }
+  plan.volumes = plan.volumes
+    .filter(
+      ({ name, nodeId }) => names.includes(name) && copiesOf(name).some((copy) => copy.nodeId === nodeId),
+    )
+    .map((volume) => ({ ...volume, copiedAt: 0 }));
+  for (const volume of plan.volumes) {
+    const other = Locations.of(view)
+      .servicesOf(volume.name)
+      .find((each) => stackOf(each) !== draft.stack);
+    if (other) blockers.add(`service ${other.spec.name} uses volume ${volume.name} too`);
+    checkOtherUsers(draft, volume);
+    draft.lines.add(
+      `copy volume ${volume.name} to ${volume.path} on ${draft.hostname(volume.nodeId)}, and keep the old files beside it`,
+    );
+  }
+  for (const { nodePath, users } of recordOf(view, draft.stack)?.paths.filter(isNodeData) ?? [])
+    for (const id of Object.values(users))
+      if (!plan.folders.some(({ nodeId, path }) => nodeId === id && isWithin(nodePath, path)))
+        draft.risks.add(
+          `no container of Docker mounts ${nodePath} on ${draft.hostname(id)}, which has data of the stack`,
+        );
+}

@@ -1,0 +1,154 @@
+// Plans a migration from Docker.
+
+import { maxOf } from "@creel/shared";
+import { MigratedContainer, type SwarmService } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import { inOrder } from "../../stacks/requests.ts";
+import { stackOf } from "../../store/mod.ts";
+import { socketText, writerTexts } from "../guard.ts";
+import { checkData, matchData } from "./data.ts";
+import { type Draft, megabytes } from "./draft.ts";
+import { checkVariables, planFiles, planImages, planNodes } from "./settings.ts";
+import { planNetworks, planPorts } from "./traffic.ts";
+
+/** An image takes its space twice while it is unpacked. */
+const IMAGE_FACTOR = 2;
+
+/** Completes the draft. */
+export function planMigration(draft: Draft): Draft {
+  const { plan, surveys, lines, risks, blockers } = draft;
+  if (draft.view.services().some((service) => stackOf(service) === draft.stack))
+    blockers.add(
+      `stack ${draft.stack} is already deployed: remove it with creel down, which keeps its volumes`,
+    );
+  matchData(draft);
+  checkSource(draft);
+  if (blockers.size > 0) return draft;
+  for (const part of [
+    planImages,
+    checkData,
+    planFiles,
+    planNodes,
+    planNetworks,
+    planContainers,
+    planPorts,
+    checkVariables,
+  ])
+    part(draft);
+  for (const [nodeId, { spareBytes, writers, sockets }] of surveys.byNode) {
+    const node = draft.hostname(nodeId);
+    const sum = (list: { nodeId: string; bytes: number }[]): number =>
+      list.reduce((total, each) => total + (each.nodeId === nodeId ? each.bytes : 0), 0);
+    const images = new Map(plan.images.map((each) => [each.nodeId + each.id, each]));
+    const needed = sum(plan.volumes) + IMAGE_FACTOR * sum([...images.values()]);
+    const text = `${megabytes(needed)} of disk space on ${node}, where ${megabytes(Math.max(0, spareBytes))} are available`;
+    if (needed > 0 && needed > spareBytes) blockers.add(`the migration needs ${text}`);
+    else if (needed > 0) lines.add(`use up to ${text}`);
+    for (const writer of writers)
+      if (
+        !draft.replicas.some(({ name }) => name === writer.container) &&
+        plan.folders.some((each) => each.nodeId === nodeId)
+      )
+        blockers.add(writerTexts(writer, node).join("; "));
+    for (const { name, task } of draft.specs)
+      for (const { source } of task.container.mounts)
+        if (sockets.includes(source)) risks.add(socketText(name, source, node));
+  }
+  return draft;
+}
+
+/** Blocks a migration unless it is clear which containers are meant, and all can be stopped. */
+export function checkSource(draft: Draft): void {
+  const { surveys, replicas, swarm, blockers, plan } = draft;
+  const { project } = plan.source;
+  for (const [id, error] of surveys.errors)
+    (replicas.length > 0 ? draft.risks : blockers).add(
+      `${draft.hostname(id)} cannot tell what its Docker has: ${error}`,
+    );
+  if (surveys.byNode.size === 0)
+    blockers.add(
+      "dockerd runs on no node. If its socket is not /run/docker.sock, start creeld with --docker-socket",
+    );
+  else if (replicas.length + plan.volumes.length === 0 && !swarm)
+    blockers.add(
+      `Docker has no Compose project or Swarm stack ${project}: see docker compose ls --all, and name it with --docker-project`,
+    );
+  const composeNodes = new Set(
+    replicas.filter(({ isTask }) => !isTask).map(({ nodeId }) => draft.hostname(nodeId)),
+  );
+  if (composeNodes.size > 1)
+    blockers.add(
+      `${[...composeNodes].join(" and ")} each have a Compose project ${project}: choose one with --docker-node`,
+    );
+  if (composeNodes.size > 0 && swarm)
+    blockers.add(
+      `Docker has both a Compose project and a Swarm stack ${project}: remove the one that is not in use`,
+    );
+  if (!swarm && replicas.some(({ isTask, running }) => isTask && running))
+    blockers.add("no manager of the Swarm is a node of Creel: add one with creel node add");
+  for (const { id, hostname } of swarm?.nodes ?? [])
+    if (!draft.nodeOfSwarm(id) && swarm?.services.some(({ nodeIds }) => nodeIds.includes(id)))
+      blockers.add(
+        `Swarm runs tasks of ${project} on ${hostname}, which is not among the nodes that have answered: add it with creel node add`,
+      );
+  for (const [id, { remapsUsers }] of surveys.byNode)
+    if (remapsUsers && replicas.some(({ nodeId }) => nodeId === id))
+      blockers.add(
+        `Docker on ${draft.hostname(id)} is rootless or remaps users, so its files have other owners: copy them with docker cp and creel volume cp`,
+      );
+}
+
+/** Numbers the services by the length of their chain of dependencies. */
+export function planOrder({ content, plan }: Draft): void {
+  const depths = new Map<string, number>();
+  for (const { spec, dependsOn } of inOrder(content.services)) {
+    const depth = maxOf(
+      dependsOn.map(({ service }) => (depths.get(service) ?? 0) + 1),
+      0,
+    );
+    depths.set(spec.name, depth);
+    plan.order[plan.source.services[spec.name] ?? spec.name] = depth;
+  }
+}
+
+function planContainers(draft: Draft): void {
+  const { plan, replicas, swarm } = draft;
+  planOrder(draft);
+  // an earlier migration may have stopped them
+  const origin = draft.view.of(DOCKER_ORIGINS).get(draft.stack)?.plan;
+  plan.containers = replicas.map(
+    (each) =>
+      (!each.running && origin?.containers.find(({ id }) => id === each.id)) ||
+      MigratedContainer.fromPartial(each),
+  );
+  plan.services = (swarm?.services ?? []).map(
+    (each) =>
+      (each.nodeIds.length === 0 && origin?.services.find(({ id }) => id === each.id)) ||
+      withDataPlaces(draft, each),
+  );
+  const names = [...new Set(replicas.filter(({ running }) => running).map(({ service }) => service))].sort();
+  if (names.length > 0) draft.lines.add(`stop ${names.join(", ")} in Docker, and keep them from restarting`);
+}
+
+/** Swarm would start a service again on any node, and with new anonymous volumes. */
+function withDataPlaces(draft: Draft, service: SwarmService): SwarmService {
+  const tasks = draft.replicas.filter((each) => each.service === service.service);
+  const places = [...draft.plan.volumes, ...draft.plan.folders];
+  const mounts = tasks.flatMap(({ nodeId, mounts: all }) =>
+    all
+      .filter(({ path }) => places.some((each) => each.nodeId === nodeId && each.path === path))
+      .map((mount) => ({ ...mount, isAnonymous: draft.volumeOn(nodeId, mount.volume)?.anonymous })),
+  );
+  const anonymous = mounts.filter(({ isAnonymous }) => isAnonymous);
+  if (tasks.length > 1 && anonymous.some(({ hasContent }) => hasContent))
+    draft.risks.add(
+      `if ${service.service} has to go back to Swarm, its replicas start with empty anonymous volumes; the old ones are kept`,
+    );
+  const isPinned = mounts.length > 0 && service.nodeIds.length === 1 && service.replicas !== undefined;
+  return {
+    ...service,
+    pinnedNodeId: (isPinned && service.nodeIds[0]) || "",
+    volumes:
+      tasks.length === 1 ? Object.fromEntries(anonymous.map(({ target, volume }) => [target, volume])) : {},
+  };
+}

@@ -1,0 +1,69 @@
+import { maybe, type Static, Type } from "./schema.ts";
+import { DeploySchema } from "./stacks.ts";
+
+const common = {
+  /** The Compose project or Swarm stack; absent: the stack's name. */
+  Project: maybe(Type.String({ maxLength: 255 })),
+  /** The node whose Docker has it, if several have a Compose project of that name. */
+  Node: maybe(Type.String({ maxLength: 255 })),
+  /** Only returns the plan. */
+  DryRun: maybe(Type.Boolean()),
+  /** Starts although the plan has `Risks`. */
+  AcceptRisks: maybe(Type.Boolean()),
+};
+
+/** The body of POST /creel/stacks/{name}/from-docker. */
+export const FromDockerSchema = Type.Object({
+  ...common,
+  Deployment: DeploySchema,
+  /** For each of its services, the key that Docker knows it by, and whether it gets the image that Docker runs. */
+  Services: Type.Array(Type.Object({ Name: Type.String(), Key: Type.String(), ImportImage: Type.Boolean() })),
+});
+
+/** The body of POST /creel/stacks/{name}/to-docker. */
+export const ToDockerSchema = Type.Object(common);
+
+/** A container of a project in Docker. */
+export interface DockerReplica {
+  Service: string;
+  NodeID: string;
+  /** Empty if Docker no longer has it. */
+  Image: string;
+  ImageVolumes: string[];
+  /** `Digest`: of the content of a small read-only one. */
+  Binds: { Source: string; Target: string; Digest: string }[];
+}
+
+/** What Docker has of a stack. */
+export interface DockerProject {
+  Replicas: DockerReplica[];
+  /** The id of the procedure that migrates it now. */
+  Procedure?: string;
+  /** The stack runs, and has come from Docker. */
+  Migrated: boolean;
+}
+
+/** What a migration does. */
+export interface MigrationResponse {
+  /** One line for each image, volume and so on. */
+  Plan: string[];
+  /** What may break the application. */
+  Risks: string[];
+  /** What rules the migration out. */
+  Blockers: string[];
+  /** The id of its procedure, if it has started. */
+  Procedure?: string;
+}
+
+/** The REST routes for migrations from and to a dockerd on the nodes. */
+export interface DockerApi {
+  /** Returns the containers that Docker has of a project. */
+  "GET /creel/stacks/:name/docker": { query: { project?: string; node?: string }; response: DockerProject };
+  /** Copies a project's images and data, stops its containers, and deploys the stack. */
+  "POST /creel/stacks/:name/from-docker": {
+    body: Static<typeof FromDockerSchema>;
+    response: MigrationResponse;
+  };
+  /** Copies a stack's data to Docker's volumes, removes the stack, and starts Docker's containers. */
+  "POST /creel/stacks/:name/to-docker": { body: Static<typeof ToDockerSchema>; response: MigrationResponse };
+}

@@ -1,0 +1,92 @@
+// Finds the certificates that a reverse proxy serves on this node, with their keys.
+import { createPrivateKey, type KeyObject, type X509Certificate } from "node:crypto";
+import { connect } from "node:tls";
+import type { CertificateSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { Docker, DockerInfo } from "./client.ts";
+import { filesBelow, readSmallFile } from "./files.ts";
+import { secretsFolder } from "./swarm.ts";
+
+const HTTPS = 443;
+const HANDSHAKE_MS = 5_000;
+const MAX_CHAIN = 5;
+/** Caddy has its keys in `.local/share/caddy/certificates/CA/HOST`. */
+const KEY_DEPTH = 7;
+/** Of a proxy that is installed on the machine itself. */
+const HOST_FOLDERS = ["/etc/letsencrypt/archive", "/var/lib/caddy"];
+const PEM_KEY = /-----BEGIN [A-Z ]{0,4}PRIVATE KEY-----[^-]+-----END [A-Z ]{0,4}PRIVATE KEY-----/g;
+
+/** By host, the chain and key in PEM. The handshake decides which of a proxy's files is in use. */
+export async function findCertificates(
+  docker: Docker,
+  { hosts, containerIds }: CertificateSearch,
+): Promise<Record<string, string>> {
+  const info = await docker.get<DockerInfo>("/info");
+  const proxies = (await docker.containers()).filter(({ Id }) => containerIds.includes(Id));
+  const bound = proxies
+    .flatMap(({ Ports }) => Ports ?? [])
+    .find(({ PublicPort }) => PublicPort === HTTPS)?.IP;
+  const address = bound && !["0.0.0.0", "::"].includes(bound) ? bound : "127.0.0.1";
+  const chains = await Promise.all(
+    hosts.map(async (host) => ({ host, chain: await servedChain(address, host) })),
+  );
+  const wanted = new Set(chains.filter(({ chain }) => chain.length > 0));
+  const found: Record<string, string> = {};
+  const roots = [...HOST_FOLDERS];
+  for (const { Id } of proxies)
+    for (const root of [
+      secretsFolder(info, Id),
+      ...((await docker.container(Id))?.Mounts ?? []).map(({ Source }) => Source),
+    ])
+      if (!/^\/?$|^\/(proc|sys|dev)\b/.test(root)) roots.unshift(root);
+  for (const root of roots) {
+    if (wanted.size === 0) break;
+    for await (const path of filesBelow(root, KEY_DEPTH)) {
+      if (!/\.(key|pem|json)$|\/[^.]+$/.test(path)) continue;
+      for (const key of keysIn(String((await readSmallFile(path)) ?? "")))
+        for (const each of wanted) {
+          if (!each.chain[0]?.checkPrivateKey(key)) continue;
+          found[each.host] = each.chain.join("") + key.export({ type: "pkcs8", format: "pem" });
+          wanted.delete(each);
+        }
+    }
+  }
+  return found;
+}
+
+/** The private keys in a PEM file, or in Traefik's acme.json, which has them in base 64. */
+export function keysIn(text: string): KeyObject[] {
+  const decoded = [...text.matchAll(/"key":\s*"([\w+/=]+)"/gi)].map(([, value = ""]) =>
+    Buffer.from(value, "base64"),
+  );
+  return ([text, ...decoded].join("\n").match(PEM_KEY) ?? []).flatMap((pem) => {
+    try {
+      return createPrivateKey(pem);
+    } catch {
+      // the proxy cannot be using it either
+      return [];
+    }
+  });
+}
+
+function servedChain(address: string, host: string): Promise<X509Certificate[]> {
+  return new Promise((resolve) => {
+    const options = {
+      host: address,
+      port: HTTPS,
+      servername: host.replace("*", "any"),
+      rejectUnauthorized: false,
+    };
+    const chain: X509Certificate[] = [];
+    const socket = connect(options, () => {
+      for (
+        let each = socket.getPeerX509Certificate();
+        each && chain.length < MAX_CHAIN;
+        each = each.issuerCertificate
+      )
+        chain.push(each);
+      socket.destroy();
+    });
+    socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
+    socket.on("error", () => socket.destroy()).on("close", () => resolve(chain));
+  });
+}

@@ -1,0 +1,112 @@
+// A node's steps in a migration from or to Docker. Each can be repeated, and none removes anything of Docker's.
+
+import { connect } from "node:net";
+import { pipeline } from "node:stream/promises";
+import { sleep, unless } from "@creel/shared";
+import type {
+  DockerResult,
+  DockerStep,
+  MigratedContainer,
+  MigratedImage,
+} from "@creel/shared/gen/cluster/v1/docker.ts";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { copyLocally } from "../volumes/copy.ts";
+import { failure, type StepContext } from "../volumes/environment.ts";
+import { withinRoom } from "../volumes/room.ts";
+import { findCertificates } from "./certificates.ts";
+import { Docker, isRunning, LONG_TIMEOUT_MS, unreachable } from "./client.ts";
+import { survey } from "./survey.ts";
+import { holdVolumes, readSwarmFile, requireRunning, switchService } from "./swarm.ts";
+import { requireNoWriter } from "./writers.ts";
+
+const POLL_MS = 100;
+
+/** Only a survey succeeds on a node without Docker. */
+export async function doDockerStep(
+  context: StepContext,
+  { kind }: DockerStep,
+): Promise<Partial<DockerResult> | undefined> {
+  const docker = await Docker.find(context);
+  if (kind?.$case === "survey") return { survey: docker && (await survey(context, docker, kind.value)) };
+  if (!docker) throw unreachable("dockerd is not running");
+  switch (kind?.$case) {
+    case "importImage":
+      return { digest: await withinRoom(context, (inner) => importImage(inner, docker, kind.value)) };
+    case "readFile":
+      return await readSwarmFile(docker, kind.value);
+    case "findCertificates":
+      return { certificates: await findCertificates(docker, kind.value) };
+    case "copy": {
+      const { from, to, last } = kind.value;
+      const check = async (): Promise<void> =>
+        last ? requireNoWriter(docker, isFolder(from) ? from : to) : undefined;
+      await check();
+      const copiedAt = await copyLocally(context, kind.value);
+      await check();
+      return { copiedAt };
+    }
+    case "hold":
+      return void (await holdVolumes(docker, kind.value));
+    case "stop":
+      await stop(context, docker, kind.value);
+      // its ports are free now
+      return void context.describeNode();
+    case "start":
+      await setRestartPolicy(docker, kind.value.id, kind.value.restart);
+      return void (kind.value.running && (await docker.post(`/containers/${kind.value.id}/start`)));
+    case "stopService":
+    case "startService":
+      return void (await switchService(docker, kind.value, kind.$case === "startService"));
+    case "awaitService":
+      return void (await requireRunning(docker, kind.value));
+    case undefined:
+      throw failure("this step was added in a newer release");
+  }
+}
+
+/** Swarm stops its own tasks, so these are only waited for. */
+async function stop(
+  { clock, signal }: StepContext,
+  docker: Docker,
+  { id, isTask }: MigratedContainer,
+): Promise<void> {
+  if (!isTask) {
+    // otherwise a container with `restart: always` returns with dockerd's next start
+    await setRestartPolicy(docker, id, "no");
+    await docker.post(`/containers/${id}/stop`, undefined, LONG_TIMEOUT_MS);
+  }
+  while (isRunning((await docker.container(id))?.State.Status ?? "")) await sleep(clock, POLL_MS, signal);
+}
+
+function setRestartPolicy(docker: Docker, id: string, policy: string): Promise<void> {
+  const [Name, count = 0] = policy.split(":");
+  return docker.post(`/containers/${id}/update`, {
+    RestartPolicy: { Name, MaximumRetryCount: Number(count) },
+  });
+}
+
+/** Returns its digest in Creel. It takes no tag that another image has, since other stacks may mean that one. */
+async function importImage(
+  { engine: { images }, signal }: StepContext,
+  docker: Docker,
+  { id, name, isLocal }: MigratedImage,
+): Promise<string> {
+  const find = (ref: string) => images.inspect({ ref }).catch(unless("no_such_image"));
+  let loaded = (await find(id))?.id;
+  if (!loaded) {
+    const archive = await docker.open("GET", `/images/${id}/get`, undefined, LONG_TIMEOUT_MS);
+    try {
+      for await (const { kind } of images.loadUnnamed({ quiet: true }, { signal })) {
+        if (kind?.$case === "done") [loaded] = kind.value.ids;
+        // the engine reports an archive that is cut off
+        if (kind?.$case === "socket")
+          pipeline(archive, connect({ path: kind.value, allowHalfOpen: true }).resume()).catch(() => {});
+      }
+    } finally {
+      archive.destroy();
+    }
+  }
+  if (!loaded) throw failure(`Docker's archive of ${name} has no image`);
+  if (isLocal && !(await find(name))) await images.tag({ source: loaded, target: name });
+  return (await images.getManifest({ ref: loaded })).digest;
+}

@@ -1,0 +1,143 @@
+// What Docker has of a project on this node. A survey changes nothing.
+
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
+import { isSystemPath } from "@creel/shared/data-files";
+import {
+  DockerContainer,
+  type DockerQuery,
+  DockerSurvey,
+  type DockerVolume,
+} from "@creel/shared/gen/cluster/v1/docker.ts";
+import { treeDigest } from "@creel/shared/tree-digest";
+import { fingerprintOf } from "../stacks/path-content.ts";
+import { diskUsage } from "../volumes/changes.ts";
+import type { StepContext } from "../volumes/environment.ts";
+import { resolved } from "../volumes/folders.ts";
+import { spareRoom } from "../volumes/room.ts";
+import { type Docker, type DockerInfo, isRunning, type ListedContainer } from "./client.ts";
+import { readSmallFile, sha256 } from "./files.ts";
+import { isAnonymous, secretsFolder, surveySwarm } from "./swarm.ts";
+import { databaseWriters, type ListedVolume, listVolumes, nameOf, pathOf, projectOf } from "./writers.ts";
+
+interface InspectedImage {
+  Size: number;
+  RepoDigests: string[] | null;
+  Config: { Env?: string[] | null; Volumes?: Record<string, unknown> | null } | null;
+}
+
+/** Containers are listed newest first. */
+export async function survey(
+  context: StepContext,
+  docker: Docker,
+  query: DockerQuery,
+): Promise<DockerSurvey> {
+  const [listed, volumes] = await Promise.all([docker.containers(), listVolumes(docker)]);
+  const info = query.details ? await docker.get<DockerInfo>("/info") : undefined;
+  const containers: DockerContainer[] = [];
+  for (const each of listed) {
+    const replica = replicaOf(each, query.project);
+    if (!replica && !(info && isRunning(each.State))) continue;
+    const container = describe(each, volumes, replica);
+    for (const mount of replica ? container.mounts : [])
+      mount.hasContent = Boolean(await fingerprintOf(mount.path));
+    containers.push(replica && info ? await withDetails(docker, info, container) : container);
+  }
+  const used = containers.flatMap(({ service, mounts }) =>
+    service ? mounts.map(({ volume }) => volume) : [],
+  );
+  const found: DockerVolume[] = [];
+  for (const name of new Set([...used, ...query.volumes])) {
+    const volume = volumes.get(name);
+    if (!volume) continue;
+    const path = volume.Driver === "local" && !volume.Options?.device ? volume.Mountpoint : "";
+    const hasContent = Boolean(path && (await fingerprintOf(path)));
+    const bytes = info && hasContent ? await diskUsage(context, path) : 0;
+    found.push({ name, path, hasContent, bytes, anonymous: isAnonymous(name) });
+  }
+  return DockerSurvey.fromPartial({
+    containers,
+    volumes: found,
+    writers: await databaseWriters(docker, listed, volumes, query),
+    sockets: query.mountedPaths.filter((path) => resolved(path) === docker.socket),
+    swarmNodeId: info?.Swarm.NodeID,
+    swarm: info?.Swarm.ControlAvailable ? await surveySwarm(docker, query.project) : undefined,
+    remapsUsers: info?.SecurityOptions?.some((option) => /^name=(userns|rootless)/.test(option)),
+    spareBytes: Math.floor(spareRoom(context.dir)),
+  });
+}
+
+type Replica = Pick<DockerContainer, "service" | "slot" | "isTask">;
+
+function replicaOf(container: ListedContainer, project: string): Replica | undefined {
+  const label = (name: string): string => container.Labels?.[`com.docker.${name}`] ?? "";
+  if (projectOf(container) !== project || label("compose.oneoff") === "True") return undefined;
+  if (!label("swarm.task.id"))
+    return {
+      service: label("compose.service"),
+      slot: Number(label("compose.container-number")) || 1,
+      isTask: false,
+    };
+  const slot = Number(label("swarm.task.name").split(".").at(-2)) || 0;
+  return { service: label("swarm.service.name").replace(`${project}_`, ""), slot, isTask: true };
+}
+
+function describe(
+  container: ListedContainer,
+  volumes: Map<string, ListedVolume>,
+  replica?: Replica,
+): DockerContainer {
+  const { Id, State, Mounts, Ports, NetworkSettings } = container;
+  return DockerContainer.fromPartial({
+    ...replica,
+    id: Id,
+    name: nameOf(container),
+    running: isRunning(State),
+    mounts: Mounts?.filter(({ Type }) => Type === "bind" || Type === "volume")
+      .map((mount) => ({
+        target: mount.Destination,
+        volume: mount.Name,
+        path: pathOf(mount, volumes),
+        writable: mount.RW,
+      }))
+      .sort((a, b) => a.target.localeCompare(b.target)),
+    ports: [
+      ...new Set(Ports?.flatMap(({ PublicPort, Type }) => (PublicPort ? `${PublicPort}/${Type}` : []))),
+    ],
+    networks: Object.keys(NetworkSettings?.Networks ?? {}),
+  });
+}
+
+async function withDetails(
+  docker: Docker,
+  info: DockerInfo,
+  container: DockerContainer,
+): Promise<DockerContainer> {
+  const inspected = await docker.container(container.id);
+  if (!inspected) return container;
+  const { Config, HostConfig, Image } = inspected;
+  const image = await docker.inspect<InspectedImage>(`/images/${Image}/json`);
+  for (const mount of container.mounts)
+    if (!mount.volume && !mount.writable && !isSystemPath(mount.path))
+      mount.digest = treeDigest(mount.path) ?? "";
+  const folder = secretsFolder(info, container.id);
+  // only a running task with secrets has the folder
+  for (const id of await readdir(folder).catch(() => []))
+    container.secrets[id] = sha256((await readSmallFile(join(folder, id))) ?? "");
+  for (const line of Config.Env ?? []) {
+    const [, name, value = ""] = /^([^=]+)=(.*)$/s.exec(line) ?? [];
+    if (!name) continue;
+    container.env[name] = sha256(value);
+    if (image?.Config?.Env?.includes(line)) container.imageEnv.push(name);
+  }
+  const { Name, MaximumRetryCount } = HostConfig.RestartPolicy;
+  return {
+    ...container,
+    restart: MaximumRetryCount ? `${Name}:${MaximumRetryCount}` : Name || "no",
+    image: Config.Image,
+    imageId: image ? Image : "",
+    imageBytes: image?.Size ?? 0,
+    imageIsPulled: Boolean(image?.RepoDigests?.length),
+    imageVolumes: Object.keys(image?.Config?.Volumes ?? {}),
+  };
+}

@@ -1,0 +1,23 @@
+import { createHash } from "node:crypto";
+import { opendir, stat } from "node:fs/promises";
+import { isPlaceholder } from "@creel/shared/data-files";
+
+/** Empty for a path without content, and undefined for a missing one. Nodes that share a folder, as by NFS, get the same text. */
+export async function fingerprintOf(path: string): Promise<string | undefined> {
+  // a path that cannot be looked at cannot be mounted
+  const stats = await stat(path, { bigint: true }).catch(() => undefined);
+  if (!stats) return undefined;
+  const fingerprint = createHash("sha256")
+    .update(`${stats.ino} ${stats.birthtimeNs}`)
+    .digest("hex")
+    .slice(0, 16);
+  if (!stats.isDirectory()) return stats.isFile() && stats.size === 0n ? "" : fingerprint;
+  try {
+    for await (const { name } of await opendir(path))
+      if (!isPlaceholder(name) && name !== "lost+found") return fingerprint;
+    return "";
+  } catch {
+    // a file server may not let root read it
+    return fingerprint;
+  }
+}

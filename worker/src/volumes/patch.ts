@@ -1,0 +1,65 @@
+// A database changes a few pages of large files. Between local folders, rsync rewrites or checksums such a file whole; comparing is faster.
+import { constants } from "node:fs";
+import { type FileHandle, lstat, open, readlink, realpath } from "node:fs/promises";
+import { join } from "node:path";
+import type { StepContext } from "./environment.ts";
+import { outputOf } from "./programs.ts";
+
+const MIN_BYTES = 8 << 20;
+/** Reads are small enough to stay in the CPU's cache. */
+const BYTES = { read: 512 << 10, write: 16 << 10 };
+const READERS = 3;
+
+/** Gives the copy of a large file the source's content and time. Returns false for a file that is left to rsync. */
+export async function patchFile(
+  context: Pick<StepContext, "signal" | "clock">,
+  from: string,
+  to: string,
+  name: string,
+): Promise<boolean> {
+  await using copy = await openLarge(to, name, constants.O_RDWR);
+  await using source = copy && (await openLarge(from, name, constants.O_RDONLY));
+  if (!copy || !source) return false;
+  const { size, mtimeNs } = await source.stat({ bigint: true });
+  await copy.truncate(Number(size));
+  let next = 0;
+  const compare = async (): Promise<void> => {
+    const [wanted, present] = [Buffer.alloc(BYTES.read), Buffer.alloc(BYTES.read)];
+    while (next < size) {
+      context.signal.throwIfAborted();
+      const position = next;
+      next += BYTES.read;
+      const [{ bytesRead }] = await Promise.all([
+        source.read(wanted, { position }),
+        copy.read(present, { position }),
+      ]);
+      for (let at = 0; at < bytesRead; ) {
+        const differs = (start: number): boolean => {
+          const stop = Math.min(start + BYTES.write, bytesRead);
+          return start < stop && wanted.compare(present, start, stop, start, stop) !== 0;
+        };
+        let end = at;
+        while (differs(end)) end = Math.min(end + BYTES.write, bytesRead);
+        at += end > at ? (await copy.write(wanted, at, end - at, position + at)).bytesWritten : BYTES.write;
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: READERS }, compare));
+  // Node cannot set nanoseconds
+  const time = `@${mtimeNs / 1_000_000_000n}.${String(mtimeNs % 1_000_000_000n).padStart(9, "0")}`;
+  await outputOf(context, ["touch", "-h", "-m", "-d", time, join(to, name)]);
+  return true;
+}
+
+/** Undefined unless it is a large file with one name, which no link of a task has led out of the folder. */
+async function openLarge(folder: string, name: string, flags: number): Promise<FileHandle | undefined> {
+  // rsync deals with what has vanished
+  const stats = await lstat(join(folder, name)).catch(() => undefined);
+  if (!stats?.isFile() || stats.nlink > 1 || stats.size < MIN_BYTES || stats.mtimeMs < 0) return undefined;
+  const path = join(await realpath(folder), name);
+  // likewise
+  const file = await open(path, flags | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => undefined);
+  if (file && (await readlink(`/proc/self/fd/${file.fd}`)) === path && (await file.stat()).isFile())
+    return file;
+  return void (await file?.close());
+}
