@@ -4,7 +4,6 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
 import type { Context } from "../context.ts";
 import { ALL_PREVIEWS } from "../environments/file.ts";
-import type { Client } from "../rest/client.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import {
   findsItsStack,
@@ -65,21 +64,7 @@ export async function scopeCommand<A extends unknown[]>(
   const label = `${STACK_LABEL}=${scope.stack}`;
   if (PRUNING.has(path)) add("filter", `label=${label}`);
   if (path === "service create") for (const key of ["label", "containerLabel"]) add(key, label);
-  // without a name, these would take the whole cluster
+  // without a name, it would take the whole cluster
   if (path === "alert silence") args[0] ||= scope.stack;
-  if ((path === "backup run" || path === "backup verify") && (args[0] as string[]).length === 0) {
-    if (command.getOptionValue("accept")) throw invalid("name the volumes or folders to accept");
-    args[0] = await backedUp(lists, scope, path === "backup verify");
-  }
   return [isListing(command) ? { ...context, client: lists } : context, ...args];
-}
-
-async function backedUp(lists: Client, scope: Scope, needsBackup: boolean): Promise<string[]> {
-  const { Places = [] } = await lists.call("GET /creel/backups");
-  const names = Places.filter(({ NotBackedUp, Backup }) => !NotBackedUp && (!needsBackup || Backup?.At)).map(
-    ({ Name }) => Name,
-  );
-  if (names.length === 0)
-    throw invalid(`${scope.title} has no volume or folder that is backed up: see creel backup status`);
-  return [...new Set(names)];
 }
