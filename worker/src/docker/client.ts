@@ -27,7 +27,7 @@ export interface ListedContainer {
 /** The response of `GET /containers/ID/json`. */
 export interface InspectedContainer extends Pick<ListedContainer, "Mounts"> {
   Image: string;
-  State: { Status: string };
+  State: { Status: string; ExitCode: number; StartedAt: string };
   Config: { Image: string; Env: string[] | null };
   HostConfig: { RestartPolicy: { Name: string; MaximumRetryCount: number } };
 }

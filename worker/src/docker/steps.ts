@@ -2,7 +2,7 @@
 
 import { connect } from "node:net";
 import { pipeline } from "node:stream/promises";
-import { sleep, unless } from "@creel/shared";
+import { CreelError, sleep, unless } from "@creel/shared";
 import type {
   DockerResult,
   DockerStep,
@@ -20,6 +20,7 @@ import { holdVolumes, readSwarmFile, requireRunning, switchService } from "./swa
 import { requireNoWriter } from "./writers.ts";
 
 const POLL_MS = 100;
+const STEADY_MS = 3_000;
 
 /** Only a survey succeeds on a node without Docker. */
 export async function doDockerStep(
@@ -54,6 +55,8 @@ export async function doDockerStep(
     case "start":
       await setRestartPolicy(docker, kind.value.id, kind.value.restart);
       return void (kind.value.running && (await docker.post(`/containers/${kind.value.id}/start`)));
+    case "confirm":
+      return void (await confirm(context, docker, kind.value));
     case "stopService":
     case "startService":
       return void (await switchService(docker, kind.value, kind.$case === "startService"));
@@ -76,6 +79,22 @@ async function stop(
     await docker.post(`/containers/${id}/stop`, undefined, LONG_TIMEOUT_MS);
   }
   while (isRunning((await docker.container(id))?.State.Status ?? "")) await sleep(clock, POLL_MS, signal);
+}
+
+/** A container may exit because its database was not ready yet. One that exits with 0 has done its work. */
+async function confirm(
+  { clock, signal }: StepContext,
+  docker: Docker,
+  { id }: MigratedContainer,
+): Promise<void> {
+  const state = async () => (await docker.container(id))?.State;
+  const first = await state();
+  if (first?.Status === "exited" && first.ExitCode !== 0) await docker.post(`/containers/${id}/start`);
+  const before = await state();
+  await sleep(clock, STEADY_MS, signal);
+  const after = await state();
+  if (after?.ExitCode !== 0 || after.StartedAt !== before?.StartedAt)
+    throw new CreelError("conflict", { message: "it keeps exiting" });
 }
 
 function setRestartPolicy(docker: Docker, id: string, policy: string): Promise<void> {

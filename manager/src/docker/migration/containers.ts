@@ -81,6 +81,8 @@ export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<Migr
         .map((value) => start(value.name, value.nodeId, { $case: "start", value })),
     ]);
   }
+  const started = plan.containers.filter(({ running, isTask }) => running && !isTask && errors.length === 0);
+  await Promise.all(started.map((value) => start(value.name, value.nodeId, { $case: "confirm", value })));
   for (const value of plan.services)
     await start(value.service, plan.swarmManagerId, { $case: "awaitService", value });
   const writes = [DOCKER_ORIGINS.remove(turn.procedure.subject)];
