@@ -31,6 +31,8 @@ export const CHANGING: [line: string, error?: RegExp][] = [
   ["exec web touch /uploads/exec"],
   ["stack exec web touch /uploads/stack-exec"],
   ["stack run -T web touch /uploads/stack-run"],
+  ["stack run -T -v spare:/s web touch /s/x", REFUSED],
+  ["stack run -T -v shop_dump:/s web touch /s/x", REFUSED],
   ["run --rm --network none -v uploads:/u busybox touch /u/run"],
   ["create --volumes-from CONTAINER busybox", REFUSED],
   ["port-forward shop_web 80", REFUSED],
@@ -96,5 +98,6 @@ export const CHANGING: [line: string, error?: RegExp][] = [
   ["stack cancel shop", REFUSED],
   ["stack rm shop", REFUSED],
   ["preview rm shop", REFUSED],
+  ["volume create by-hand"],
   ["down -v --yes"],
 ];

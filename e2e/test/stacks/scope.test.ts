@@ -122,7 +122,7 @@ describe("production, beside environments with the same short names", function (
       "--verify-schedule",
       "off",
     );
-    ids.OPERATION = await shop.ok("backup", "run", "-d", "-e", "production");
+    ids.OPERATION = await shop.ok("backup", "run", "-d", "-e", "production", "uploads");
     await shop.ok("operation", "wait", ids.OPERATION);
     ids.CONTAINER = await shop.ok("ps", "-q", "-e", "production");
   });
@@ -146,7 +146,7 @@ describe("production, beside environments with the same short names", function (
       }
       assert.deepEqual(surprises, []);
       assert.deepEqual(
-        (await volumes()).filter((name) => name.endsWith("_uploads")),
+        (await volumes()).filter((name) => name.endsWith("_uploads") || name.startsWith("shop-preview")),
         [],
       );
     });

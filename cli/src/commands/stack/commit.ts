@@ -47,7 +47,7 @@ export function creditedCommit(
   if (unbuilt.length === 0) return commit;
   const keys = [...new Set(unbuilt.map(({ key }) => key))].join(", ");
   warn(
-    `WARNING: ${keys}: using an existing image, so the history will not name commit ${id}. To build it, use --build`,
+    `WARNING: ${keys}: using an existing image, so the history will not name commit ${id}. It may be another environment's build. To build it, use --build`,
   );
   return undefined;
 }

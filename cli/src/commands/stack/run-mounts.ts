@@ -17,6 +17,7 @@ import { Problems } from "../../compose/problems.ts";
 import { parseShortForm } from "../../compose/read/mounts.ts";
 import { Scope } from "../../compose/read/schema.ts";
 import type { Context } from "../../context.ts";
+import { mountedVolume } from "../../scope/mounted-volume.ts";
 import { clusterPaths } from "./cluster-paths.ts";
 import { fetchObjects } from "./objects.ts";
 import { askForPaths, sendValues } from "./prepare.ts";
@@ -36,7 +37,10 @@ export async function withMounts(
   for (const { type, source } of mounts) {
     if (type !== "volume" || !source || Object.hasOwn(volumes, source)) continue;
     const own = `${stack}_${source}`;
-    volumes[source] = { external: true, name: paths.Volumes.includes(own) ? own : source };
+    const isReadOnly = mounts.every((each) => each.source !== source || each.read_only);
+    const scoped =
+      context.environment && (await mountedVolume(context.client, context.environment, source, isReadOnly));
+    volumes[source] = { external: true, name: scoped ?? (paths.Volumes.includes(own) ? own : source) };
   }
   // no deployment records these paths, so the task needs constraints to find them
   const Memory = paths.Memory && { ...paths.Memory, Recording: false };
