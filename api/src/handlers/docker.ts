@@ -83,7 +83,7 @@ export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deploye
         await deployer.rehearse(withoutPorts(deploy, plan.ports), []);
       return toResponse(planned, body.DryRun ? undefined : await start({ stack, plan, deploy }));
     };
-    return await deployer.read(request, migrate, body.Deployment);
+    return await deployer.read(request, migrate, { ...body.Deployment, AcceptOutdated: true });
   });
 
   rest.add("POST /creel/stacks/:name/to-docker", "admin:stack", async (request) => {

@@ -65,6 +65,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       values,
       prune: body.Prune ?? false,
       immediate: body.Now || undefined,
+      acceptOutdated: body.AcceptOutdated || undefined,
       partial: body.Partial ?? false,
       remove: body.Remove ?? [],
       recreate: body.Recreate ?? [],

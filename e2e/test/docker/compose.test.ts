@@ -118,6 +118,27 @@ describe("a Compose project beside Creel", function () {
     await servedBy("docker");
   });
 
+  it("is not started on an outdated copy, and comes back also if it was stopped before [long]", async () => {
+    const { compose, servedBy, laptop } = await start("twice");
+    for (const round of [1, 2]) {
+      await compose("stop");
+      if (round === 2) assert.match(await laptop.fails("up"), /copy of .*twice_data.* is outdated/);
+      await laptop.ok("up", "--from-docker");
+      await servedBy("creel");
+      await laptop.ok("down", "--to-docker");
+      await servedBy("docker");
+    }
+    await compose("down");
+    await until(
+      "the node has reported the port as free",
+      () => laptop.ok("up", "--accept-risks"),
+      DEADLINE_MS,
+      2_000,
+    );
+    await laptop.ok("up");
+    await laptop.ok("down");
+  });
+
   it("runs in Docker again after a deployment that fails, before or after it has served [long]", async () => {
     const { servedBy, laptop } = await start("failing");
     laptop.write({ "compose.yaml": file({ environment: { KEY: "development" } }) });

@@ -55,7 +55,7 @@ export class DockerAdmin {
     const view = this.#view;
     const Procedure = migrationOf(view, stack)?.id;
     const Migrated =
-      view.of(DOCKER_ORIGINS).get(stack) !== undefined &&
+      view.of(DOCKER_ORIGINS).get(stack)?.returned === false &&
       view.services().some((each) => stackOf(each) === stack) &&
       deploymentsOf(view, stack).some(({ state }) => state === "completed");
     const replicas =
@@ -89,7 +89,8 @@ export class DockerAdmin {
       .map(({ spec }) =>
         StackService.fromPartial({ ...deployed.find((each) => each.spec.name === spec.name), spec }),
       );
-    if (services.length === 0) throw invalid(`stack ${stack} is not deployed`);
+    if (services.length === 0)
+      throw invalid(`stack ${stack} is not deployed: to take its data to Docker, first run creel up`);
     const origin = view.of(DOCKER_ORIGINS).get(stack)?.plan;
     const source = FromDocker.fromPartial({
       project: given.project || origin?.source.project || stack,

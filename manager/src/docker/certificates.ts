@@ -4,6 +4,7 @@ import type { Millis } from "@creel/shared";
 import type { MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
+import { routesOf } from "@creel/shared/route-labels";
 import type { NodeConnector } from "@creel/shared/tls";
 import { parseCertificate } from "../sites/secrets.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -38,7 +39,7 @@ export async function servedCertificates(
 
 /** Says for each host which certificate it will have. */
 export function planCertificates(
-  { view, plan, lines, risks }: Draft,
+  { view, plan, lines, risks, specs }: Draft,
   found: Map<string, SignedCertificate>,
 ): void {
   const hasAcme = httpSettings(view).acmeEmail !== "";
@@ -53,6 +54,14 @@ export function planCertificates(
     else if (plan.ports.includes("443/tcp"))
       risks.add(
         `the certificate and key of ${host} were not found, so browsers warn until ${hasAcme ? "a new one is issued" : `you ${advice}`}`,
+      );
+    else if (
+      !hasAcme &&
+      plan.ports.includes("80/tcp") &&
+      specs.some((spec) => routesOf(spec).some((route) => route.host === host && route.https === "redirect"))
+    )
+      risks.add(
+        `${host} has plain HTTP, and Creel would redirect it to HTTPS without a trusted certificate: ${advice}, or set the label creel.http.https=off`,
       );
   }
 }

@@ -1,16 +1,17 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { Migrate } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
-import { ABSENT } from "@creel/shared/kind";
+import { ABSENT, write } from "@creel/shared/kind";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
-import { MIGRATING } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS, MIGRATING } from "@creel/shared/kinds/docker";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { type Proposal, type RequestContext, withWrites } from "../control/proposal.ts";
 import type { ManagerFeature } from "../feature.ts";
+import type { Loop } from "../loops/loop.ts";
 import { newProcedure } from "../procedures/procedure.ts";
 import { procedureController, procedureLoop } from "../procedures/runner.ts";
 import { stacks } from "../stacks/feature.ts";
-import { checkNotMigrating } from "../stacks/migrations.ts";
+import { checkNotMigrating, migrationOf } from "../stacks/migrations.ts";
 import { stackOf } from "../store/mod.ts";
 import { DockerAdmin } from "./admin.ts";
 import { MIGRATION } from "./migration/steps.ts";
@@ -41,11 +42,28 @@ function migrate({ stack, plan, deploy }: Migrate, context: RequestContext): Pro
   return { ...withWrites(proposal, [PROCEDURES.put(procedure, ABSENT)]), id: procedure.id };
 }
 
+/** Once a stack runs on Creel again without a migration, its volumes are no longer the outdated ones. */
+const forgetReturns: Loop = (view) => ({
+  actions: view
+    .of(DOCKER_ORIGINS)
+    .list()
+    .filter(
+      ({ id, returned }) =>
+        returned && !migrationOf(view, id) && view.services().some((each) => stackOf(each) === id),
+    )
+    .map(({ id, meta }) => write([DOCKER_ORIGINS.remove(id, meta.version)])),
+});
+
 /** Living beside a dockerd, and migrating its projects. */
 export const docker = {
   requests: { migrate: { propose: migrate, needs: MIGRATING, retries: true } },
   loops: ({ planning, checks }) =>
-    planning ? [] : [{ name: "migrations", run: procedureLoop(MIGRATION, checks) }],
+    planning
+      ? []
+      : [
+          { name: "migrations", run: procedureLoop(MIGRATION, checks) },
+          { name: "Docker origins", run: forgetReturns },
+        ],
   controllers: (parts) => ({
     "migration steps": procedureController(MIGRATION, parts),
     "second writers": watchSecondWriters(parts.peers),

@@ -2,6 +2,9 @@
 
 import { CreelError } from "@creel/shared";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import { createdOn } from "../locations/mod.ts";
 import { runningProcedures } from "../procedures/procedure.ts";
 import type { StoreView } from "../store/mod.ts";
 
@@ -23,4 +26,21 @@ export function checkNotMigrating(view: StoreView, stack: string): void {
     throw new CreelError("conflict", {
       message: `stack ${stack} is being migrated from or to Docker: run creel operation wait ${id}`,
     });
+}
+
+/** Refuses to start a stack on the volumes that it left behind when it went back to Docker. */
+export function checkNotOutdated(view: StoreView, { stack, acceptOutdated }: Deploy): void {
+  const origin = view.of(DOCKER_ORIGINS).get(stack);
+  if (!origin?.returned || acceptOutdated) return;
+  const names = (origin.plan?.volumes ?? [])
+    .filter(({ name }) => view.nodes().some((node) => createdOn(node, name) !== undefined))
+    .map(({ name }) => name);
+  if (names.length === 0) return;
+  const lines = [
+    `stack ${stack} has gone back to Docker, so Creel's copy of ${[...new Set(names)].join(", ")} is outdated`,
+    "To take over Docker's current data: creel up --from-docker",
+    "To start on the outdated copy: creel up --accept-risks",
+    "To delete that copy: creel down --volumes",
+  ];
+  throw new CreelError("conflict", { message: lines.join("\n") });
 }

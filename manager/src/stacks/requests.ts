@@ -38,7 +38,7 @@ import { workOf } from "./deployments/phases.ts";
 import { goesFirst, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
 import { isChangedManually } from "./manual-changes.ts";
-import { checkNotMigrating } from "./migrations.ts";
+import { checkNotMigrating, checkNotOutdated } from "./migrations.ts";
 import { checkNetworks } from "./networks.ts";
 import { leaveOutJobs } from "./running-jobs.ts";
 
@@ -56,6 +56,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
   checkNotBeingRemoved(view, stack);
   checkNotMigrating(view, stack);
+  checkNotOutdated(view, request);
   if (!request.resetEnvironment) checkTarget(view, stack, request.target);
   const history = deploymentsOf(view, stack);
   const sent = new Map(request.values.map((value) => [checked(value).id, value]));

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DockerSurvey, FromDocker } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { planCertificates } from "../../src/docker/certificates.ts";
 import { guardQuery, judgeDeployment } from "../../src/docker/guard.ts";
 import { Draft } from "../../src/docker/plan/draft.ts";
 import { planMigration } from "../../src/docker/plan/forward.ts";
@@ -45,6 +46,7 @@ describe("Creel beside Docker", () => {
     const plan = (byNode: Record<string, Fields>, content = contentOf()) => {
       const source = FromDocker.fromPartial({ project: "s", services: { s_db: "db" }, imported: ["s_db"] });
       const draft = planMigration(new Draft(sim.view, "s", content, source, surveysOf(byNode)));
+      planCertificates(draft, new Map());
       const copies = draft.plan.volumes.map(({ nodeId, path, name }) => `${nodeId}:${path} ${name}`);
       return { copies, risks: [...draft.risks].join("\n"), blockers: [...draft.blockers].join("\n") };
     };
@@ -99,6 +101,17 @@ describe("Creel beside Docker", () => {
       ["remapped users", { a: { ...usual, remapsUsers: true } }, /other owners/],
     ] as [string, Record<string, Fields>, RegExp][])
       it(`is blocked by ${what}`, () => assert.match(plan(byNode).blockers, pattern));
+
+    it("warns before a site with plain HTTP is redirected to HTTPS", () => {
+      const proxy = { service: "nginx", running: true, ports: ["80/tcp"] };
+      const risks = (more: object) =>
+        plan(
+          { a: { ...usual, containers: [container("s_data"), proxy] } },
+          contentOf({ labels: { "creel.http.hosts": "shop.test", "creel.http.port": "80", ...more } }),
+        ).risks;
+      assert.match(risks({}), /shop.test has plain HTTP/);
+      assert.equal(risks({ "creel.http.https": "off" }), "");
+    });
 
     it("does not replace Creel's volume with that of a stopped container", () => {
       sim.setVolumes("b", ["s_data"]);

@@ -75,6 +75,8 @@ export const DeploySchema = Type.Object({
   Prune: Flag,
   /** Cancels the deployments ahead, has no probation, and is not undone if it fails. */
   Now: Flag,
+  /** Deploys on Creel's outdated volumes of a stack that has gone back to Docker. */
+  AcceptOutdated: Flag,
   /** These are only some of the stack's services. */
   Partial: Flag,
   /** Other services of the stack that are removed, also with `Partial`. */

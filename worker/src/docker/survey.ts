@@ -33,6 +33,8 @@ export async function survey(
   query: DockerQuery,
 ): Promise<DockerSurvey> {
   const [listed, volumes] = await Promise.all([docker.containers(), listVolumes(docker)]);
+  // the plan also goes by the ports and volumes that the node reports
+  if (query.details) context.describeNode();
   const info = query.details ? await docker.get<DockerInfo>("/info") : undefined;
   const containers: DockerContainer[] = [];
   for (const each of listed) {

@@ -107,9 +107,15 @@ export async function readSwarmFile(
 
 /** Swarm removes a task's anonymous volumes with it, unless another container has them. This one never starts. */
 export async function holdVolumes(docker: Docker, { id, name }: MigratedContainer): Promise<void> {
-  const holder = `creel-keeps-${name}`;
   const task = await docker.container(id);
   const volumes = task?.Mounts?.filter(({ Name = "" }) => isAnonymous(Name)) ?? [];
+  const digest = sha256(
+    volumes
+      .map(({ Name }) => Name)
+      .sort()
+      .join(),
+  ).slice(0, 12);
+  const holder = `creel-keeps-${name.split(".")[0]}-${digest}`;
   if (volumes.length === 0 || (await docker.container(holder))) return;
   await docker.post(`/containers/create?name=${holder}`, {
     Image: task?.Image,

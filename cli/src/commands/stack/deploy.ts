@@ -9,9 +9,9 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { PlaceOptions } from "../../compose/paths/places.ts";
 import { applyScale } from "../../compose/scale.ts";
 import type { Context } from "../../context.ts";
+import { exposureProblems } from "../../machines/exposure.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
-import { exposureProblems } from "../../machines/exposure.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
@@ -241,6 +241,7 @@ async function run(
       Timeout: o.timeout,
       Probation: o.probation,
       Now: o.now,
+      AcceptOutdated: o.acceptRisks,
       Author: author(),
       Commit: takeover ? undefined : creditedCommit(context, Commit, prepared.services),
       Preview: previewBody(context, { expires: o.expires, isOpen: !isPlan }),

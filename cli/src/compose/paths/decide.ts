@@ -178,7 +178,7 @@ function isDataOnNodes(mounted: MountedPath): boolean {
   );
 }
 
-/** A path that is deployed on all nodes which have it stays so. */
+/** A path that is deployed on all nodes which have it stays so. A reset is how a user leaves the node with the files. */
 function chooseHolders(
   { stack, cluster, known }: Facts,
   mounted: MountedPath,
@@ -186,11 +186,10 @@ function chooseHolders(
   isReset: boolean,
 ): Partial<Holders> {
   const nodes = cluster.Nodes.filter(({ Paths }) => Paths?.includes(mounted.path));
-  const isDeployed = !isReset && cluster.mountsOf().some(({ Source }) => Source === mounted.path);
+  const isDeployed = cluster.mountsOf().some(({ Source }) => Source === mounted.path);
   const recorded = known.recordOf(mounted)?.NodeIDs ?? [];
   const wasChosen = recorded.length > 0 && nodes.some(({ ID }) => !recorded.includes(ID));
-  if (NodePath !== mounted.path || (isDeployed && !wasChosen)) return {};
+  if (isReset || NodePath !== mounted.path || (isDeployed && !wasChosen)) return {};
   const { ids, doubt } = holdersOf(mounted, stack, nodes);
-  // who resets a path has copied its data to another node
-  return { ...(ids.length < nodes.length && { ids }), ...(!isDeployed && !isReset && { doubt }) };
+  return { ...(ids.length < nodes.length && { ids }), ...(!isDeployed && { doubt }) };
 }

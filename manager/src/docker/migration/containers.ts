@@ -40,7 +40,7 @@ export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<Migr
   );
   return {
     data: { dockerStopped: true },
-    writes: [DOCKER_ORIGINS.put({ id: procedure.subject, meta: undefined, plan })],
+    writes: [DOCKER_ORIGINS.put({ id: procedure.subject, meta: undefined, plan, returned: false })],
     notes: ["Stopping Docker's containers"],
   };
 }
@@ -85,8 +85,10 @@ export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<Migr
   await Promise.all(started.map((value) => start(value.name, value.nodeId, { $case: "confirm", value })));
   for (const value of plan.services)
     await start(value.service, plan.swarmManagerId, { $case: "awaitService", value });
-  const writes = [DOCKER_ORIGINS.remove(turn.procedure.subject)];
-  if (errors.length === 0) return { writes, notes: ["Docker's containers are running again"] };
+  const writes = [DOCKER_ORIGINS.put({ id: turn.procedure.subject, meta: undefined, plan, returned: true })];
+  const runs = started.length > 0 || plan.services.some(({ replicas }) => replicas !== 0);
+  if (errors.length === 0)
+    return { writes, notes: [`Docker's containers are ${runs ? "running again" : "stopped, as before"}`] };
   const command = plan.services.length > 0 ? "docker stack deploy" : "docker compose up -d --force-recreate";
   return {
     writes,

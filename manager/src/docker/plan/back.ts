@@ -1,11 +1,12 @@
 // Plans the way back to Docker.
 
 import { isWithin } from "@creel/shared/data-files";
-import { MigratedContainer } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { MigratedContainer, type MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { isNodeData, recordOf } from "@creel/shared/kinds/stack-record";
 import { routesOf } from "@creel/shared/route-labels";
+import { hostPathOf } from "@creel/shared/volume-mounts";
 import { Locations, replacementOf, stateOf } from "../../locations/mod.ts";
 import { stackOf } from "../../store/mod.ts";
 import { checkOtherUsers, matchData, volumeNames } from "./data.ts";
@@ -36,16 +37,7 @@ export function planReturn(draft: Draft): Draft {
 
   checkPlaces(draft);
   planOrder(draft);
-  plan.containers = draft.replicas
-    .filter(({ isTask }) => !isTask)
-    .map(
-      (each) =>
-        origin?.containers.find(({ id }) => id === each.id) ??
-        MigratedContainer.fromPartial({ ...each, running: true }),
-    );
-  plan.services = (draft.swarm?.services ?? []).map(
-    (each) => origin?.services.find(({ id }) => id === each.id) ?? { ...each, replicas: 1 },
-  );
+  planStart(draft, origin);
   for (const { name, task } of draft.specs) {
     const key = plan.source.services[name];
     const imported = origin?.images.find(({ services }) => services.includes(name));
@@ -67,6 +59,35 @@ export function planReturn(draft: Draft): Draft {
   );
   lines.add(`start ${[...new Set(started)].sort().join(", ")} in Docker`);
   return draft;
+}
+
+/** What ran before the migration starts again, and so does all that Creel runs now. If nothing ran, that includes a replaced proxy. */
+function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
+  const { plan } = draft;
+  const wasStopped = !origin?.containers.some(({ running }) => running);
+  const wanted = (key: string): number => {
+    const mode = draft.specs.find(({ name }) => plan.source.services[name] === key)?.mode;
+    return mode?.$case === "replicated"
+      ? mode.value.replicas
+      : Number(
+          mode
+            ? mode.$case === "global"
+            : wasStopped && draft.specs.some((spec) => routesOf(spec).length > 0),
+        );
+  };
+  plan.containers = draft.replicas
+    .filter(({ isTask }) => !isTask)
+    .map((each) => {
+      const before = origin?.containers.find(({ id }) => id === each.id);
+      return MigratedContainer.fromPartial({
+        ...(before ?? each),
+        running: (before?.running ?? true) || wanted(each.service) > 0,
+      });
+    });
+  plan.services = (draft.swarm?.services ?? []).map((each) => {
+    const before = origin?.services.find(({ id }) => id === each.id) ?? each;
+    return before.replicas === 0 ? { ...before, replicas: wanted(each.service) } : before;
+  });
 }
 
 /** Data goes back on the node where Docker has it. */
@@ -100,8 +121,11 @@ function checkPlaces(draft: Draft): void {
       `copy volume ${volume.name} to ${volume.path} on ${draft.hostname(volume.nodeId)}, and keep the old files beside it`,
     );
   }
+  const bound = draft.specs.flatMap(({ task }) =>
+    task.container.mounts.flatMap((mount) => hostPathOf(mount) ?? []),
+  );
   for (const { nodePath, users } of recordOf(view, draft.stack)?.paths.filter(isNodeData) ?? [])
-    for (const id of Object.values(users))
+    for (const id of bound.some((path) => isWithin(nodePath, path)) ? Object.values(users) : [])
       if (!plan.folders.some(({ nodeId, path }) => nodeId === id && isWithin(nodePath, path)))
         draft.risks.add(
           `no container of Docker mounts ${nodePath} on ${draft.hostname(id)}, which has data of the stack`,

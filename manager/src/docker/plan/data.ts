@@ -190,7 +190,7 @@ function checkReplaced(draft: Draft, { name }: MigratedVolume): void {
   if (replacementOf(view, name)) blockers.add(`volume ${name} is being moved or restored`);
   for (const node of view.nodes().filter((each) => createdOn(each, name) !== undefined)) {
     const where = hostnameOf(node);
-    if (draft.replicas.some(({ running }) => running) && !view.of(DOCKER_ORIGINS).get(draft.stack))
+    if (view.of(DOCKER_ORIGINS).get(draft.stack)?.returned ?? draft.replicas.some(({ running }) => running))
       draft.lines.add(`set aside what Creel has in volume ${name} on ${where}`);
     else
       blockers.add(

@@ -115,7 +115,8 @@ function planContainers(draft: Draft): void {
   const { plan, replicas, swarm } = draft;
   planOrder(draft);
   // an earlier migration may have stopped them
-  const origin = draft.view.of(DOCKER_ORIGINS).get(draft.stack)?.plan;
+  const earlier = draft.view.of(DOCKER_ORIGINS).get(draft.stack);
+  const origin = earlier?.returned ? undefined : earlier?.plan;
   plan.containers = replicas.map(
     (each) =>
       (!each.running && origin?.containers.find(({ id }) => id === each.id)) ||
@@ -144,10 +145,14 @@ function withDataPlaces(draft: Draft, service: SwarmService): SwarmService {
     draft.risks.add(
       `if ${service.service} has to go back to Swarm, its replicas start with empty anonymous volumes; the old ones are kept`,
     );
-  const isPinned = mounts.length > 0 && service.nodeIds.length === 1 && service.replicas !== undefined;
+  const used = places.filter(({ users }) =>
+    users.some((user) => draft.plan.source.services[user.split(".")[0] ?? ""] === service.service),
+  );
+  const [nodeId = "", second] = new Set(used.map((each) => each.nodeId));
+  const isPinned = second === undefined && service.replicas !== undefined;
   return {
     ...service,
-    pinnedNodeId: (isPinned && service.nodeIds[0]) || "",
+    pinnedNodeId: (isPinned && draft.surveys.byNode.get(nodeId)?.swarmNodeId) || "",
     volumes:
       tasks.length === 1 ? Object.fromEntries(anonymous.map(({ target, volume }) => [target, volume])) : {},
   };

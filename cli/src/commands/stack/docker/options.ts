@@ -20,14 +20,11 @@ export function migrationOptions(command: Command, flag: string, description: st
       "--docker-node <node>",
       `with ${flag}: the node whose Docker has the Compose project, if several do`,
     )
-    .option("--accept-risks", `with ${flag}: start although the plan lists risks`);
+    .option("--accept-risks", "go on despite the risks of a migration, or on outdated data after one");
 }
 
 /** Refuses them without that flag. */
-export function refuseMigrationOptions(
-  { dockerProject, dockerNode, acceptRisks }: MigrationOptions,
-  flag: string,
-): void {
-  if (dockerProject !== undefined || dockerNode !== undefined || acceptRisks)
-    throw invalid(`--docker-project, --docker-node and --accept-risks need ${flag}`);
+export function refuseMigrationOptions({ dockerProject, dockerNode }: MigrationOptions, flag: string): void {
+  if (dockerProject !== undefined || dockerNode !== undefined)
+    throw invalid(`--docker-project and --docker-node need ${flag}`);
 }
