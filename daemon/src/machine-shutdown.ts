@@ -1,7 +1,8 @@
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 
-const TIMEOUT_MS = 3_000;
+/** systemd responds slowly while it stops all units of a small machine. With the handover, this fits into TimeoutStopSec. */
+const TIMEOUT_MS = 40_000;
 
 /** Whether systemd is stopping the whole machine, and not only creeld. */
 export function isMachineShuttingDown(): Promise<boolean> {

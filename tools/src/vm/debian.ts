@@ -36,6 +36,8 @@ const MASKED = [
 
 /** What a virtual machine's Debian has besides the minimal system. */
 export interface DebianRecipe {
+  /** The Debian release; by default 12. */
+  suite?: string;
   packages: string[];
   /** A second Debian release, from which packages can be selected as NAME/SUITE. */
   extraSuite?: string;
@@ -105,7 +107,8 @@ function inDirectory(directory: string): DebianDisk {
   };
 }
 
-function build(directory: string, { packages, extraSuite, files, enabled, disk }: DebianRecipe): void {
+function build(directory: string, recipe: DebianRecipe): void {
+  const { suite = SUITE, packages, extraSuite, files, enabled, disk } = recipe;
   const tree = join(directory, "tree");
   run(
     "mmdebstrap",
@@ -115,9 +118,9 @@ function build(directory: string, { packages, extraSuite, files, enabled, disk }
     `--include=${packages.join(",")}`,
     "--aptopt=Acquire::Languages none",
     ...UNNEEDED.map((path) => `--dpkgopt=path-exclude=${path}`),
-    SUITE,
+    suite,
     tree,
-    ...(extraSuite ? [SUITE, extraSuite].map((suite) => `deb ${MIRROR} ${suite} main`) : []),
+    ...(extraSuite ? [suite, extraSuite].map((name) => `deb ${MIRROR} ${name} main`) : []),
   );
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(join(tree, path, ".."), { recursive: true });

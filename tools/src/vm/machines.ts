@@ -104,7 +104,11 @@ export class VmCluster {
               "etc/ssh/sshd_config.d/test.conf": "HostKey /etc/ssh/test_host_key\n",
             }),
           );
-          switchOn(machine, cluster.#state.debian, SERVER.disk.label);
+          // Nobody has this gateway's address, so applications reach nothing beyond the bridge.
+          changeDisk(machine.disk, (root) =>
+            writeFiles(root, 0o644, configuration(machine, machine.address.replace(/\d+$/, "254"))),
+          );
+          cluster.switchOn(machine.name);
         }
       },
     );
@@ -167,10 +171,15 @@ export class VmCluster {
     return (await promisify(execFile)("docker", args, { env })).stdout.trim();
   }
 
+  /** Switches a machine on, with further `parameters` for its kernel. */
+  switchOn(name: string, parameters = ""): void {
+    switchOn(this.machine(name), this.#state.debian, MACHINE.disk.label, parameters);
+  }
+
   /** Switches a machine on; resolves when its daemon answers. */
   async start(name: string): Promise<void> {
     const machine = this.machine(name);
-    if (!this.isOn(name)) switchOn(machine, this.#state.debian, MACHINE.disk.label);
+    if (!this.isOn(name)) this.switchOn(name);
     const end = Date.now() + READY_MS[machine.accelerator];
     for (;;) {
       try {

@@ -49,8 +49,13 @@ export async function findAccelerator({ kernel }: DebianDisk): Promise<Accelerat
   return works ? "kvm" : "tcg";
 }
 
-/** Switches a machine on. */
-export function switchOn(machine: Machine, { kernel, initrd }: DebianDisk, label: string): void {
+/** Switches a machine on, with further `parameters` for its kernel. */
+export function switchOn(
+  machine: Machine,
+  { kernel, initrd }: DebianDisk,
+  label: string,
+  parameters = "",
+): void {
   rmSync(machine.control, { force: true });
   const { status, stderr } = spawnSync(
     "qemu-system-x86_64",
@@ -61,7 +66,7 @@ export function switchOn(machine: Machine, { kernel, initrd }: DebianDisk, label
       // With systemd's own timeout, an emulated machine does not come up while others use the processor.
       [
         "-append",
-        `root=LABEL=${label} rw console=ttyS0 net.ifnames=0 mitigations=off systemd.default_timeout_start_sec=900`,
+        `root=LABEL=${label} rw console=ttyS0 net.ifnames=0 mitigations=off systemd.default_timeout_start_sec=900 ${parameters}`,
       ],
       ["-drive", `file=${machine.disk},format=raw,if=virtio`],
       ["-netdev", `tap,id=net,ifname=${machine.tap},script=no,downscript=no`],

@@ -24,9 +24,11 @@ export const MACHINE: DebianRecipe = {
   disk: { label: "creel-machine", size: "4G" },
 };
 
-/** The same as a server that has just been rented: it has sshd. Like the others, it reaches no mirror. */
+/** Debian 13 as on a rented server. It has no mirror and no DNS server. */
 export const SERVER: DebianRecipe = {
   ...MACHINE,
-  packages: [...MACHINE.packages, "openssh-server"],
-  files: { ...MACHINE.files, "etc/apt/sources.list": "" },
+  suite: "trixie",
+  packages: [...MACHINE.packages, "openssh-server", "iproute2", "apparmor", "ufw", "needrestart", "rsync"],
+  files: { ...MACHINE.files, "etc/apt/sources.list": "", "etc/resolv.conf": "" },
+  disk: { ...MACHINE.disk, size: "8G" },
 };
