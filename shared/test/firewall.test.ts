@@ -19,6 +19,8 @@ const CASES: [string, Access, ...string[]][] = [
   ["a CDN's chain", "restricted", "INPUT -p tcp --dport 443 -j cdn", "cdn -s 192.0.2.0/24 -j ACCEPT"],
   ["a negation", "closed", "INPUT -p tcp ! --dport 22 -j DROP", "INPUT -j ACCEPT"],
   ["a return", "open", "INPUT -j own", "own -j RETURN", "own -j DROP", "INPUT -j ACCEPT"],
+  ["an interface that is absent", "closed", "INPUT -i ens3 -p tcp --dport 443 -j ACCEPT"],
+  ["--syn", "closed", "INPUT -p tcp --tcp-flags FIN,SYN,RST,ACK SYN -j DROP", "INPUT -j ACCEPT"],
   ["a goto", "closed", "INPUT -g own", "INPUT -j ACCEPT"],
   ["a comment", "closed", 'INPUT -m comment --comment "was -j ACCEPT once" -j DROP'],
   ["an unknown match", "open", "INPUT -m geoip --source-country DE -j ACCEPT"],
@@ -28,6 +30,9 @@ describe("port 443 behind iptables with the policy DROP", () => {
   for (const [name, expected, ...rules] of CASES)
     it(`is ${expected} with ${name}`, () => {
       const listing = ["-P INPUT DROP", ...rules.map((rule) => `-A ${rule}`)].join("\n");
-      assert.equal(iptablesAccess(listing, { port: 443, uplink: "eth0" }), expected);
+      assert.equal(
+        iptablesAccess(listing, { port: 443, uplink: "eth0", interfaces: ["eth0", "wg0", "tailscale0"] }),
+        expected,
+      );
     });
 });

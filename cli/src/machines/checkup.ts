@@ -30,7 +30,7 @@ async function statusWarnings(cluster: Client): Promise<string[]> {
     ...Problems.filter(({ Kind }) => Kind === "unencrypted-traffic").map(
       ({ Summary, Causes }) => `${Summary}: ${Causes[0]}`,
     ),
-    ...Risks.filter(({ Kind }) => Kind === "shared-hostname").map(
+    ...Risks.filter(({ Kind }) => Kind === "shared-hostname" || Kind === "overlapping-network").map(
       ({ Summary, Advice }) => `${Summary}: ${Advice}`,
     ),
   ];

@@ -14,7 +14,9 @@ export async function exposureProblems(client: Client): Promise<string[]> {
     if (error instanceof DaemonError) return [];
     throw error;
   });
-  const known = nodes.flatMap(({ Cause }) => Cause ?? []);
+  const known = nodes.flatMap(({ Cause, Unchecked, Hostname }) =>
+    Unchecked ? `the firewall of ${Hostname} could not be checked: run creel doctor there` : (Cause ?? []),
+  );
   const usesProxy = process.env.https_proxy || process.env.HTTPS_PROXY;
   if (nodes.length === 0 || client.host.socketPath !== undefined || usesProxy) return known;
   const attempts = nodes.map(({ PublicAddress, Open, Hostname }) => tryPorts(PublicAddress, Open, Hostname));

@@ -1,5 +1,5 @@
 import { toGrpc } from "@creel/shared";
-import { inspectFirewall } from "@creel/shared/firewall";
+import { forwardingProblem, inspectFirewall } from "@creel/shared/firewall";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type InspectFirewallReply,
@@ -21,6 +21,7 @@ async function reachable<T>(items: T[], addrOf: (item: T) => string): Promise<T[
 export function serveNodeFirewall(server: NodeServer, dataPath: string): void {
   const inspect = async (ports: number[]): Promise<InspectFirewallReply> => ({
     ...(await inspectFirewall(ports)),
+    forwardingProblem: await forwardingProblem(),
     listening: await reachable(ports, (port) => `127.0.0.1:${port}`),
     publicAddress: [...machineAddresses(), dataPath].find(isPublic),
   });

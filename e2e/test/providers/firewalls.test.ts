@@ -24,7 +24,7 @@ async function up(cloud: Cloud): Promise<string> {
   writeFileSync(file, COMPOSE);
   const { code, stderr } = await cloud.creel.run(["up", "--pull", "never", "-f", file, "--project", "shop"]);
   requireStatus(code, 0, stderr);
-  return (stderr.match(/^WARNING.*(closes|cannot connect).*/gm) ?? []).join("\n");
+  return (stderr.match(/^WARNING.*(closes|cannot connect|firewall).*/gm) ?? []).join("\n");
 }
 
 const visit = (cloud: Cloud): string =>
@@ -71,8 +71,10 @@ describe("a server in a VPC", function () {
   });
 
   it("reaches a managed database in another subnet, and takes another pool", async () => {
-    const task = await local("ps -q");
+    const task = await local("ps -q -f name=shop_web");
     assert.equal(await local(`exec ${task} wget -qO- http://${DATABASE}:5432/`), "database");
+    const { stderr } = await cloud().creel.run(["swarm", "update", "--default-addr-pool", "10.0.0.0/16"]);
+    assert.match(stderr, /WARNING: node1 .* is in 10\.0\.0\.0\/16/);
     await local("swarm update --default-addr-pool 10.200.0.0/16 --default-addr-pool-mask-length 25");
     await local("network create -d overlay later");
     await eventually("its subnet", async () =>
@@ -98,6 +100,15 @@ describe("a server in a VPC", function () {
     assert.match(await cloud().creel.ok("why", "route", "shop.internal"), named);
   });
 
+  it("says so if the node cannot check its rules", async () => {
+    const nft = "$(command -v nft)";
+    sh(
+      `printf '#!/bin/sh\\nkill -9 $$' > /run/killed; chmod +x /run/killed; mount --bind /run/killed ${nft}`,
+    );
+    const warning = await up(cloud()).finally(() => sh(`umount -l ${nft}`));
+    assert.match(warning, /the firewall of node1 could not be checked/);
+  });
+
   it("accepts ports that are open only to a CDN [long]", async () => {
     sh(`${ONLY_SSH}; iptables -A INPUT -s 192.0.2.0/24 -p tcp -m multiport --dports 80,443 -j ACCEPT`);
     assert.equal(await up(cloud()), "");
@@ -120,6 +131,28 @@ describe("a server in a VPC", function () {
       `echo 'table inet own { chain input { type filter hook input priority 0; policy drop; ${rules}; }; }' | nft -f -`,
     );
     await followAdvice("nftables").finally(() => sh("nft delete table inet own"));
+  });
+
+  it("names a chain that closes published ports [long]", async () => {
+    const get = (): string => cloud().curl(`http://${publicAddress("node1")}:8080/`);
+    sh(
+      "echo 'table inet own { chain forward { type filter hook forward priority 0; policy drop; }; }' | nft -f -",
+    );
+    try {
+      await local("service create -q --name port -p 8080:8080 whoami");
+      assert.throws(get);
+      await statusShows(cloud(), /cannot connect to published ports of node1/);
+      assert.match(
+        (await cloud().creel.fails("doctor")).stdout,
+        /chain inet own forward closes published ports/,
+      );
+      sh(/`(.*)`/.exec(await up(cloud()))?.[1] ?? "false");
+      await eventually("the port answers", async () => get());
+      assert.equal(await up(cloud()), "");
+    } finally {
+      sh("nft delete table inet own");
+      await local("service rm port");
+    }
   });
 
   it("names firewalld [long]", async () => {

@@ -67,6 +67,7 @@ describe("servers with only public addresses", function () {
     assert.match(added, /Warning: 2 nodes have the host name node1/);
     assert.doesNotMatch(added, /not encrypted/);
     await deploy(cloud());
+    assert.match(await onNode1(cloud(), "network inspect ingress"), /"10\.1\.0\.0\/24"/);
     assert.deepEqual(await readableWays(cloud()), []);
     await isHealthy(cloud());
   });

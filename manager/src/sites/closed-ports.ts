@@ -24,11 +24,15 @@ const MAX_CAUSES = 5;
 /** Checks the nodes while there are routes. A port counts as closed after two checks in a row. */
 export function closedPortsWatch(peers: NodeConnector): Controller {
   let isWatching = false;
+  let checkedAt = Number.NEGATIVE_INFINITY;
   let suspects = new Set<string>();
   return {
-    concerns: ({ services }) => !isWatching && services.size > 0,
+    concerns: ({ services }) => services.size > 0,
     async run(context) {
       const { clock, logger } = context;
+      // Each deployment causes a check, but its many changes share one.
+      if (isWatching && Math.abs(clock.now() - checkedAt) < SOON_MS) return checkedAt + SOON_MS;
+      checkedAt = clock.now();
       const view = context.view();
       const isFirst = !isWatching;
       isWatching = routePorts(view).length > 0;
@@ -47,7 +51,9 @@ export function closedPortsWatch(peers: NodeConnector): Controller {
         });
       });
       const isOver = ({ id }: ClosedPorts): boolean =>
-        !isWatching || !view.node(id) || found.some(({ NodeID, Cause }) => NodeID === id && !Cause);
+        !isWatching ||
+        !view.node(id) ||
+        found.some(({ NodeID, Cause, Unchecked }) => NodeID === id && !Cause && !Unchecked);
       const writes = [
         ...puts,
         ...stored
@@ -103,7 +109,7 @@ export function closedPortRisks(view: StoreView): Risk[] {
       const node = view.node(id);
       if (!node || !isReady(node)) return [];
       const Subject = nodeSubject(node);
-      const Summary = `visitors cannot connect to ${portsText(ports)} of ${Subject.Name}`;
+      const Summary = `visitors cannot connect to ${ports.length > 0 ? portsText(ports) : "published ports"} of ${Subject.Name}`;
       return [{ Kind: "closed-ports", Subject, Summary, Advice: cause }];
     });
 }

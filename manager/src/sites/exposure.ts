@@ -16,7 +16,7 @@ import { nodeAddress, openNode, peerHost } from "../grpc/addresses.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
 import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf } from "./claims.ts";
 
-const TIMEOUT_MS = 8_000;
+const TIMEOUT_MS = 15_000;
 
 type Inspected = InspectFirewallReply & { node: Node };
 
@@ -33,7 +33,7 @@ export function isBehindProxies(view: StoreView): boolean {
   return httpSettings(view).trustedProxies.length > 0;
 }
 
-/** Checks all ready nodes. Those that do not answer are left out. */
+/** Checks all ready nodes. */
 export async function checkExposure(
   view: StoreView,
   peers: NodeConnector,
@@ -76,6 +76,7 @@ export async function checkExposure(
       closed.length > 0 && `${own.firewall} closes ${portsText(closed)} of ${name}: ${firewallAdvice(own)}`,
       blocked.length > 0 &&
         `${hostnameOf(other.node)} cannot connect to ${portsText(blocked)} of ${name} at ${host}: check your provider's firewall or security group`,
+      own.forwardingProblem && `on ${name}, ${own.forwardingProblem}`,
     ].filter(Boolean);
     return {
       NodeID: node.id,
@@ -94,5 +95,15 @@ export async function checkExposure(
   const inspect = (node: Node): Promise<Inspected[]> =>
     ask(node, async (calls) => ({ ...(await calls.inspect({ ports })), node }));
   const all = (await Promise.all(nodes.map(inspect))).flat();
-  return await Promise.all(all.map((each, i) => judge(each, all.at(i - 1) ?? each)));
+  const silent = nodes.filter((node) => !all.some((each) => each.node === node));
+  return [
+    ...(await Promise.all(all.map((each, i) => judge(each, all.at(i - 1) ?? each)))),
+    ...silent.map((node) => ({
+      NodeID: node.id,
+      Hostname: hostnameOf(node),
+      Open: [],
+      Closed: [],
+      Unchecked: true,
+    })),
+  ];
 }

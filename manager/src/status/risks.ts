@@ -2,7 +2,7 @@
 
 import type { Risk } from "@creel/shared/api/status";
 import { hostnameOf } from "@creel/shared/node-name";
-import { hasLeft, type StoreView } from "../store/mod.ts";
+import { formatCidr, hasLeft, overlaps, parseCidr, rangesOf, type StoreView } from "../store/mod.ts";
 import { fullNetworks } from "./full-networks.ts";
 import { clusterSubject, nodeSubject } from "./nodes.ts";
 import type { StatusSource } from "./services.ts";
@@ -12,10 +12,13 @@ const MAX_RISKS = 50;
 /** Runs all checks for risks. */
 export function risksOf(view: StoreView, sources: readonly StatusSource[]): Risk[] {
   const ofFeatures = sources.flatMap((source) => source.risks?.(view) ?? []);
-  return [...twoManagers(view), ...sharedHostnames(view), ...fullNetworks(view), ...ofFeatures].slice(
-    0,
-    MAX_RISKS,
-  );
+  return [
+    ...twoManagers(view),
+    ...sharedHostnames(view),
+    ...fullNetworks(view),
+    ...overlappingNetworks(view),
+    ...ofFeatures,
+  ].slice(0, MAX_RISKS);
 }
 
 function twoManagers(view: StoreView): Risk[] {
@@ -32,6 +35,30 @@ function twoManagers(view: StoreView): Risk[] {
         : "add a third with creel node add --role manager, or demote one",
     },
   ];
+}
+
+function overlappingNetworks(view: StoreView): Risk[] {
+  const nodes = view.nodes().filter((node) => !hasLeft(node));
+  const routes = [...new Set(nodes.flatMap(({ description }) => description?.routedSubnets ?? []))]
+    .flatMap((subnet) => parseCidr(subnet) ?? [])
+    // a VPN's route to all of 10.0.0.0/8 does not tell where hosts are
+    .filter(({ size }) => size > 8);
+  return view.networks().flatMap((network): Risk[] => {
+    const ranges = rangesOf(network);
+    const route = routes.find((each) => ranges.some((range) => overlaps(each, range)));
+    if (!route) return [];
+    const { name, ingress } = network.spec;
+    return [
+      {
+        Kind: "overlapping-network",
+        Subject: clusterSubject(view),
+        Summary: `network ${name} (${ranges.map(formatCidr).join(", ")}) overlaps a node's route to ${formatCidr(route)}, and hides hosts there from its containers`,
+        Advice: ingress
+          ? `while no service publishes a port, run: creel network rm ${name} && creel network create -d overlay --ingress ${name}`
+          : "recreate it with another subnet; for a stack: creel down && creel up",
+      },
+    ];
+  });
 }
 
 function sharedHostnames(view: StoreView): Risk[] {

@@ -6,6 +6,7 @@ const DEFAULT_POOLS = ["10.0.0.0/8"];
 const DEFAULT_SUBNET_SIZE = 24;
 /** The usual size of a cloud's private network, of which a node has a route only to its own part. */
 const CLOUD_NETWORK_SIZE = 16;
+const USUAL_CLOUD_NETWORK = "10.0.0.0/16";
 /** Room for 16,000 tasks. */
 const SECOND_SUBNET_SIZE = 18;
 
@@ -69,7 +70,9 @@ function whatToAvoid(view: StoreView): Cidr[][] {
   const around = known.flatMap(
     ({ base, size }) => parseCidr(`${formatIp(base)}/${Math.min(size, CLOUD_NETWORK_SIZE)}`) ?? [],
   );
-  return [around, known, addresses];
+  // A cluster that encrypts has usually begun without a private network, and may get one later.
+  const later = view.cluster().spec?.encryptTraffic ? parseCidr(USUAL_CLOUD_NETWORK) : undefined;
+  return [...(later ? [[...around, later]] : []), around, known, addresses];
 }
 
 function firstOutside(pools: Cidr[], size: number, taken: Cidr[]): Cidr | undefined {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
+import { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
@@ -28,6 +29,24 @@ describe("the cluster's risks", () => {
     const twin = aNode("twin");
     cluster.apply(putNode({ ...twin, description: aNode("w").description }));
     assert.match(risks().join(), /^shared-hostname: 2 nodes have the host name host-w,/);
+  });
+
+  it("include a network that overlaps a node's route", () => {
+    const network = Network.fromPartial({ id: "shop", spec: { name: "shop", subnet: "10.7.1.0/24" } });
+    cluster.apply({ kind: { $case: "putNetwork", value: { network } } });
+    const route = (id: string, subnet: string): void => {
+      const node = aNode(id);
+      cluster.apply(
+        putNode({
+          ...node,
+          description: node.description && { ...node.description, routedSubnets: [subnet] },
+        }),
+      );
+    };
+    route("vpn", "10.0.0.0/8");
+    assert.deepEqual(risks(), []);
+    route("cloud", "10.7.0.0/16");
+    assert.match(risks().join(), /^overlapping-network: network shop .* route to 10\.7\.0\.0\/16/);
   });
 
   it("include data, until backups are set up", () => {

@@ -95,6 +95,8 @@ export interface NodeExposure {
   Open: number[];
   /** Those that its firewall closes, or to which another node cannot connect. */
   Closed: number[];
+  /** The node has not answered, so nothing is known. */
+  Unchecked?: boolean;
   /** What closes them, and how to open them. */
   Cause?: string;
 }

@@ -69,6 +69,7 @@ export type RiskKind =
   | "two-managers"
   | "shared-hostname"
   | "closed-ports"
+  | "overlapping-network"
   | "full-network"
   | "no-backups"
   | "alerts-refused"

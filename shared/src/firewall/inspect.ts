@@ -1,11 +1,13 @@
 // Finds the firewall of this machine that closes TCP ports. ufw and firewalld are judged by the rules that they have loaded.
+
 import { execFile } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
 import { iptablesAccess } from "./iptables.ts";
-import { inputChains, nftablesAccess } from "./nftables.ts";
+import { chainsAt, nftablesAccess } from "./nftables.ts";
 import type { Access, Visit } from "./rules.ts";
 
-const TIMEOUT_MS = 5_000;
+const TIMEOUT_MS = 30_000;
 const LEGACY_TABLES = "/proc/net/ip_tables_names";
 
 /** What the host's rules do with visitors. */
@@ -27,10 +29,11 @@ interface Firewall {
 /** Reads the rules, which needs root. Those that cannot be read close nothing. */
 export async function inspectFirewall(ports: number[]): Promise<FirewallReport> {
   const uplink = uplinkName();
+  const interfaces = Object.keys(networkInterfaces());
   const firewalls = (await Promise.all([iptablesFirewalls(), nftablesFirewalls()])).flat();
   const judged = firewalls.map((firewall) => ({
     firewall,
-    ...Object.groupBy(ports, (port) => firewall.access({ port, uplink })),
+    ...Object.groupBy(ports, (port) => firewall.access({ port, uplink, interfaces })),
   }));
   const those = (access: Access): number[] =>
     ports.filter((port) => judged.some((each) => each[access]?.includes(port)));
@@ -42,16 +45,38 @@ export async function inspectFirewall(ports: number[]): Promise<FirewallReport> 
   };
 }
 
+/** Names an nftables chain that drops all new connections to and from containers, with the fix. */
+export async function forwardingProblem(): Promise<string | undefined> {
+  const visit = { port: 0, isForwarded: true, uplink: undefined, interfaces: [] };
+  for (const chain of chainsAt("forward", await outputOf("nft", "-j", "list", "chains"))) {
+    const { family, table, name } = chain;
+    // The engine itself opens the way through iptables and firewalld.
+    if (table === "creel" || table === "firewalld" || (family === "ip" && name === "FORWARD")) continue;
+    const listing = await outputOf("nft", "-j", "--terse", "list", "table", family, table);
+    if (nftablesAccess(listing, chain, visit) !== "closed") continue;
+    const rules = ["iifname", "oifname"].flatMap((side) =>
+      ["creel*", "cr-*", "ci*"].map(
+        (links) => `insert rule ${family} ${table} ${name} ${side} "${links}" accept`,
+      ),
+    );
+    const advice = firewallAdvice({ command: `nft '${rules.join("; ")}'` });
+    return `the nftables chain ${family} ${table} ${name} closes published ports and containers' outgoing connections: ${advice}`;
+  }
+  return undefined;
+}
+
 /** The name of the default route's interface. */
 export function uplinkName(): string | undefined {
   return /^(\S+)\t0{8}\t/m.exec(readFileSync("/proc/net/route", "utf8"))?.[1];
 }
 
-/** Empty if the program is missing or fails. */
+/** Empty if the program is missing or fails. Rejects if it is killed, as after the timeout. */
 function outputOf(program: string, ...args: string[]): Promise<string> {
   const env = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin:/sbin` };
-  return new Promise((resolve) => {
-    execFile(program, args, { env, timeout: TIMEOUT_MS }, (error, stdout) => resolve(error ? "" : stdout));
+  return new Promise((resolve, reject) => {
+    execFile(program, args, { env, timeout: TIMEOUT_MS }, (error, stdout) =>
+      error?.signal ? reject(new Error(`${program} has not finished`)) : resolve(error ? "" : stdout),
+    );
   });
 }
 
@@ -73,7 +98,7 @@ function iptablesFirewalls(): Promise<Firewall[]> {
 }
 
 async function nftablesFirewalls(): Promise<Firewall[]> {
-  const chains = inputChains(await outputOf("nft", "-j", "list", "chains")).filter(
+  const chains = chainsAt("input", await outputOf("nft", "-j", "list", "chains")).filter(
     ({ table }) => table !== "creel",
   );
   return await Promise.all(

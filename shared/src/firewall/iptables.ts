@@ -38,7 +38,8 @@ function parseRule(words: string[], visit: Visit): Rule | undefined {
     if (option === "-j" || option === "-g")
       return { matches, action: TARGETS[value] ?? { chain: value, returns: option === "-j" } };
     if (!option.startsWith("-")) continue;
-    const match = matchOf(option, value, visit);
+    const isSyn = option === "--tcp-flags" && words[i + 2] === "SYN";
+    const match = isSyn ? "yes" : matchOf(option, value, visit);
     matches.push(words[i - 1] === "!" ? negated(match) : match);
   }
   return undefined;

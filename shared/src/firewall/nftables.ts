@@ -58,12 +58,12 @@ function itemsOf(listing: string): Item[] {
   }
 }
 
-/** The chains that filter incoming IPv4 packets, from `nft -j list chains`. */
-export function inputChains(listing: string): NftChain[] {
+/** The chains that filter IPv4 packets at a hook, from `nft -j list chains`. */
+export function chainsAt(wanted: "input" | "forward", listing: string): NftChain[] {
   return itemsOf(listing)
     .flatMap(({ chain }) => chain ?? [])
     .filter(
-      ({ family, type, hook }) => hook === "input" && type === "filter" && ["ip", "inet"].includes(family),
+      ({ family, type, hook }) => hook === wanted && type === "filter" && ["ip", "inet"].includes(family),
     );
 }
 
@@ -107,6 +107,7 @@ function parseRule(statements: Statement[], visit: Visit, before: Match[] = []):
 function matchOf({ meta, ct, payload }: Field, right: Value, visit: Visit): Match {
   const field = meta?.key ?? (ct ? `ct ${ct.key}` : `${payload?.protocol} ${payload?.field}`);
   if (/^(udp|sctp|icmp|icmpv6|igmp|ip6) /.test(field)) return "no";
+  if (visit.isForwarded && field !== "ct state") return "maybe";
   if (field === "ip saddr") return "some";
   const values = Array.isArray(right) ? right : (typeof right === "object" && right.set) || [right];
   if (field === "tcp dport" || field === "th dport") return portMatch(values, visit);

@@ -3,8 +3,12 @@
 /** A new IPv4 TCP connection from an unknown client. */
 export interface Visit {
   port: number;
+  /** It is on its way to any published port of a container. */
+  isForwarded?: boolean;
   /** The interface of the default route. */
   uplink: string | undefined;
+  /** All interfaces that are up and have an address. */
+  interfaces: string[];
 }
 
 /** Whether a condition holds. `port`: yes, and it names the port. `some`: only for certain clients. */
@@ -64,10 +68,11 @@ export function negated(match: Match): Match {
 }
 
 /** A condition on the incoming interface. Names may end with a wildcard. */
-export function interfaceMatch(names: string[], { uplink }: Visit): Match {
+export function interfaceMatch(names: string[], { uplink, interfaces }: Visit): Match {
   if (names.every((name) => name === "lo")) return "no";
   if (uplink === undefined) return "maybe";
-  const isUplink = (name: string): boolean =>
-    /[+*]$/.test(name) ? uplink.startsWith(name.slice(0, -1)) : name === uplink;
-  return names.some(isUplink) ? "yes" : "some";
+  const isNamed = (link: string): boolean =>
+    names.some((name) => (/[+*]$/.test(name) ? link.startsWith(name.slice(0, -1)) : name === link));
+  if (isNamed(uplink)) return "yes";
+  return interfaces.some(isNamed) ? "some" : "no";
 }

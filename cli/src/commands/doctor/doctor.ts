@@ -13,7 +13,7 @@ import { checkCluster } from "./cluster.ts";
 import { checkDaemon, fetchDaemonFacts } from "./daemon.ts";
 import { checkDisk } from "./disk.ts";
 import type { Finding } from "./finding.ts";
-import { checkFirewall, checkRoutes } from "./firewall.ts";
+import { checkFirewall, checkForwarding, checkRoutes } from "./firewall.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
 import { checkPrograms } from "./programs.ts";
@@ -58,6 +58,7 @@ async function checkThisMachine(dataRoot: string, isActive: boolean): Promise<Fi
     ...checkPrograms(),
     ...checkClock(),
     await checkFirewall(),
+    ...(await checkForwarding()),
   ];
 }
 

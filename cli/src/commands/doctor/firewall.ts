@@ -1,21 +1,23 @@
-import { firewallAdvice, inspectFirewall, portsText } from "@creel/shared/firewall";
-import type { Client } from "../../rest/client.ts";
+import { firewallAdvice, forwardingProblem, inspectFirewall, portsText } from "@creel/shared/firewall";
 import { exposureProblems } from "../../machines/exposure.ts";
+import type { Client } from "../../rest/client.ts";
 import { type Finding, finding } from "./finding.ts";
 
 const PORTS = [80, 443];
 
+const unknown = (found: string): Finding => ({
+  area: "firewall",
+  name: "rules",
+  status: "unknown",
+  found,
+  means: "",
+});
+
 /** Checks whether this machine's rules admit the visitors of routes. */
 export async function checkFirewall(): Promise<Finding> {
-  if (process.getuid?.() !== 0)
-    return {
-      area: "firewall",
-      name: "rules",
-      status: "unknown",
-      found: "only root can read them",
-      means: "",
-    };
-  const report = await inspectFirewall(PORTS);
+  if (process.getuid?.() !== 0) return unknown("only root can read them");
+  const report = await inspectFirewall(PORTS).catch((error: Error) => error.message);
+  if (typeof report === "string") return unknown(report);
   const { closed, restricted, firewall } = report;
   const open =
     restricted.length > 0
@@ -29,6 +31,14 @@ export async function checkFirewall(): Promise<Finding> {
     found,
     "poor",
     `visitors of routes cannot connect: ${firewallAdvice(report)}`,
+  );
+}
+
+/** Checks whether this machine's rules forward the packets of containers. */
+export function checkForwarding(): Promise<Finding[]> {
+  return forwardingProblem().then(
+    (problem) => (problem ? [finding("firewall", "forwarding", false, "dropped", "missing", problem)] : []),
+    (error: Error) => [unknown(error.message)],
   );
 }
 

@@ -118,6 +118,15 @@ export async function requireNetworkSettings(client: Client, o: NetworkSettings)
     );
 }
 
+/** A pool that is larger than a /16 has room beside the nodes' network. */
+async function warnOfNodesIn({ client, warn }: Context, pool: string): Promise<void> {
+  const node = (await client.call("GET /nodes")).find(({ Status }) => parseSubnet(pool).check(Status.Addr));
+  if (node && Number(pool.split("/")[1]) >= 16)
+    warn(
+      `WARNING: ${node.Description.Hostname} (${node.Status.Addr}) is in ${pool}, so new networks may hide hosts of its network from containers: choose another pool`,
+    );
+}
+
 /** `creel swarm update` */
 export function update(command: Command, bind: Bind): void {
   routeSettingOptions(settingOptions(command), parseBoolean).action(
@@ -134,6 +143,7 @@ export function update(command: Command, bind: Bind): void {
         body: withSettings(Spec, o),
       });
       await requireNetworkSettings(client, o);
+      for (const pool of o.defaultAddrPool ?? []) await warnOfNodesIn(context, pool);
       if (o.defaultAddrPool) context.warn("Existing networks keep their subnets until you recreate them.");
       print("Swarm updated.");
       if (!o.autolock || before?.AutoLockManagers) return;

@@ -122,6 +122,8 @@ const RISKS: Record<RiskKind, string> = {
   "shared-hostname": "several nodes have one host name",
   "closed-ports":
     "a [firewall](../firewall.md#when-a-firewall-hides-your-sites) closes port 80 or 443 of a node",
+  "overlapping-network":
+    "a network's [subnet](../networks.md#addresses) hides hosts to which a node has a route",
   "full-network":
     "a network has given out four fifths of its addresses, and [cannot grow](../networks.md#addresses)",
   "alerts-refused": "a receiver has refused the last [alert](../alerts.md#delivery)",
