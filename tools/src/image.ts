@@ -60,7 +60,12 @@ export async function buildImage(spec: ImageSpec): Promise<Buffer> {
       config: {
         Entrypoint: spec.entrypoint,
         Cmd: spec.cmd,
-        Env: ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", ...(spec.env ?? [])],
+        Env: [
+          ...((spec.env ?? []).some((each) => each.startsWith("PATH="))
+            ? []
+            : ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]),
+          ...(spec.env ?? []),
+        ],
         ExposedPorts: Object.fromEntries((spec.exposedPorts ?? []).map((port) => [port, {}])),
         Labels: spec.labels,
         WorkingDir: spec.workingDir ?? "/",
