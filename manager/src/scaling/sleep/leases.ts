@@ -31,14 +31,15 @@ export function unlessLeased(id: string): ObjectWrite {
 
 /** Removes expired leases. A new leader counts from its own start, because nobody could renew them without a leader. */
 export function expireLeases(): Loop {
-  const seen = new Map<string, { version: number; expiresAt: Millis }>();
+  const seen = new Map<string, { version: number; since: Millis; expiresAt: Millis }>();
   return (view, _changed, { now }) => {
     const leases = view.of(WAKE_LEASES);
     for (const id of seen.keys()) if (!leases.get(id)) seen.delete(id);
     for (const { id, meta } of leases.list()) {
-      if (seen.get(id)?.version === meta.version) continue;
+      const known = seen.get(id);
+      const since = known?.version === meta.version ? known.since : now;
       const duration = Math.max(MIN_LEASE_MS, sleepersOf(view).get(id)?.idleMs ?? 0);
-      seen.set(id, { version: meta.version, expiresAt: now + duration });
+      seen.set(id, { version: meta.version, since, expiresAt: since + duration });
     }
     const actions = [...seen].flatMap(([id, { version, expiresAt }]) =>
       expiresAt <= now ? [write([WAKE_LEASES.remove(id, version)])] : [],
