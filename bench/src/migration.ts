@@ -4,6 +4,8 @@ import { officialImage } from "../../e2e/src/database/official-image.ts";
 import { NodeDockerd } from "../../e2e/src/dockerd.ts";
 import { takeOffline } from "../../e2e/src/offline.ts";
 import { Project } from "../../e2e/src/project.ts";
+import { until } from "../../e2e/src/wait.ts";
+import type { Rest } from "../../tools/src/rest.ts";
 import type { Bench } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";
 import { type Measure, measure } from "./measure.ts";
@@ -56,7 +58,11 @@ export const migration: Bench = {
     const added: number[] = [];
     for (let round = 1; round <= rounds; round++) {
       const restart = await downtime(() => compose("restart"));
-      const migrated = await downtime(() => project.ok("up", "--from-docker"));
+      const [migrated, steps] = await Promise.all([
+        downtime(() => project.ok("up", "--from-docker")),
+        stepTimes(lab.rest("node1")),
+      ]);
+      log(steps);
       log(`down for ${migrated} s in the migration, and for ${restart} s in a restart`);
       added.push(migrated - restart);
       if (round === rounds) break;
@@ -67,3 +73,19 @@ export const migration: Bench = {
     return [measure({ name, unit: "s", better: "less" }, added, undefined, { of: "value", atMost: 5 })];
   },
 };
+
+/** How long each step of the next migration takes. */
+async function stepTimes(rest: Rest): Promise<string> {
+  const began = new Map<string, number>();
+  const isDeploying = async (): Promise<boolean> => {
+    const [{ Step = "" } = {}] = await rest.get<{ Step?: string }[]>("/creel/procedures");
+    if (Step && !began.has(Step)) began.set(Step, Date.now());
+    return Step === "deploy";
+  };
+  await until("the migration deploys", isDeploying, 3_600_000, 100);
+  const times = [...began.values()];
+  return [...began]
+    .slice(0, -1)
+    .map(([step, at], i) => `${step} ${((times[i + 1] ?? at) - at) / 1000} s`)
+    .join(", ");
+}

@@ -6,8 +6,7 @@ import type { StepContext } from "./environment.ts";
 import { outputOf } from "./programs.ts";
 
 const MIN_BYTES = 8 << 20;
-/** Reads are small enough to stay in the CPU's cache. */
-const BYTES = { read: 512 << 10, write: 16 << 10 };
+const BYTES = { read: 2 << 20, write: 16 << 10 };
 const READERS = 3;
 
 /** Gives the copy of a large file the source's content and time. Returns false for a file that is left to rsync. */
