@@ -387,8 +387,9 @@ describe("machines that become a cluster over SSH", function () {
       terminal.press("C-c");
       await terminal.shows(/ready>$/);
       terminal.type(command);
-      await until("the second run", async () => /worker at .*\nready>$/.test(terminal.screen()), 600_000);
-      assert.match(terminal.screen(), /^root@node4 {2}worker at [\d.]+\nready>$/);
+      await until("the second run", async () => /worker at .*\nready>$/s.test(terminal.screen()), 600_000);
+      // What doctor finds depends on this machine.
+      assert.match(terminal.screen(), /^root@node4 {2}worker at [\d.]+\n(Warning: .*\n)?ready>$/s);
       assert.equal(await nodes(), `${THREE}\nnode4 Ready Active`);
       terminal.type("clear; creel node retire node4");
       await terminal.shows(/Go on\? \[y\/N\]/);
