@@ -15,6 +15,7 @@ import { scaling } from "./scaling/feature.ts";
 import { sleep } from "./scaling/sleep/feature.ts";
 import { sites } from "./sites/feature.ts";
 import { stacks } from "./stacks/feature.ts";
+import { standby } from "./standby/feature.ts";
 import type { ManagerDependencies } from "./startup/dependencies.ts";
 import { users } from "./users/feature.ts";
 import { volumes } from "./volumes/feature.ts";
@@ -38,6 +39,7 @@ const BY_NAME = {
   members,
   volumes,
   backups,
+  standby,
   docker,
   alerts,
   plugins,

@@ -209,6 +209,10 @@ export const labelGroups = (): LabelGroup[] => [
         "`true`: [Docker's containers](../from-compose.md#a-plain-creel-up-beside-docker) may write to the databases in the service's bind mounts.",
         "`creel up` refuses, and `status` reports it",
       ],
+      "creel.standby": [
+        "How often a [standby copy](../standby.md) of the service's volumes is refreshed on a second node, such as `1m`.",
+        "`off`",
+      ],
       "creel.volumes": [
         "`anywhere`: the service's volumes are only caches. Its tasks may move without them, and they are not backed up.",
         "tasks [stay with their data](../databases.md)",

@@ -74,6 +74,18 @@ function volumeColumns(sizes: Map<string, number>): Column<ClusterVolume>[] {
   ];
 }
 
+const STANDBY_COLUMN: Column<ClusterVolume> = {
+  title: "Standby copy",
+  cell: ({ Standby }) =>
+    Standby ? (
+      <span>
+        <Time at={Standby.At} /> <span class="muted">({Standby.Node})</span>
+      </span>
+    ) : (
+      NONE
+    ),
+};
+
 function placeColumns({ Places = [], Rehearsal }: BackupStatus): Column<BackupPlace>[] {
   const actions = ({ Name: ID, Node, Backup }: BackupPlace) => {
     const From = Places.filter(({ Name }) => Name === ID).length > 1 ? Node : undefined;
@@ -135,6 +147,7 @@ export function VolumesView() {
     ({ Name, Node, State, Services }) => `${Name} ${Node} ${State} ${Services}`,
   );
   const columns = volumeColumns(new Map(measured.map((volume) => [keyOf(volume), volume.Size])));
+  if (value?.some(({ Standby }) => Standby)) columns.push(STANDBY_COLUMN);
   return (
     <Page title="Volumes" tools={<Search label="Filter volumes" />}>
       <Problems all={problems().filter(({ Subject }) => Subject.Kind === "backups")} />

@@ -25,7 +25,8 @@ import { backupStatus, describeOperation, describeSnapshot, describeVolumes } fr
 import { downNodeOf } from "./down-nodes.ts";
 import { holdingsNamed, recordedHoldings } from "./inventory.ts";
 import { MOMENTS } from "./moments.ts";
-import { readCatalog } from "./plan/catalog.ts";
+import { type Listing, readCatalog } from "./plan/catalog.ts";
+import { standbyFor } from "./plan/standby.ts";
 import { requireWriting } from "./recovery.ts";
 import { backupsOf, draft, moveOf, numbered, requireIdle, verificationsOf } from "./requests.ts";
 import { replayedBy, restoreOf } from "./restore.ts";
@@ -222,13 +223,24 @@ export class VolumeAdmin {
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
     await this.#cancelStalled(before, request.To || request.Volume);
+    const standby = standbyFor(before, request, time);
+    const nothing: Listing = { snapshots: [], pieces: [] };
+    const list = async (): Promise<Listing> => {
+      if (!standby) return await this.#snapshots();
+      // the plan then names what cannot be read as a shortfall
+      return standby.contested.length > 0 ? await this.#snapshots().catch(() => nothing) : nothing;
+    };
     const sources = {
       view: () => this.#parts.replica.view(),
       clock,
       nodes: new StreamNodes(peers),
-      list: () => this.#snapshots(),
+      list,
     };
-    const catalog = await readCatalog(sources, replayedBy(before, request), time || clock.now());
+    const catalog = await readCatalog(
+      sources,
+      standby?.contested ?? replayedBy(before, request),
+      time || clock.now(),
+    );
     return await this.#start((view) => [restoreOf(view, request, catalog, clock.now(), time)]);
   }
 

@@ -1,4 +1,5 @@
 // Volumes, backups and operations as the REST API shows them.
+
 import type { Millis } from "@creel/shared";
 import type { BackupMethod, BackupSnapshot, BackupStatus } from "@creel/shared/api/backups";
 import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
@@ -16,7 +17,7 @@ import { planOf } from "@creel/shared/long-work";
 import { shownRepository } from "@creel/shared/repository";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
-import { concerns, isActive, operationsIn } from "../locations/mod.ts";
+import { concerns, isActive, operationsIn, standbyOf } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { streamProblems } from "./continuous/status.ts";
@@ -53,6 +54,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         (each) => concerns(each, holding.name) && each.fromNodeId === holding.nodeId,
       );
       const where = operation && operation.kind !== "verify" ? nodeName(view, operation.toNodeId) : "";
+      const standby = standbyOf(view, holding);
       return {
         Name: holding.name,
         NodeID: holding.nodeId,
@@ -68,6 +70,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
           view,
           !holding.copy && hasRecord(holding) && isOnly(holding) ? holding.name : holding.series,
         ),
+        ...(standby && { Standby: { Node: nodeName(view, standby.nodeId), At: timeText(standby.time) } }),
         Activity: operation ? `${ACTIVITIES[operation.kind]} ${where}`.trimEnd() : "",
       };
     });

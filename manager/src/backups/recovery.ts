@@ -46,6 +46,7 @@ export function isOwn(
 /** "backup 4f2a91c0 of 2026-01-31T03:00:00Z, made on node1", and by which cluster if not by this one, and how far its log is replayed. */
 export function snapshotText(view: StoreView, snapshot: RepositorySnapshot, replay?: Replay): string {
   const { id, time, hostname, clusterId } = snapshot;
+  if (snapshot.method === "standby") return `the standby copy of ${timeText(time).slice(0, 19)}Z`;
   const other = clusterId === view.cluster().id ? "another cluster with this id" : `cluster ${clusterId}`;
   const former = isRehearsal(view)
     ? "the cluster that this one rehearses"

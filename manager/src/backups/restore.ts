@@ -1,4 +1,5 @@
 // Chooses the snapshots and the node of a restore, and checks them for the leader.
+
 import { posix } from "node:path";
 import { CreelError, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
@@ -15,6 +16,7 @@ import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import { momentsOf, requireMoments } from "./moments.ts";
 import type { Catalog } from "./plan/catalog.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
+import { planWithStandby, standbyFor } from "./plan/standby.ts";
 import { isOwn } from "./recovery.ts";
 import { oneOf, refusal, requireIdle } from "./requests.ts";
 import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
@@ -37,6 +39,15 @@ export function restoreOf(
   const name = request.To || request.Volume;
   checkRestoredName(name);
   requireIdle(view, name);
+  const standby = standbyFor(view, request, time);
+  if (standby)
+    return operationOf(
+      view,
+      request,
+      planWithStandby(catalog, standby),
+      standby.copy.sourceNodeId,
+      standby.copy.nodeId,
+    );
   if (!request.Snapshot && !time && name === request.Volume) refuseExcluded(view, name);
   const plan = planVolume(catalog, request, time);
   const { snapshot } = plan;
@@ -54,13 +65,23 @@ export function restoreOf(
     chooseTarget(view, [needs], now);
   const isAlone = !replaced || request.Only || name !== request.Volume;
   const others = isAlone ? [] : plansBeside(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
-  const volumes = [{ name, ...plan }, ...others].sort((a, b) => Number(!a.replay) - Number(!b.replay));
+  return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId);
+}
+
+function operationOf(
+  view: StoreView,
+  request: RestoreVolumeRequest,
+  plans: Planned[],
+  fromNodeId: string | undefined,
+  toNodeId: string,
+): Operation {
+  const volumes = plans.toSorted((a, b) => Number(!a.replay) - Number(!b.replay));
   if (volumes[1]?.replay) requireFeatures([SEVERAL_REPLAYS], view.nodes());
   if (!request.AcceptLoss) requireNewest(volumes, "to restore it anyway, add --accept-loss");
   return Operation.fromPartial({
     kind: "restore",
     volumes,
-    fromNodeId: replaced?.nodeId,
+    fromNodeId,
     toNodeId,
     snapshot: volumes[0]?.snapshot,
     replay: volumes[0]?.replay,

@@ -22,7 +22,7 @@ export function switchFolders(view: StoreView, operation: Operation, node: Node)
     const isSwitched = now?.nodeId === home.nodeId && now.engineId === home.engineId && !former;
     if (!snapshot || holdings.length === 0 || isSwitched) return [];
     const before = former ?? records.get(id) ?? BackupRecord.fromPartial({});
-    const last = before.last ?? { ...snapshot, volume: name };
+    const last = before.last ?? (snapshot.method === "standby" ? undefined : { ...snapshot, volume: name });
     const put = BACKUP_RECORDS.put({ ...before, id, home, last, failure: undefined });
     return [
       write([put, ...(former ? [BACKUP_RECORDS.remove(former.id)] : [])]),

@@ -3,6 +3,7 @@ import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../store/mod.ts";
 import { Locations } from "./locations.ts";
+import { standbyOf } from "./standby-copies.ts";
 
 /** The name under which the backups of a copy are kept. It follows a volume that moves, unless several nodes have one. */
 export function seriesOf(view: StoreView, name: string, hostname: string): string {
@@ -10,10 +11,18 @@ export function seriesOf(view: StoreView, name: string, hostname: string): strin
 }
 
 /** How to get the data of a lost copy back from its last backup; empty if it has none. */
-export function restoreOffer(view: StoreView, name: string, { hostname }: VolumeCopy): string {
+export function restoreOffer(
+  view: StoreView,
+  name: string,
+  { hostname, nodeId, createdAt }: VolumeCopy,
+): string {
   const series = seriesOf(view, name, hostname);
-  const last = view.of(BACKUP_RECORDS).get(series)?.last;
+  const [backup, standby] = [
+    view.of(BACKUP_RECORDS).get(series)?.last,
+    standbyOf(view, { name, nodeId, createdAt }),
+  ];
+  const last = standby && standby.time > (backup?.time ?? 0) ? standby : backup;
   if (!last) return "";
   const time = `${timeText(last.time).slice(0, 16).replace("T", " ")} UTC`;
-  return `restore its backup of ${time}: creel backup restore ${name}${series === name ? "" : ` --from ${hostname}`}`;
+  return `restore its ${last === standby ? "standby copy" : "backup"} of ${time}: creel backup restore ${name}${series === name ? "" : ` --from ${hostname}`}`;
 }

@@ -16,3 +16,4 @@ export {
   replacesData,
 } from "./operations.ts";
 export { canRecordVolumes, forgetVolumesOn, putVolume } from "./records.ts";
+export { isCopyOf, standbyOf } from "./standby-copies.ts";

@@ -33,6 +33,8 @@ export interface ClusterVolume {
   /** Whether the regular backups include it. */
   Included: boolean;
   Backup: BackupResult;
+  /** Its standby copy, which has all writes before `At` (RFC 3339). */
+  Standby?: { Node: string; At: string };
   /** What is being done with it, such as "moving to node2"; empty if nothing is. */
   Activity: string;
   /** `creel up` has sent a path into it, whose files are in its folder `content`. Absent in release 0.4.0. */

@@ -25,6 +25,7 @@ export type ProblemKind =
   | "backup-missing"
   | "backup-stream"
   | "commits-waiting"
+  | "standby-stale"
   | "second-writer"
   | "cluster-twin"
   | "expiring"

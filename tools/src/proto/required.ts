@@ -32,6 +32,7 @@ export const REQUIRED: string[] = [
   "creel.cluster.v1.PutService.service",
   "creel.cluster.v1.ReceiveLog.chain",
   "creel.cluster.v1.SecondWriter.writer",
+  "creel.cluster.v1.StandbyStep.copy",
   "creel.cluster.v1.Secret.spec",
   "creel.cluster.v1.Service.spec",
   "creel.cluster.v1.ServiceSpec.task",

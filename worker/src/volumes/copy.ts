@@ -63,7 +63,8 @@ export async function copyLocally(outer: StepContext, request: LocalCopy): Promi
   return changes.at;
 }
 
-async function applyChanges(
+/** Runs the rsync passes that bring a folder up to date, and writes it to the disk. */
+export async function applyChanges(
   context: StepContext,
   { changed, allChanged }: Offered,
   to: string,

@@ -31,8 +31,8 @@ export class MirrorKeeper {
   }
 
   /** Runs work with the mirrors of these paths, which stay meanwhile. */
-  async using<T>(sources: string[], work: (mirrors: Mirror[]) => Promise<T>): Promise<T> {
-    const mirrors = sources.map((source) => new Mirror(this.#environment, source));
+  async using<T>(sources: string[], work: (mirrors: Mirror[]) => Promise<T>, purpose = ""): Promise<T> {
+    const mirrors = sources.map((source) => new Mirror(this.#environment, source, purpose));
     for (const { dir } of mirrors) this.#inUse.add(dir);
     try {
       await this.#trimmed;

@@ -66,9 +66,16 @@ export class Mirror {
   readonly #source: string;
   #progress: Progress | undefined;
 
-  constructor({ dir }: Pick<Context, "dir">, source: string) {
+  /** A source has one mirror for each `purpose`. */
+  constructor({ dir }: Pick<Context, "dir">, source: string, purpose = "") {
     this.#source = source;
-    this.dir = join(mirrorsIn(dir), createHash("sha256").update(source).digest("hex").slice(0, 24));
+    this.dir = join(
+      mirrorsIn(dir),
+      createHash("sha256")
+        .update(purpose + source)
+        .digest("hex")
+        .slice(0, 24),
+    );
     this.path = join(this.dir, DATA);
   }
 
@@ -115,12 +122,17 @@ export class Mirror {
     this.#progress.folders = changes.folders;
   }
 
-  /** Notes what it has, for the next backup. */
-  async keep(): Promise<void> {
-    if (!this.#progress) return await this.remove();
-    const { since, folders } = this.#progress;
+  /** Notes what it has, for the next backup. That of a single file stays only with `always`. */
+  async keep(always = false): Promise<void> {
+    if (!this.#progress && !always) return await this.remove();
+    const { since = 0, folders = [] } = this.#progress ?? {};
     await writeFile(join(this.dir, "source"), this.#source);
     await writeFile(join(this.dir, "progress"), JSON.stringify([bootId(), since, [...folders]]));
+  }
+
+  /** Changes with each `keep`. Undefined from the moment at which it is filled again or removed. */
+  version(): bigint | undefined {
+    return statSync(join(this.dir, "progress"), { bigint: true, throwIfNoEntry: false })?.mtimeNs;
   }
 
   remove(): Promise<void> {

@@ -1,18 +1,26 @@
 // Quiesces volumes by pausing the containers that write to them.
+
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { CreelError, isCreelError, sleep } from "@creel/shared";
+import { CreelError, isCreelError, Semaphore, sleep } from "@creel/shared";
 import { failure, type StepContext, type VolumeEnvironment, watched } from "./environment.ts";
 import { type Place, usersOf } from "./volume.ts";
 
+const MAX_QUEUED = 100;
 const LOOK_MS = 500;
 const RESUME_RETRY_MS = 1_000;
 const RESUME_ATTEMPTS = 600;
 
 type Environment = Pick<VolumeEnvironment, "engine" | "dir" | "clock">;
 
+/** Backups and standby copies share the journal of paused containers. */
+const turns = new Semaphore(1, MAX_QUEUED);
+
 /** Runs `work` while all that write to these places are paused, for at most `limitMs`. Throws if something may have written meanwhile. */
-export async function whilePaused(
+export const whilePaused: typeof pauseFor = (context, places, limitMs, work) =>
+  turns.run(() => pauseFor(context, places, limitMs, work), context.signal);
+
+async function pauseFor(
   context: StepContext,
   places: Place[],
   limitMs: number,

@@ -27,6 +27,7 @@ import { resumePaused } from "./pause.ts";
 import { listSnapshots, openRepository } from "./repository.ts";
 import { prune, removeKeys, repair } from "./retention.ts";
 import { completeInstalls, install, release, tidy } from "./scratch.ts";
+import { doStandbyStep } from "./standby/steps.ts";
 import { backUpState } from "./state.ts";
 import { tryService } from "./trial.ts";
 import { unpack } from "./unpack.ts";
@@ -103,7 +104,7 @@ class Steps {
   readonly #recovered: Promise<void>;
   readonly #latest = new Map<string, { version: number; abort: AbortController; ended: Promise<unknown> }>();
   readonly #running = new Map<AbortController, Promise<unknown>>();
-  /** Backups share the journal of paused tasks and the place for a snapshot. */
+  /** Backups share their mirrors and the place for a snapshot. */
   readonly #backups = new Semaphore(1, MAX_QUEUED);
   readonly #mirrors: MirrorKeeper;
 
@@ -226,6 +227,8 @@ class Steps {
         return void (await tidy(context, kind.value));
       case "release":
         return void (await release(context, kind.value));
+      case "standby":
+        return await doStandbyStep(context, this.#mirrors, this.offers, kind.value);
       case "docker":
         return {
           docker: DockerResult.fromPartial((await context.doDockerStep?.(context, kind.value)) ?? {}),

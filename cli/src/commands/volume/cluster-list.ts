@@ -12,6 +12,7 @@ const view: ListView<ClusterVolume> = {
     Services: ({ Services }) => Services.join(","),
     LastBackup: ({ Backup, Included, Services }) =>
       Backup.At || Included || Backup.Error ? backupText(Backup) : Services.length > 0 ? "excluded" : "-",
+    Standby: ({ Standby }) => (Standby ? `${Standby.Node}, ${ago(Standby.At)}` : "-"),
     Status: ({ State, Activity }) => Activity || (State === "present" ? "" : State),
   },
   headings: { Name: "VOLUME NAME" },
@@ -22,7 +23,10 @@ const view: ListView<ClusterVolume> = {
 /** `creel volume ls --cluster` */
 export async function listClusterVolumes({ client, print }: Context, o: ListOptions): Promise<void> {
   const volumes = await client.call("GET /creel/volumes", { query: { sizes: !o.quiet } });
-  for (const line of await formatList(volumes, view, o)) print(line);
+  const columns = volumes.some(({ Standby }) => Standby)
+    ? view.columns.toSpliced(-1, 0, "Standby")
+    : view.columns;
+  for (const line of await formatList(volumes, { ...view, columns }, o)) print(line);
 }
 
 /** When the last backup was made, and whether anything has failed since. */

@@ -1,4 +1,5 @@
 // The operations that give volumes other content or another node: the steps of restores and moves that the nodes do.
+
 import { type Clock, type Millis, messageOf } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -12,7 +13,7 @@ import { mountsOf, restorerOf } from "../labels.ts";
 import { momentsOf } from "../moments.ts";
 import { snapshotText } from "../recovery.ts";
 import { keptEarlier, nodeLeftBy } from "../undo.ts";
-import { planNewest, unpack } from "./unpack.ts";
+import { planNewest, unpack, unpackStandby } from "./unpack.ts";
 import type { Work } from "./work.ts";
 
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
@@ -30,6 +31,10 @@ export async function fill(work: Work): Promise<Partial<Operation>> {
     ? volumes
     : []) {
     if (take !== "" || !snapshot) continue;
+    if (snapshot.method === "standby") {
+      await work.persist(() => unpackStandby(work, snapshot));
+      continue;
+    }
     const dump = restorerOf(servicesOf(work.view, snapshot.volume), snapshot.volume);
     const replay = name === volumes[0]?.name ? work.operation.replay : own;
     const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };

@@ -1,15 +1,19 @@
 // How operations plan volumes and have a node unpack them.
+
 import {
   Copy,
   type LogTail,
   type RepositorySnapshot,
+  StandbyStep,
   type Unpack,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { nodeAddress } from "../../grpc/addresses.ts";
 import { StreamNodes } from "../continuous/nodes.ts";
 import { readCatalog } from "../plan/catalog.ts";
 import { planVolume, sourceOf, type VolumePlan } from "../plan/planner.ts";
 import type { Work } from "./work.ts";
+import { failure } from "./work.ts";
 
 /** The plans for the newest data of the volumes that these snapshots are of. */
 export async function planNewest(
@@ -50,4 +54,17 @@ export async function unpack(work: Work, nodeId: string, request: Omit<Unpack, "
     tails.push({ piece: logReceived?.piece, copy });
   }
   await work.step(nodeId, { $case: "unpack", value: { ...request, tails } });
+}
+
+/** Fills a scratch volume from the standby copy on the restore's node. */
+export async function unpackStandby(work: Work, { id, volume }: RepositorySnapshot): Promise<void> {
+  const copy = work.view
+    .of(STANDBY_COPIES)
+    .list()
+    .find(({ generation }) => generation === id);
+  if (!copy) throw failure(`the standby copy of ${volume} has changed: restore it again`);
+  await work.step(work.operation.toNodeId, {
+    $case: "standby",
+    value: StandbyStep.fromPartial({ action: "unpack", copy, volume }),
+  });
 }

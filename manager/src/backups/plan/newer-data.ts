@@ -1,8 +1,10 @@
 // Finds the evidence that a volume had newer data than a restore can reach.
+
 import { type Millis, maxOf } from "@creel/shared";
 import type { LogPiece, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { standbyOf } from "../../locations/mod.ts";
 import type { StoreView } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
 import { holdingText } from "../holding.ts";
@@ -28,7 +30,9 @@ const MISSING_LOG = "the repository lacks a part of its WAL";
 
 /** Empty if nothing newer is known. */
 export function newerData(catalog: Catalog, reach: Reach): Newer[] {
-  return [missingBackup, missingLog, silentReceivers, laterVolumes].flatMap((find) => find(catalog, reach));
+  return [missingBackup, missingLog, silentReceivers, laterVolumes, laterStandby].flatMap((find) =>
+    find(catalog, reach),
+  );
 }
 
 /**
@@ -103,4 +107,19 @@ function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: Re
     const cause = `${holdingText(each.volume)} is newer than the recovered state, and may have replaced it`;
     return end > at && isAfterState(view, each, end) ? { at: end, cause } : [];
   });
+}
+
+/** After a recovery, the standby's node is lost too. */
+function laterStandby({ view }: Catalog, { snapshot, at }: Reach): Newer[] {
+  const lost = holdingsNamed(view, snapshot.volume).find(
+    ({ series, state }) => series === snapshot.series && state !== "present",
+  );
+  const copy = lost && standbyOf(view, lost);
+  if (!copy || copy.time <= Math.max(at, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0)) return [];
+  return [
+    {
+      at: copy.time,
+      cause: `its standby copy is newer, but can only be restored on ${nodeName(view, copy.nodeId)} while that is up`,
+    },
+  ];
 }

@@ -43,6 +43,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a [gap in the backups](../backup.md#what-is-backed-up) that nobody has chosen, an overdue backup, or a volume that is suddenly nearly empty; all are one problem",
     "10 s",
   ],
+  "standby-stale": [
+    "a [standby copy](../standby.md) is too old, or cannot be made",
+    "at once; 2 min for a first copy",
+  ],
   "second-writer": [
     "a container of [Docker](../from-compose.md#a-plain-creel-up-beside-docker) can write to a service's database",
     "at once",

@@ -1,0 +1,51 @@
+import { type Millis, minOf } from "@creel/shared";
+import { timeText } from "@creel/shared/cron";
+import { type Finding, serviceSubject } from "../causes/finding.ts";
+import type { ManagerFeature } from "../feature.ts";
+import { standbyOf } from "../locations/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
+import { StandbyController } from "./controller.ts";
+import { checkLabel, currentCopy, groupsIn, intervalOf, isCopyable } from "./groups.ts";
+
+/** A copy is stale after two intervals and this. */
+const SLACK_MS = 60_000;
+/** A first copy without an error may take this long. */
+const FIRST_COPY_MS = 3_600_000;
+
+function staleCopies(view: StoreView, now: Millis): Finding[] {
+  return groupsIn(view).flatMap((group): Finding | [] => {
+    const { holdings, intervalMs } = group;
+    const copy = currentCopy(view, group);
+    const service = holdings.flatMap(({ services }) => services).find(({ spec }) => intervalOf(spec));
+    if (!copy || !service || !isCopyable(view, group)) return [];
+    const time = minOf(holdings.map((each) => standbyOf(view, each)?.time ?? 0));
+    const since =
+      time > 0 ? time + 2 * intervalMs + SLACK_MS : copy.meta.createdAt + (copy.error ? 0 : FIRST_COPY_MS);
+    if (now < since) return [];
+    const names = holdings.map(({ name }) => name).join(", ");
+    return {
+      ID: `standby/${holdings[0].nodeId}/${holdings[0].name}`,
+      Kind: "standby-stale",
+      Severity: "warning",
+      Subject: serviceSubject(service),
+      Summary:
+        time > 0
+          ? `the standby copy of ${names} is stale: it is from ${timeText(time).slice(0, 19)}Z`
+          : `there is no standby copy of ${names}`,
+      since,
+      alertDelay: time > 0 ? 0 : 2 * SLACK_MS,
+      silencedWith: [stackOf(service) ?? service.spec.name],
+      causes: () => [
+        copy.error ||
+          "the copy is still running: raise the interval in creel.standby if that keeps happening",
+      ],
+    };
+  });
+}
+
+/** Copies of volumes on a second node. */
+export const standby = {
+  checkService: (spec, existing, { view }) => checkLabel(spec, existing?.spec, view),
+  controllers: ({ peers }) => ({ "standby copies": new StandbyController(peers) }),
+  findings: ({ view, now }) => staleCopies(view, now),
+} satisfies ManagerFeature;

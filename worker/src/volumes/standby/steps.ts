@@ -1,0 +1,32 @@
+import type { StandbyStep, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { StepContext } from "../environment.ts";
+import type { MirrorKeeper } from "../mirror-keeper.ts";
+import type { Offers } from "../offers.ts";
+import { prefetch } from "../unpack.ts";
+import { capture, versionOf } from "./source.ts";
+import { prune, receive, setAside, unpackStandby } from "./store.ts";
+
+/** Does a step for a standby copy, on either of its nodes. */
+export async function doStandbyStep(
+  context: StepContext,
+  keeper: MirrorKeeper,
+  offers: Offers,
+  step: StandbyStep,
+): Promise<Partial<StepResult> | undefined> {
+  switch (step.action) {
+    case "capture":
+      return { captured: await capture(context, keeper, offers, step.copy) };
+    case "receive":
+      return void (await receive(context, step));
+    case "version":
+      return { message: await versionOf(context, step.copy) };
+    case "prune":
+      return { ready: await prune(context, step.copy) };
+    case "prefetch":
+      return void (await prefetch(context, step.prefetch));
+    case "unpack":
+      return void (await unpackStandby(context, step));
+    case "set-aside":
+      return void (await setAside(context, step.copy));
+  }
+}
