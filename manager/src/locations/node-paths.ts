@@ -55,7 +55,11 @@ export function pathUser(service: Service, task: TaskRecord): string {
 /** The actions that tie the users of a node's folder to another node, which has got its data. */
 export function retieNodePath(view: StoreView, nodePath: string, from: string, to: string): Action[] {
   const moved = (id: string) => (id === from ? to : id);
-  const concerns = (path: StackPath) => isNodeData(path) && isWithin(path.nodePath, nodePath);
+  const concerns = (path: StackPath) =>
+    from !== to &&
+    isNodeData(path) &&
+    isWithin(path.nodePath, nodePath) &&
+    [...path.nodeIds, ...Object.values(path.users)].includes(from);
   const retied = (path: StackPath): StackPath => ({
     ...path,
     nodeIds: [...new Set(path.nodeIds.map(moved))],
