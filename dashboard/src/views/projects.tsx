@@ -49,7 +49,7 @@ const COLUMNS: Column<Row>[] = [
 
 /** A card for each project, with its environments and then its previews. `states`: of the stacks that have services. */
 export function Projects({ states }: { states: Map<string, string> }) {
-  const { value = [], error } = useRead("GET /creel/projects", undefined);
+  const { value = [], error } = useRead("GET /creel/projects", {});
   const rows = searched(
     value.map((each) => ({ ...each, state: states.get(each.Stack) ?? "stopped" })),
     ({ Project, Name, Stack, state, Addresses }) => [Project, Name, Stack, state, ...Addresses].join(" "),
