@@ -4,9 +4,9 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
+import { exposureProblems } from "../../machines/exposure.ts";
 import { whyLines } from "../../output/why-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
-import { exposureProblems } from "../../machines/exposure.ts";
 import { explainStack } from "../stack/history.ts";
 
 interface Options {
