@@ -223,5 +223,6 @@ fn a_wrong_profile_is_refused_with_a_reason() {
 #[test]
 fn the_default_policy_is_a_short_program() {
     let length = filter(DEFAULT_PROFILE, &[]).program.len();
-    assert!(length < 500, "{length} instructions");
+    // About half of it is the list of socket families, once for each architecture.
+    assert!(length < 900, "{length} instructions");
 }
