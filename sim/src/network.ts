@@ -51,7 +51,7 @@ export class Network {
 
   /** The same address in the form that VXLAN needs. */
   dataPathOf(machine: string): string {
-    return `192.0.${2 + (this.#leases.get(machine) ?? 0)}.${machine.slice("node".length)}`;
+    return `192.168.${2 + (this.#leases.get(machine) ?? 0)}.${machine.slice("node".length)}`;
   }
 
   /** Whether packets from the machine arrive at this address. */
