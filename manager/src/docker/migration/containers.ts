@@ -92,6 +92,6 @@ export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<Migr
   const command = plan.services.length > 0 ? "docker stack deploy" : "docker compose up -d --force-recreate";
   return {
     writes,
-    failure: `Docker has the current data, but not all of its containers have started (${errors.join("; ")}). Fix that, and run ${command}`,
+    failure: `Docker has the current data, but not all of its containers have started (${errors.join("; ")}). Fix that, and run ${command} on the server`,
   };
 }

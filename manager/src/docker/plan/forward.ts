@@ -71,7 +71,7 @@ export function checkSource(draft: Draft): void {
     );
   else if (replicas.length + plan.volumes.length === 0 && !swarm)
     blockers.add(
-      `Docker has no Compose project or Swarm stack ${project}: see docker compose ls --all, and name it with --docker-project`,
+      `Docker has no Compose project or Swarm stack ${project}: see docker compose ls --all on the server, and name it with --docker-project`,
     );
   const composeNodes = new Set(
     replicas.filter(({ isTask }) => !isTask).map(({ nodeId }) => draft.hostname(nodeId)),
