@@ -121,6 +121,7 @@ fn prepare(base: &Path, number: usize, probe: &Path) -> CreateRequest {
         .save(base.join("config.json"))
         .expect("config.json");
     CreateRequest {
+        lease: None,
         protocol: PROTOCOL,
         bundle: Bundle {
             id,

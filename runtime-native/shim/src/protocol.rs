@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 pub const SOCKET_NAME: &str = "shim.sock";
 /// Name of the file that records the container's exit.
 pub const EXIT_NAME: &str = "exit.json";
-/// Version of the messages. Within a version messages only gain optional fields; any other change needs the next number. The
-/// requests of [`Request::works_with_any_version`] never change.
+/// Version of the messages. Within a version messages only gain optional fields, and requests that older shims may reject as
+/// invalid. Any other change needs the next number. The requests of [`Request::works_with_any_version`] never change.
 pub const PROTOCOL: u32 = 1;
 /// Longest message, in bytes.
 pub const MAX_MESSAGE: usize = 128 << 10;
@@ -39,6 +39,33 @@ pub struct CreateRequest {
     /// The program of another OCI runtime; none for Creel's own.
     #[serde(default)]
     pub runtime: Option<PathBuf>,
+    /// Until when it may run.
+    #[serde(default)]
+    pub lease: Option<Lease>,
+}
+
+/// Until when a container may run, in the times of [`Lease::now`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Lease {
+    /// When it gets its stop signal.
+    pub stop_at: u64,
+    /// When it is killed.
+    pub kill_at: u64,
+    /// The signal's number.
+    pub stop_signal: i32,
+}
+
+impl Lease {
+    /// Milliseconds since the boot. Nobody can set this clock, and it counts while the machine is suspended.
+    pub fn now() -> u64 {
+        let mut time = libc::timespec {
+            tv_sec: 0,
+            tv_nsec: 0,
+        };
+        // SAFETY: the struct is ours, and every kernel has this clock.
+        unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &mut time) };
+        time.tv_sec.unsigned_abs() * 1_000 + time.tv_nsec.unsigned_abs() / 1_000_000
+    }
 }
 
 impl CreateRequest {
@@ -165,6 +192,11 @@ pub enum Request {
         /// The new limits.
         resources: Box<LinuxResources>,
     },
+    /// Replaces the container's lease.
+    SetLease {
+        /// None: it may run for ever.
+        lease: Option<Lease>,
+    },
     /// Kills the container if it runs, removes its cgroup, and ends the shim.
     Delete,
 }
@@ -231,6 +263,9 @@ pub struct ExitStatus {
     pub signal: Option<i32>,
     /// Whether the kernel killed a process of the container because it was out of memory.
     pub oom_killed: bool,
+    /// Whether the shim stopped it because its lease had expired.
+    #[serde(default)]
+    pub lease_expired: bool,
     /// Time of the exit in RFC 3339 with nanoseconds.
     pub finished_at: String,
 }

@@ -1,4 +1,5 @@
 mod console;
+mod lease;
 mod lifecycle;
 mod requests;
 
@@ -48,6 +49,7 @@ struct Server {
     delete_requests: Vec<u64>,
     ended: Option<Instant>,
     failed: bool,
+    lease_expired: bool,
 }
 
 /// What to do with a helper's result, and whom to send it to.
@@ -142,6 +144,7 @@ impl Server {
             delete_requests: Vec::new(),
             ended: None,
             failed: false,
+            lease_expired: false,
         })
     }
 
@@ -176,7 +179,7 @@ impl Server {
                 events: *events,
                 revents: 0,
             }));
-            let timeout = if self.ended.is_some() || self.waiting() {
+            let timeout = if self.ended.is_some() || self.waiting() || self.request.lease.is_some() {
                 500
             } else {
                 -1
@@ -186,6 +189,7 @@ impl Server {
                 continue;
             }
             self.reap(&mut buffer);
+            self.enforce_lease();
             for ready in polled[streams..]
                 .iter()
                 .filter(|poll| poll.revents & (libc::POLLHUP | libc::POLLERR) != 0)

@@ -8,7 +8,7 @@ use std::time::Duration;
 use creel_failure::Backoff;
 use creel_failure::OrWarn;
 use creel_shim::client::Shim;
-use creel_shim::protocol::AttachRequest;
+use creel_shim::protocol::{AttachRequest, Lease};
 use serde::{Deserialize, Serialize};
 use tokio::net::UnixStream;
 use tokio::sync::oneshot;
@@ -36,6 +36,7 @@ pub struct Container {
     /// Held by whoever starts, stops, renames or removes it: one at a time.
     pub operation: tokio::sync::Mutex<()>,
     shim: Mutex<Option<Arc<Shim>>>,
+    pub(crate) lease: tokio::sync::Mutex<LastLease>,
     pub pending_attaches: Mutex<Vec<PendingAttach>>,
     pub health: Mutex<Health>,
     forwarder: Mutex<Option<Forwarder>>,
@@ -44,6 +45,13 @@ pub struct Container {
     pub(crate) restart_requested: AtomicBool,
     /// Set once the first definition is synced to disk. Later ones are synced as they are written.
     definition_synced: tokio::sync::OnceCell<()>,
+}
+
+/// The failover lease that creeld has sent last.
+#[derive(Default)]
+pub(crate) struct LastLease {
+    pub sent_at: u64,
+    pub lease: Option<Lease>,
 }
 
 /// A client that waits for the container's start.
@@ -88,6 +96,7 @@ impl Container {
             watched: watch::Sender::new(watched),
             operation: tokio::sync::Mutex::new(()),
             shim: Mutex::new(None),
+            lease: tokio::sync::Mutex::default(),
             pending_attaches: Mutex::new(Vec::new()),
             health: Mutex::new(Health::default()),
             forwarder: Mutex::new(None),

@@ -42,6 +42,17 @@ impl containers_server::Containers for Service<Containers> {
         empty()
     }
 
+    async fn lease_time(&self, _: Request<proto::Empty>) -> Reply<proto::LeaseTimeReply> {
+        let now = creel_shim::protocol::Lease::now();
+        Ok(Response::new(proto::LeaseTimeReply { now }))
+    }
+
+    async fn set_lease(&self, request: Request<proto::SetLeaseRequest>) -> Reply<proto::Empty> {
+        let containers = self.0.clone();
+        run(async move { containers.set_lease(&request.into_inner()).await }).await?;
+        empty()
+    }
+
     async fn pause(&self, request: Request<proto::ContainerRef>) -> Reply<proto::Empty> {
         let (containers, id) = (self.0.clone(), request.into_inner().id);
         run(async move { containers.pause(&id).await }).await?;

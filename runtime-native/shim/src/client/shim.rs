@@ -11,7 +11,7 @@ use super::call::call;
 use crate::exit::read_exit;
 use crate::lock;
 use crate::protocol::{
-    AttachRequest, ExecRequest, ExitStatus, Failure, FailureKind, PROTOCOL, Reply, Request, State,
+    AttachRequest, ExecRequest, ExitStatus, Failure, FailureKind, Lease, PROTOCOL, Reply, Request, State,
 };
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -104,6 +104,11 @@ impl Shim {
             exec: Some(id.to_owned()),
         })
         .await
+    }
+
+    /// Sets until when the container may run.
+    pub async fn set_lease(&self, lease: Option<Lease>) -> Result<(), ShimError> {
+        self.done(Request::SetLease { lease }).await
     }
 
     /// Freezes all processes.

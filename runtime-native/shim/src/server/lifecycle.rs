@@ -248,7 +248,10 @@ impl Server {
             // Removing the cgroup kills them again.
             let _ = cgroup.signal_all(libc::SIGKILL);
         }
-        let exit = exit_status(status, cgroup.oom_kills() > 0);
+        let exit = ExitStatus {
+            lease_expired: self.lease_expired,
+            ..exit_status(status, cgroup.oom_kills() > 0)
+        };
         self.init.streams.finish(buffer);
         self.status = ContainerState::Stopped;
         self.init.exit = Some(exit.clone());
@@ -335,6 +338,7 @@ fn exit_status(status: i32, oom_killed: bool) -> ExitStatus {
         code,
         signal,
         oom_killed,
+        lease_expired: false,
         finished_at: clock::now(),
     }
 }

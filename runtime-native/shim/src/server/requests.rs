@@ -65,6 +65,10 @@ impl Server {
                     Err(err) => self.reply_result(connection, Err(internal(&err))),
                 }
             }
+            Request::SetLease { lease } => {
+                self.set_lease(lease);
+                self.reply(connection, Reply::Done);
+            }
             Request::Delete => {
                 self.delete_requests.push(connection);
                 if self.ended.is_none() {
@@ -100,7 +104,7 @@ impl Server {
         }
     }
 
-    fn kill(&mut self, signal: i32, all: bool, exec: Option<&str>) -> Result<(), Failure> {
+    pub(super) fn kill(&mut self, signal: i32, all: bool, exec: Option<&str>) -> Result<(), Failure> {
         let process = self.process(exec)?;
         if process.exit.is_some() {
             return Err(conflict("it is not running"));

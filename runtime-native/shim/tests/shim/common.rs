@@ -106,6 +106,7 @@ impl Fixture {
         spec.build().unwrap().save(base.join("config.json")).unwrap();
         let log = base.join(format!("{id}-json.log"));
         let request = CreateRequest {
+            lease: None,
             protocol: options.protocol.unwrap_or(PROTOCOL),
             bundle: Bundle {
                 id,

@@ -3,6 +3,7 @@
 mod common;
 mod concurrency;
 mod confinement;
+mod lease;
 mod lifecycle;
 mod runc_comparison;
 mod streams;

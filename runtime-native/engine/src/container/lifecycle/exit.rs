@@ -94,6 +94,10 @@ impl Containers {
             if exit.oom_killed && !reported {
                 state.oom_killed_nanos = Some(finished);
             }
+            if exit.lease_expired {
+                state.interrupted = Some(true);
+                state.error = "its failover lease expired: its node could not reach the leader".into();
+            }
             state.interrupted.get_or_insert(false);
             state.finished_nanos = finished;
         });
@@ -234,6 +238,7 @@ pub(crate) fn unknown_exit(code: i32) -> ExitStatus {
         code,
         signal: None,
         oom_killed: false,
+        lease_expired: false,
         finished_at: rfc3339_nano(now_nanos()),
     }
 }

@@ -3,6 +3,7 @@
 mod build_step;
 pub mod create;
 pub mod exit;
+mod lease;
 pub mod orphans;
 mod out_of_memory;
 mod plugin;

@@ -235,6 +235,7 @@ impl Containers {
     ) -> Result<(Shim, i32)> {
         let definition = container.definition();
         let apparmor_profile = self.apparmor.for_start(&definition.spec).await?;
+        let lease = container.lease_for_start().await?;
         container.update(|state| {
             state.run = ids::random_hex(4);
             state.ids = users.map(|users| users.ids.clone());
@@ -282,6 +283,7 @@ impl Containers {
                 .disk_limits
                 .limit_log(definition.spec.log.as_ref(), options::read(&definition)?),
             start: begin,
+            lease,
             runtime: runtime.map(Into::into),
         };
         self.zygote.create(&request).await.map_err(create_error)
