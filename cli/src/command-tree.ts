@@ -111,7 +111,7 @@ const services = lazy(() => import("./commands/service/services.ts"));
 const serviceStats = lazy(() => import("./commands/service/stats.ts"));
 const env = lazy(() => import("./commands/env/env.ts"));
 const init = lazy(() => import("./commands/init.ts"));
-const stackDeploy = lazy(() => import("./commands/stack/deploy.ts"));
+const stackDeploy = lazy(() => import("./commands/stack/up/command.ts"));
 const stackDown = lazy(() => import("./commands/stack/down.ts"));
 const stackExec = lazy(() => import("./commands/stack/exec.ts"));
 const stackHistory = lazy(() => import("./commands/stack/history.ts"));

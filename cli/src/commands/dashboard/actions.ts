@@ -8,7 +8,7 @@ import { balancedNodes, DEFAULT_WAIT_MS, turnAwayBefore } from "../../machines/b
 import type { Client } from "../../rest/client.ts";
 import { startDrain } from "../node/drain.ts";
 import { requireSuccess } from "../operation/procedures.ts";
-import { author } from "../stack/prepare.ts";
+import { author } from "../stack/author.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";
 
 const KINDS: Action["Kind"][] = [

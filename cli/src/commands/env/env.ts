@@ -10,8 +10,8 @@ import { readTextFile } from "../../options/text-files.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
 import { prompt } from "../../prompt.ts";
+import { author } from "../stack/author.ts";
 import { projectOf } from "../stack/files.ts";
-import { author } from "../stack/prepare.ts";
 import { valueOfStream, valuesOfFile } from "./input.ts";
 
 interface StackOptions {

@@ -5,7 +5,7 @@ import type { LoadedStack, LoadOptions } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { unlessOlderDaemon } from "../../error.ts";
 import { type FileOptions, loadFiles, refuseUnnamedEnvironment, uncheckedProjectOf } from "./files.ts";
-import { explainNoManager } from "./prepare.ts";
+import { explainNoManager } from "./no-manager.ts";
 
 /** The stacks whose values a stack takes: its own, and for a preview then those of all previews. */
 export function stacksWithValues({ environment }: Context, own: string): string[] {

@@ -7,10 +7,10 @@ import type { Context } from "../../context.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
+import { author } from "./author.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { failureLines, followCancellation, followDeployment } from "./follow.ts";
-import { author } from "./prepare.ts";
 import { probationOption } from "./probation-option.ts";
 
 const STACK = "default: that of the compose file in this folder";

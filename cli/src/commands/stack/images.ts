@@ -1,3 +1,4 @@
+import { setMaxListeners } from "node:events";
 import { invalid } from "@creel/shared/errors";
 import {
   digestOf,
@@ -50,11 +51,15 @@ export class ImageLookups {
   /** By image with its digest, the line that says where it is from. */
   readonly #sources = new Map<string, string>();
   readonly #volumes = new Map<string, string[]>();
+  readonly #cancel = new AbortController();
+  #warn: Context["warn"];
 
   constructor(context: Context, current: StackObjects["services"], o: ImageOptions) {
     this.#context = context;
     this.#current = current;
     this.#o = o;
+    this.#warn = context.warn;
+    setMaxListeners(0, this.#cancel.signal);
   }
 
   /** Whether the service was deployed with this name of an image. */
@@ -91,19 +96,27 @@ export class ImageLookups {
       throw invalid(`${service}: ${found.error}: load or pull it on a node, or use --pull missing`);
     if ("pinned" in found) return found.pinned;
     if (!tag.includes("@") && !this.#sources.has(tag))
-      this.#context.warn(
+      this.#warn(
         `image ${tag} could not be resolved, so a service that has it keeps its version, and for others each node decides: ${found.error}`,
       );
     this.#sources.set(tag, "");
     return tag;
   }
 
-  /** Begins the lookup that {@link pin} will need, if it is sure to ask a registry. */
-  lookAhead(image: string, pullPolicy?: string): void {
-    const { resolveImage = "always", promotion } = this.#o;
-    const asks = resolveImage === "always" && !promotion && this.#policyOf(pullPolicy) === "always";
-    // `pin` gets the error
-    if (asks && !IMAGE_ID.test(image)) this.resolve(withDefaultTag(image), pullPolicy).catch(() => {});
+  /** Awaits a build. Warnings wait for the end of its output, and its failure cancels the open lookups. */
+  async during<T>(build: Promise<T>): Promise<T> {
+    const held: string[] = [];
+    this.#warn = (line) => held.push(line);
+    try {
+      const result = await build;
+      this.#warn = this.#context.warn;
+      return result;
+    } catch (error) {
+      this.#cancel.abort();
+      throw error;
+    } finally {
+      for (const line of held) this.#context.warn(line);
+    }
   }
 
   /** An image that has just got this tag from a build, with its digest. */
@@ -151,15 +164,19 @@ export class ImageLookups {
     const found = await this.#ask(`${query.repo}:${query.tag}`, "never");
     if ("pinned" in found) return found.pinned;
     if (!local && isImageId(image))
-      this.#context.warn(
-        `image ${image} is not on this manager, so only nodes that have it can run ${service}`,
-      );
+      this.#warn(`image ${image} is not on this manager, so only nodes that have it can run ${service}`);
     return local || isImageId(image) ? image : undefined;
   }
 
   /** The VOLUME paths of an image that was looked up; undefined for others. */
   volumesOf(pinned: string): string[] | undefined {
     return this.#volumes.get(pinned);
+  }
+
+  /** The VOLUME paths of an image that was built. */
+  async volumesOfBuilt(id: string): Promise<string[]> {
+    const { Config } = await this.#context.client.call("GET /images/*name/json", { params: { name: id } });
+    return Object.keys(Config.Volumes ?? {});
   }
 
   /** Says where an image is from, once. */
@@ -176,9 +193,10 @@ export class ImageLookups {
       const found = await client.call("GET /distribution/*name/json", {
         params: { name },
         query: { details: true, ...(pull !== "always" && { pull }) },
+        signal: this.#cancel.signal,
       });
       const pinned = name.includes("@") ? name : `${name}@${found.Descriptor.digest}`;
-      for (const warning of found.Warnings ?? []) context.warn(warning);
+      for (const warning of found.Warnings ?? []) this.#warn(warning);
       this.#volumes.set(pinned, found.Volumes ?? []);
       this.#sources.set(pinned, found.Source ?? "");
       return { pinned, source: found.Source, volumes: found.Volumes ?? [], taggedAt: found.TaggedAt ?? 0 };

@@ -18,9 +18,10 @@ import { parseShortForm } from "../../compose/read/mounts.ts";
 import { Scope } from "../../compose/read/schema.ts";
 import type { Context } from "../../context.ts";
 import { mountedVolume } from "../../scope/mounted-volume.ts";
-import { clusterPaths } from "./cluster-paths.ts";
 import { fetchObjects } from "./objects.ts";
-import { askForPaths, sendValues } from "./prepare.ts";
+import { clusterPaths } from "./up/cluster-paths.ts";
+import { askForPaths } from "./up/inspect.ts";
+import { sendValues } from "./up/values.ts";
 
 /** The spec with these further mounts, each in place of one with the same target. `files`: those of the project, if they are at hand. */
 export async function withMounts(

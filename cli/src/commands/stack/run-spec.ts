@@ -14,14 +14,19 @@ import { withDependencies } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Service } from "../../compose/model.ts";
 import type { Context } from "../../context.ts";
+import { author } from "./author.ts";
 import { loadWithEnv } from "./env-values.ts";
 import { type FileOptions, projectOf, targetOf } from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
-import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
+import type { Prepared } from "./prepared.ts";
 import { openPreview, previewBody } from "./preview.ts";
 import { announce, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts";
+import { resolveImages } from "./up/build.ts";
+import { convert } from "./up/convert.ts";
+import { askForPaths, inspectServices } from "./up/inspect.ts";
+import { sendValues } from "./up/values.ts";
 
 /** The options that choose the spec. */
 export type RunSpecOptions = FileOptions & Pick<ImageOptions, "pull"> & { build?: boolean; deps?: boolean };
@@ -87,7 +92,11 @@ async function specOfFiles(
   );
   await openPreview(context, stack, files);
   const options = { quiet: true, build: o.build, pull: o.pull };
-  const prepared = await prepare(context, stack, files, [key, ...missing], paths, options);
+  const selection = { name: stack, stack: files, keys: [key, ...missing] };
+  const objects = await fetchObjects(context.client, stack);
+  const cluster = await inspectServices(context, selection, { paths, objects });
+  const images = await resolveImages(context, selection, cluster, options);
+  const prepared = await convert(context, selection, cluster, images);
   const [own] = prepared.services;
   if (!own) throw invalid(`the stack has no service ${key}`);
   await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context.environment));

@@ -16,7 +16,7 @@ import { Exit } from "../../error.ts";
 import { addressOf } from "../../rest/address.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { confirm } from "../prune.ts";
-import type { Prepared } from "./prepare.ts";
+import type { Prepared } from "./prepared.ts";
 
 /** What a deployment does that its user may not expect. */
 export interface Summary {

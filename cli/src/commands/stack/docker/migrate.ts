@@ -14,12 +14,12 @@ import { confirm } from "../../prune.ts";
 import type { WaitOptions } from "../../service/wait.ts";
 import { followDeployment } from "../follow.ts";
 import { findServices } from "../objects.ts";
-import type { Prepared } from "../prepare.ts";
+import type { Prepared } from "../prepared.ts";
 import { askOnTerminal } from "../summary.ts";
 import type { MigrationOptions } from "./options.ts";
 import { type Takeover, takeoverOf } from "./takeover.ts";
 
-type Options = MigrationOptions & WaitOptions;
+type Options = MigrationOptions & WaitOptions & { isPlan?: boolean };
 
 const sourceOf = ({ dockerProject, dockerNode }: Options) => ({ Project: dockerProject, Node: dockerNode });
 
@@ -30,7 +30,6 @@ export async function inspectDocker(
   stack: LoadedStack,
   paths: StackPaths | undefined,
   o: Options,
-  isPlan: boolean,
 ): Promise<Takeover | undefined> {
   const query = { project: o.dockerProject, node: o.dockerNode };
   const found = await context.client
@@ -39,7 +38,7 @@ export async function inspectDocker(
   if (!found || !paths)
     throw invalid("--from-docker needs a newer release on the nodes: run creel cluster upgrade");
   if (found.Procedure) {
-    if (isPlan || !(await resume(context, name, "from-docker", o)))
+    if (o.isPlan || !(await resume(context, name, "from-docker", o)))
       throw invalid(`stack ${name} is being migrated: run creel operation wait ${found.Procedure}`);
   } else if (found.Migrated)
     context.print(
@@ -55,7 +54,6 @@ export async function fromDocker(
   name: string,
   given: { takeover: Takeover; prepared: Prepared; body: DeployBody },
   o: Options,
-  isPlan: boolean,
 ): Promise<void> {
   const { takeover, prepared, body } = given;
   const isMain = ({ key, Spec }: DeployedService): boolean => Spec.Name === clusterName(name, key);
@@ -78,7 +76,7 @@ export async function fromDocker(
     .map(({ shown }) => `send ${shown} from this machine`);
   const whole = { ...plan, Plan: [...sent, ...plan.Plan], Risks: [...takeover.risks, ...plan.Risks] };
   show(context, "Migration from Docker:", whole, o);
-  if (isPlan) return;
+  if (o.isPlan) return;
   await consent(whole, o);
   await send({ AcceptRisks: plan.Risks.length > 0 }).then(({ Procedure = "" }) =>
     followMigration(context, Procedure, o),

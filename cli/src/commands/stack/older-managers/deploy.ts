@@ -7,11 +7,15 @@ import { stackSpecs } from "../../../compose/convert/stack.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
 import { type WaitOptions, waitFor } from "../../service/wait.ts";
-import type { BuildOptions } from "../builds.ts";
-import { dropHostAccess, notAManager } from "../prepare.ts";
+import { dropHostAccess } from "../host-access.ts";
+import type { ImageOptions } from "../images.ts";
+import { notAManager } from "../no-manager.ts";
 import { applyStack } from "./apply.ts";
 
 const UPGRADE = "all managers need release 0.3.0 or newer";
+
+/** The options of `creel up` that count here. */
+export type ClientDeployOptions = WaitOptions & ImageOptions & { build?: boolean };
 
 /** Deploys a stack without order, builds, sent files and history. */
 export async function deployByClient(
@@ -19,7 +23,7 @@ export async function deployByClient(
   name: string,
   stack: LoadedStack,
   named: string[],
-  o: WaitOptions & BuildOptions & { prune: boolean },
+  o: ClientDeployOptions & { prune: boolean },
 ): Promise<void> {
   if (!(await context.client.call("GET /info")).Swarm.ControlAvailable) throw notAManager();
   const services = Object.values(stack.model.services);

@@ -1,10 +1,10 @@
 import { CONTAINER_NAME_LABEL } from "@creel/shared/stack";
-import { NAMESPACE } from "../../compose/convert/specs.ts";
-import { JOINING_KEYS, referencedService } from "../../compose/dependencies.ts";
-import type { LoadedStack } from "../../compose/load.ts";
-import { originOf } from "../../compose/problems.ts";
-import type { Context } from "../../context.ts";
-import { unlessOlderDaemon } from "../../error.ts";
+import { NAMESPACE } from "../../../compose/convert/specs.ts";
+import { JOINING_KEYS, referencedService } from "../../../compose/dependencies.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import { originOf } from "../../../compose/problems.ts";
+import type { Context } from "../../../context.ts";
+import { unlessOlderDaemon } from "../../../error.ts";
 
 /** For each `container:NAME` that is not of this stack, the service that has this name, or has it as its `container_name`. */
 export async function foreignServices(

@@ -4,11 +4,11 @@
 import type { RunOptions } from "@creel/shared/api/task-options";
 import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
-import type { StackObjects } from "../../compose/changes.ts";
-import { clusterName } from "../../compose/convert/names.ts";
-import { dependenciesOf } from "../../compose/dependencies.ts";
-import type { LoadedStack } from "../../compose/load.ts";
-import type { Context } from "../../context.ts";
+import type { StackObjects } from "../../../compose/changes.ts";
+import { clusterName } from "../../../compose/convert/names.ts";
+import { dependenciesOf } from "../../../compose/dependencies.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import type { Context } from "../../../context.ts";
 
 const OPTIONS: Record<string, (keyof RunOptions)[]> = {
   post_start: ["PostStart"],

@@ -4,12 +4,12 @@ import type { DeployBody } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { withoutTag } from "@creel/shared/image-reference";
 import { factsIn } from "@creel/shared/service-facts";
-import { clusterName } from "../../compose/convert/names.ts";
-import { IMAGE, type StackServiceSpec } from "../../compose/convert/specs.ts";
-import { isTrue } from "../../compose/find-files.ts";
-import type { LoadedStack } from "../../compose/load.ts";
-import type { Context } from "../../context.ts";
-import type { Prepared } from "./prepare.ts";
+import { clusterName } from "../../../compose/convert/names.ts";
+import { IMAGE, type StackServiceSpec } from "../../../compose/convert/specs.ts";
+import { isTrue } from "../../../compose/find-files.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import type { Context } from "../../../context.ts";
+import type { Prepared } from "../prepared.ts";
 
 const DATABASE_FOLDER =
   /^\/(var\/lib|bitnami)\/(postgresql|mysql|mariadb|mongodb|redis|clickhouse|cassandra|influxdb2?)(\/|$)/;

@@ -2,9 +2,9 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { Commit } from "@creel/shared/api/stacks";
 import { withoutDigest } from "@creel/shared/image-reference";
-import type { DeployedService } from "../../compose/convert/deployment.ts";
-import type { Context } from "../../context.ts";
-import { debug } from "../../debug.ts";
+import type { DeployedService } from "../../../compose/convert/deployment.ts";
+import type { Context } from "../../../context.ts";
+import { debug } from "../../../debug.ts";
 
 const TIMEOUT_MS = 10_000;
 const MAX_SUBJECT = 200;

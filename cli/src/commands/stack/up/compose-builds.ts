@@ -4,17 +4,17 @@ import { join, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { removeTreeSync } from "@creel/shared/remove-tree";
-import { clusterName, imageName } from "../../compose/convert/names.ts";
-import type { LoadedStack } from "../../compose/load.ts";
-import type { Build, FileUse, Model, Service } from "../../compose/model.ts";
-import { originOf } from "../../compose/problems.ts";
-import { CONTEXT_URL } from "../../compose/read/build.ts";
-import type { Context } from "../../context.ts";
-import { type Attachables, findAgent } from "../build/attachables.ts";
-import { sendBuild } from "../build/build.ts";
-import { openContext } from "../build/context.ts";
+import { clusterName, imageName } from "../../../compose/convert/names.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import type { Build, FileUse, Model, Service } from "../../../compose/model.ts";
+import { originOf } from "../../../compose/problems.ts";
+import { CONTEXT_URL } from "../../../compose/read/build.ts";
+import type { Context } from "../../../context.ts";
+import { type Attachables, findAgent } from "../../build/attachables.ts";
+import { sendBuild } from "../../build/build.ts";
+import { openContext } from "../../build/context.ts";
+import { type ImageLookups, type ImageOptions, tagForStack } from "../images.ts";
 import { BuildInputs } from "./build-inputs.ts";
-import { type ImageLookups, type ImageOptions, tagForStack } from "./images.ts";
 
 /** When a stack's images are built. */
 export interface BuildOptions extends ImageOptions {

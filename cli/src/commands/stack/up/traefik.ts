@@ -1,7 +1,7 @@
 import { routeLabels } from "@creel/shared/route-labels";
-import type { Model } from "../../compose/model.ts";
-import type { Context } from "../../context.ts";
-import { isTraefik, traefikLabels } from "../../traefik/convert.ts";
+import type { Model } from "../../../compose/model.ts";
+import type { Context } from "../../../context.ts";
+import { isTraefik, traefikLabels } from "../../../traefik/convert.ts";
 
 /** Warns of services that only have Traefik's labels, in a cluster in which nothing reads those. */
 export async function warnOfTraefikLabels(

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import type { BuildContext } from "../build/context.ts";
+import type { BuildContext } from "../../build/context.ts";
 
 const FROM_STEP = /^Step \d+\/\d+ : FROM (?:--\S+ )*(\S+)/i;
 const RESULT = /^ ---> ([0-9a-f]*)\n$/;

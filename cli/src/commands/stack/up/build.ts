@@ -1,0 +1,78 @@
+import type { Commit } from "@creel/shared/api/stacks";
+import { repositoryOf, withDefaultTag } from "@creel/shared/image-reference";
+import { clusterName, imageName } from "../../../compose/convert/names.ts";
+import type { Context } from "../../../context.ts";
+import { ImageLookups } from "../images.ts";
+import { commitOf } from "./commit.ts";
+import { type BuildOptions, type Built, buildImages } from "./compose-builds.ts";
+import type { Inspection } from "./inspect.ts";
+import type { Selection } from "./load.ts";
+import type { UpOptions } from "./options.ts";
+import { promote } from "./promote.ts";
+
+/** The images of a deployment. */
+export interface Images {
+  /** By the key of each deployed service: the image for its spec, and its `VOLUME` paths if they are known. */
+  ofServices: Map<string, { image: string; volumes: string[] | undefined }>;
+  /** By key. */
+  built: Map<string, Built>;
+  lookups: ImageLookups;
+}
+
+/** Images, and the commit that they are from. */
+export type Release = Images & { commit: Commit | undefined };
+
+/** Builds the images, takes them from another environment, or looks them up. */
+export async function build(
+  context: Context,
+  project: Selection,
+  cluster: Inspection,
+  o: UpOptions,
+): Promise<Release> {
+  const { stack, keys } = project;
+  const promotion =
+    o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from });
+  const [commit, images] = await Promise.all([
+    promotion?.built.size ? promotion.commit : (promotion?.commit ?? commitOf(stack.folder)),
+    resolveImages(context, project, cluster, { ...o, promotion }),
+  ]);
+  return { ...images, commit };
+}
+
+/** Finds an image for each selected service. */
+export async function resolveImages(
+  context: Context,
+  { name, stack, keys }: Selection,
+  { objects, takeover }: Inspection,
+  o: BuildOptions,
+): Promise<Images> {
+  const { services } = stack.model;
+  const lookups = new ImageLookups(context, objects.services, o);
+  const imageOf = (key: string): string => imageName(name, key, services[key]?.image);
+  const buildable = Object.entries(services)
+    .flatMap(([key, service]) => (service.build ? [imageOf(key), ...(service.build.tags ?? [])] : []))
+    .map(repositoryOf);
+  const needed = keys.filter((key) => !takeover?.images.has(key));
+  const building =
+    o.promotion?.built ?? lookups.during(buildImages(context, name, stack, needed, lookups, o));
+
+  const ofServices: Images["ofServices"] = new Map();
+  const resolving = Promise.all(
+    keys.map(async (key) => {
+      const tag = withDefaultTag(imageOf(key));
+      if (!needed.includes(key))
+        return ofServices.set(key, { image: tag, volumes: takeover?.images.get(key) });
+      // Registries answer while the images are built. Only a name that a build may take waits for it.
+      const own =
+        o.promotion || buildable.includes(repositoryOf(imageOf(key))) ? (await building).get(key) : undefined;
+      if (own) return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(own.id) });
+      const image = await lookups.pin(clusterName(name, key), imageOf(key), services[key]?.pull_policy);
+      return ofServices.set(key, { image, volumes: lookups.volumesOf(image) });
+    }),
+  );
+  // awaited below, so that its error does not interrupt a build's output
+  resolving.catch(() => {});
+  const built = await building;
+  await resolving;
+  return { ofServices, built, lookups };
+}

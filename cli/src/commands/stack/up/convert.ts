@@ -1,0 +1,154 @@
+import { withDefaultTag } from "@creel/shared/image-reference";
+import { handedOnVolume, handOnVolumes } from "../../../compose/convert/anonymous-volumes.ts";
+import { type DeployedService, deployBody, deployedServices } from "../../../compose/convert/deployment.ts";
+import { imageName } from "../../../compose/convert/names.ts";
+import { Values } from "../../../compose/convert/places.ts";
+import { takePreStartJobs } from "../../../compose/convert/pre-start.ts";
+import type { StackServiceSpec } from "../../../compose/convert/specs.ts";
+import { stackSpecs } from "../../../compose/convert/stack.ts";
+import { shareVolumes } from "../../../compose/convert/volumes-from.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import { Credentials } from "../../../config/credentials.ts";
+import type { Context } from "../../../context.ts";
+import { registryAuthOf } from "../../image/pull.ts";
+import { dropHostAccess } from "../host-access.ts";
+import { checkNeighbours } from "../neighbours.ts";
+import { mayHandOnVolumes } from "../older-managers/adapter.ts";
+import type { Prepared } from "../prepared.ts";
+import type { Images } from "./build.ts";
+import { type Built, builtAs } from "./compose-builds.ts";
+import type { Inspection } from "./inspect.ts";
+import type { Selection } from "./load.ts";
+import type { UpOptions } from "./options.ts";
+
+type Options = Pick<UpOptions, "withRegistryAuth" | "isLikeDocker">;
+
+/** Converts the selected services to the specs of a deployment, with their images, paths and volumes. */
+export async function convert(
+  context: Context,
+  selection: Selection,
+  cluster: Inspection,
+  images: Images,
+  o: Options = {},
+): Promise<Prepared> {
+  const { name, stack, keys } = selection;
+  const { objects, paths, places, foreign } = cluster;
+  await shareImageVolumes(selection, cluster, images);
+  if (o.withRegistryAuth) shareCredentials(context, stack);
+
+  const handOn = (spec: StackServiceSpec, key: string): void => {
+    const deployed = paths.mountsOf(key);
+    const hasBegun = deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
+    if (hasBegun || (!o.isLikeDocker && mayHandOnVolumes(paths, objects, spec.Name)))
+      handOnVolumes(spec, { stack: name, key }, images.ofServices.get(key)?.volumes, deployed);
+  };
+  const specs = stackSpecs(name, stack);
+  const values = new Values(name);
+  const declared = deployedServices(specs, stack, keys, places, values, foreign, handOn);
+  const services = await withImagesAndHooks(selection, declared, images, o);
+  await pinMountedImages(selection, services, images);
+  await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
+  const body = {
+    ...deployBody(specs, services, values, keys.length < specs.services.length),
+    ValuesFrom: stack.valuesFrom,
+  };
+  // the managers have the chunks of the deployed files
+  for (const id of paths.Memory?.Sent.flatMap(({ Parts }) => Parts) ?? []) values.delete(id);
+  const used = { services, places: [...places.values()], objects };
+  await checkNeighbours(context, stack, used);
+  return { ...used, body, values, memory: paths.Memory, lookups: images.lookups };
+}
+
+/** `volumes_from` and `pre_start` also share the `VOLUME` paths of images, even of services that are not selected. */
+async function shareImageVolumes(
+  { name, stack: { model } }: Selection,
+  { paths, takeover }: Inspection,
+  { built, lookups }: Images,
+): Promise<void> {
+  const services = Object.entries(model.services);
+  if (!services.some(([, { volumes_from, pre_start }]) => volumes_from?.length || pre_start?.length)) return;
+  const volumesOf = async (key: string, image: string | undefined): Promise<string[]> => {
+    const own = built.get(key);
+    if (own) return await lookups.volumesOfBuilt(own.id);
+    const found = await lookups.resolve(withDefaultTag(imageName(name, key, image)));
+    return "volumes" in found ? found.volumes : [];
+  };
+  const volumes = new Map(
+    await Promise.all(
+      services.map(
+        async ([key, { image }]) =>
+          [key, takeover?.images.get(key) ?? (await volumesOf(key, image))] as const,
+      ),
+    ),
+  );
+  shareVolumes(
+    model,
+    (key) => volumes.get(key) ?? [],
+    (key, target) => handedOnVolume(paths.mountsOf(key), target),
+  );
+}
+
+/** Sets the images of the services, and adds the jobs of their `pre_start` hooks. */
+async function withImagesAndHooks(
+  { name, stack: { model } }: Selection,
+  declared: DeployedService[],
+  { ofServices, built, lookups }: Images,
+  o: Options,
+): Promise<DeployedService[]> {
+  const nameOfImage = (key: string): string =>
+    withDefaultTag(imageName(name, key, model.services[key]?.image));
+  const ownImages = Object.keys(model.services)
+    .filter((key) => model.services[key]?.build)
+    .map(nameOfImage);
+  const setImage = (service: DeployedService, image: string, build: Built | undefined): void => {
+    service.Spec.TaskTemplate.ContainerSpec.Image = image;
+    service.ImageID = build?.id;
+    service.OwnImage = ownImages.includes(nameOfImage(service.key)) || undefined;
+    service.BuildInputs = build?.inputs;
+    if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(image);
+  };
+  for (const service of declared)
+    setImage(service, ofServices.get(service.key)!.image, built.get(service.key));
+  const services = [...declared];
+  for (const { ownImage, ...job } of declared.flatMap((each) => takePreStartJobs(each, model, name))) {
+    services.push(job);
+    if (!ownImage) continue;
+    const own = builtAs(ownImage, built, name, model);
+    const policy = model.services[job.key]?.pull_policy;
+    setImage(job, own ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage, policy), own);
+  }
+  return services;
+}
+
+async function pinMountedImages(
+  { name, stack: { model } }: Selection,
+  services: DeployedService[],
+  { built, lookups }: Images,
+): Promise<void> {
+  for (const { key, Spec } of services)
+    for (const mount of Spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
+      if (mount.Type !== "image" || !mount.Source) continue;
+      mount.Source = builtAs(mount.Source, built, name, model)
+        ? await lookups.pinBuilt(mount.Source)
+        : await lookups.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
+    }
+}
+
+/** Gives the services with `use_api_socket` the user's credentials for registries, where docker compose puts them. */
+function shareCredentials({ warn }: Context, { model, contents }: LoadedStack): void {
+  const users = Object.values(model.services).filter(({ use_api_socket }) => use_api_socket);
+  if (users.length === 0) return;
+  const auths = Object.entries(new Credentials().all((error) => warn(error.message))).map(
+    ([server, { username = "", password = "", identitytoken }]) => [
+      server,
+      { auth: Buffer.from(`${username}:${password}`).toString("base64"), identitytoken },
+    ],
+  );
+  const source = "registry-credentials";
+  model.secrets[source] = {};
+  contents.secrets.set(source, Buffer.from(JSON.stringify({ auths: Object.fromEntries(auths) })));
+  for (const service of users) {
+    service.secrets = [...(service.secrets ?? []), { source, target: "/run/secrets/docker/config.json" }];
+    service.environment = { DOCKER_CONFIG: "/run/secrets/docker", ...service.environment };
+  }
+}

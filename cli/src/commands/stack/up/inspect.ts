@@ -1,0 +1,114 @@
+import type { StackPaths } from "@creel/shared/api/stacks";
+import { checkExternal, type StackObjects } from "../../../compose/changes.ts";
+import { clusterName } from "../../../compose/convert/names.ts";
+import { stackSpecs } from "../../../compose/convert/stack.ts";
+import { joinedBy } from "../../../compose/dependencies.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import type { ClusterPaths } from "../../../compose/paths/known.ts";
+import { boundPaths, type Mounting } from "../../../compose/paths/mounted.ts";
+import { type Place, type PlaceOptions, placePaths } from "../../../compose/paths/places.ts";
+import type { Context } from "../../../context.ts";
+import { inspectDocker } from "../docker/migrate.ts";
+import type { Takeover } from "../docker/takeover.ts";
+import { fetchObjects } from "../objects.ts";
+import { pathsIfDeployable } from "../older-managers/adapter.ts";
+import { openPreview } from "../preview.ts";
+import { headingOf } from "../summary.ts";
+import { clusterPaths } from "./cluster-paths.ts";
+import { foreignServices } from "./foreign-services.ts";
+import { checkIgnoredKeys } from "./ignored-keys.ts";
+import type { Project, Selection } from "./load.ts";
+import type { UpOptions } from "./options.ts";
+import { warnOfTraefikLabels } from "./traefik.ts";
+
+/** What the cluster has of a stack. */
+export interface Inspection {
+  objects: StackObjects;
+  paths: ClusterPaths;
+  /** Where each mounted path goes. */
+  places: Map<string, Place>;
+  /** The services of other stacks whose namespaces are joined. */
+  foreign: Map<string, string>;
+  /** With `--from-docker`. */
+  takeover: Takeover | undefined;
+  /** The line that names the stack and the cluster, if it has not been printed. */
+  heading?: string | undefined;
+}
+
+/** Reads the cluster in one round trip, and refuses what cannot be deployed before anything is built. */
+export async function inspect(
+  context: Context,
+  project: Project,
+  o: UpOptions,
+): Promise<Inspection | "already migrated" | "no deployments"> {
+  const { name, stack, source } = project;
+  // opening a preview may wait for the removal of its earlier objects
+  const early = context.environment?.preview ? undefined : fetchObjects(context.client, name);
+  // awaited below, since the request for the paths has the better error
+  early?.catch(() => {});
+  const [paths, heading] = await Promise.all([
+    askForPaths(context, name, stack),
+    headingOf(context, name, source),
+  ]);
+  const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
+  if (printsHeading) (o.isPlan ? context.print : context.warn)(heading);
+  if (!o.isPlan) await openPreview(context, name, stack);
+
+  const takeover = o.fromDocker ? await inspectDocker(context, name, stack, paths, o) : undefined;
+  if (o.fromDocker && !takeover) return "already migrated";
+  if (!paths) return "no deployments";
+  const objects = await (early ?? fetchObjects(context.client, name));
+  const inspection = await inspectServices(context, project, { paths, objects, takeover }, o);
+  return { ...inspection, heading: printsHeading ? undefined : heading };
+}
+
+/** Checks services against what the cluster has, and places their paths. */
+export async function inspectServices(
+  context: Context,
+  { name, stack, keys }: Selection,
+  found: { paths: StackPaths; objects: StackObjects; takeover?: Takeover | undefined },
+  o: PlaceOptions = {},
+): Promise<Inspection> {
+  const { objects, takeover } = found;
+  const paths = clusterPaths(name, takeover?.paths ?? found.paths, objects.services);
+  const places = placePaths(name, stack, paths, { ...o, keys });
+  const names = keys.map((key) => clusterName(name, key));
+  // a migration brings the external objects along
+  if (!takeover) checkExternal(stackSpecs(name, stack), objects, names);
+  warnOfAbsentPartners(context, name, stack, keys, objects);
+  const foreign = await foreignServices(context, name, stack);
+  await checkIgnoredKeys(context, name, stack, keys, objects);
+  await warnOfTraefikLabels(context, stack.model, keys);
+  return { objects, paths, places, foreign, takeover };
+}
+
+/** What the nodes have of a stack's paths; undefined if the managers cannot carry a deployment through. */
+export async function askForPaths(
+  context: Context,
+  name: string,
+  stack: Mounting,
+): Promise<StackPaths | undefined> {
+  const bound = [...boundPaths(stack).keys()];
+  const Paths = (bound.length > 0 ? [...bound, stack.folder] : []).filter((path) => path.startsWith("/"));
+  const found = await pathsIfDeployable(context, name, Paths);
+  if (!found || !context.environment?.preview) return found;
+  // the nodes' copy of the project has production's data, so a preview gets its paths as a deployer does
+  return { ...found, Limited: true, Nodes: found.Nodes.map((node) => ({ ...node, Paths: [] })) };
+}
+
+/** With `--no-deps`, a service may be deployed without the one in whose namespaces it runs. */
+function warnOfAbsentPartners(
+  { warn }: Context,
+  name: string,
+  { model }: LoadedStack,
+  keys: string[],
+  objects: StackObjects,
+): void {
+  const isThere = (key: string) =>
+    keys.includes(key) || objects.services.some(({ Spec }) => Spec.Name === clusterName(name, key));
+  for (const [key, service] of Object.entries(model.services).filter(([each]) => keys.includes(each)))
+    for (const [kind, other] of joinedBy(service, model.services).filter(([, each]) => !isThere(each)))
+      warn(
+        `WARNING: ${key} cannot start until ${other} is deployed, which its ${kind} names: run creel up ${other}`,
+      );
+}

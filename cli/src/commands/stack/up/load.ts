@@ -1,0 +1,48 @@
+import type { StackSource } from "@creel/shared/api/stack-records";
+import { invalid } from "@creel/shared/errors";
+import { withDependencies } from "../../../compose/dependencies.ts";
+import { isTrue } from "../../../compose/find-files.ts";
+import type { LoadedStack } from "../../../compose/load.ts";
+import { applyScale } from "../../../compose/scale.ts";
+import type { Context } from "../../../context.ts";
+import { loadWithEnv } from "../env-values.ts";
+import { stackName } from "../files.ts";
+import { sourceOf } from "../summary.ts";
+import type { UpOptions } from "./options.ts";
+
+/** Services of a stack's files. */
+export interface Selection {
+  /** The stack's name. */
+  name: string;
+  stack: LoadedStack;
+  /** The services to deploy, by their keys in the files. */
+  keys: string[];
+}
+
+/** What the user wants deployed. */
+export interface Project extends Selection {
+  /** The services on the command line. */
+  named: string[];
+  /** Whether to remove the services that the files do not have. */
+  prune: boolean;
+  source: StackSource;
+}
+
+/** Reads the compose files, and selects the stack and its services. */
+export async function load(context: Context, named: string[], o: UpOptions): Promise<Project> {
+  if (o.expires === 0) throw invalid("a preview cannot be kept for ever: give --expires a time above 0");
+  const stack = await loadWithEnv(context, o, { services: named, build: o.build });
+  const name = await stackName(context, stack, o.project);
+  applyScale(stack.model, o.scale);
+
+  const isWhole = named.length === 0;
+  const prune = Boolean(
+    o.prune || o.removeOrphans || (isWhole && isTrue(stack.lookup("COMPOSE_REMOVE_ORPHANS"))),
+  );
+  if (prune && !isWhole) throw invalid("--prune is for the whole stack: name no service with it");
+  const { services } = stack.model;
+  const keys = isWhole
+    ? Object.keys(services)
+    : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
+  return { name, stack, keys, named, prune, source: sourceOf(stack, context.environment) };
+}

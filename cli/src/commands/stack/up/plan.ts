@@ -1,0 +1,76 @@
+import type { DeployBody } from "@creel/shared/api/stacks";
+import { clusterName } from "../../../compose/convert/names.ts";
+import { localProxyWarnings } from "../../../compose/proxies.ts";
+import type { Context } from "../../../context.ts";
+import { author } from "../author.ts";
+import { ENV_NAME_LABEL, targetOf } from "../files.ts";
+import type { Prepared } from "../prepared.ts";
+import { previewBody } from "../preview.ts";
+import { recordOf, type Summary, summaryOf } from "../summary.ts";
+import type { Release } from "./build.ts";
+import { creditedCommit } from "./commit.ts";
+import { convert } from "./convert.ts";
+import type { Inspection } from "./inspect.ts";
+import type { Project } from "./load.ts";
+import type { UpOptions } from "./options.ts";
+import { checkOrphans, orphansOf, pruning } from "./orphans.ts";
+
+/** A deployment's request, and what the user should know before it is sent. */
+export interface Plan {
+  prepared: Prepared;
+  /** Without the values, which may need uploads. */
+  body: DeployBody;
+  summary: Summary;
+}
+
+/** Puts the request together, and compares it with what the stack has. */
+export async function plan(
+  context: Context,
+  project: Project,
+  cluster: Inspection,
+  release: Release,
+  o: UpOptions,
+): Promise<Plan> {
+  const { name, stack, keys, named, prune, source } = project;
+  const prepared = await convert(context, project, cluster, release, o);
+  if (cluster.paths.Nodes.length > 1)
+    for (const warning of localProxyWarnings(stack.model, keys)) context.warn(warning);
+  recordKeptName(project, prepared, o);
+  const summary = summaryOf(
+    name,
+    prepared,
+    source,
+    prune ? orphansOf(name, stack, prepared).map(({ Name }) => Name) : [],
+    prune ? [] : checkOrphans(context, name, stack, prepared),
+  );
+  const recreated = o.forceRecreate ? (named.length > 0 ? named : keys) : [];
+  const body: DeployBody = {
+    ...prepared.body,
+    ...(prune && pruning(context, name, stack, prepared)),
+    Recreate: recreated.map((key) => clusterName(name, key)),
+    ExternalVolumes: Object.entries(stack.model.volumes).flatMap(([key, volume]) =>
+      volume.external ? (volume.name ?? key) : [],
+    ),
+    Record: recordOf(prepared, source, o.resetEnvironment),
+    Target: targetOf(context, o),
+    Timeout: o.timeout,
+    Probation: o.probation,
+    Now: o.now,
+    AcceptOutdated: o.acceptRisks,
+    Author: author(),
+    Commit: cluster.takeover ? undefined : creditedCommit(context, release.commit, prepared.services),
+    Preview: previewBody(context, { expires: o.expires, isOpen: !o.isPlan }),
+  };
+  return { prepared, body, summary };
+}
+
+/** Labels the services of a stack that keeps its name although `.env` has another one. */
+function recordKeptName(
+  { name, stack: { nameInEnvFile } }: Project,
+  { services }: Prepared,
+  o: UpOptions,
+): void {
+  const isChosen = o.project !== undefined || process.env.COMPOSE_PROJECT_NAME;
+  if (!nameInEnvFile || nameInEnvFile === name || isChosen) return;
+  for (const { Spec } of services) Spec.Labels[ENV_NAME_LABEL] = nameInEnvFile;
+}

@@ -1,0 +1,19 @@
+import type { Context } from "../../../context.ts";
+import { deployWithoutDeployments } from "../older-managers/adapter.ts";
+import { build } from "./build.ts";
+import { inspect } from "./inspect.ts";
+import { load } from "./load.ts";
+import type { UpOptions } from "./options.ts";
+import { plan } from "./plan.ts";
+import { submit } from "./submit.ts";
+
+/** Deploys the `named` services, or all. Each stage is the file of its name, and only `submit` changes a service. */
+export async function runUp(context: Context, named: string[], o: UpOptions): Promise<void> {
+  const project = await load(context, named, o);
+  const cluster = await inspect(context, project, o);
+  if (cluster === "already migrated") return;
+  if (cluster === "no deployments") return await deployWithoutDeployments(context, project, o);
+  const release = await build(context, project, cluster, o);
+  const planned = await plan(context, project, cluster, release, o);
+  await submit(context, project, cluster, planned, o);
+}

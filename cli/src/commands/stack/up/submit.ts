@@ -1,0 +1,139 @@
+import type { StackChange } from "@creel/shared/api/stacks";
+import type { Context } from "../../../context.ts";
+import { exposureProblems } from "../../../machines/exposure.ts";
+import { showPlan } from "../../plan/planned.ts";
+import { waitFor } from "../../service/wait.ts";
+import { changeLine, plannedLine } from "../changes.ts";
+import { askAboutDocker, fromDocker } from "../docker/migrate.ts";
+import { followDeployment } from "../follow.ts";
+import { stackFilter } from "../objects.ts";
+import { warnOfIgnored } from "../older-managers/adapter.ts";
+import type { Prepared } from "../prepared.ts";
+import { announce, summaryLines } from "../summary.ts";
+import type { Inspection } from "./inspect.ts";
+import type { Project } from "./load.ts";
+import type { UpOptions } from "./options.ts";
+import type { Plan } from "./plan.ts";
+import { sendValues } from "./values.ts";
+
+/** Sends the plan to the managers, as a deployment, a dry run or a migration, and shows the outcome. */
+export async function submit(
+  context: Context,
+  project: Project,
+  { takeover, heading }: Inspection,
+  planned: Plan,
+  o: UpOptions,
+): Promise<void> {
+  if (!o.isPlan && !takeover) await announce(context, heading, planned.summary, o);
+  const Values = await sendValues(context, planned.prepared.values);
+  const complete = { ...planned, body: { ...planned.body, Values } };
+  if (takeover) await fromDocker(context, project.name, { ...complete, takeover }, o);
+  else if (o.isPlan) await dryRun(context, project, complete, o);
+  else await deploy(context, project, complete, o);
+}
+
+async function dryRun(
+  context: Context,
+  { name, source }: Project,
+  { prepared, body, summary }: Plan,
+  o: UpOptions,
+): Promise<void> {
+  const plan = await context.client.call("POST /creel/stacks/:name/plan", { params: { name }, body });
+  const Paths = prepared.places.map(({ shown, kind, note, record }) => ({
+    Path: shown,
+    Kind: kind,
+    Is: record.Kind,
+    Note: note,
+  }));
+  const section = (heading: string, lines: string[]) =>
+    lines.length > 0 ? [heading, ...lines.map((line) => `  ${line}`), ""] : [];
+  const before = [
+    ...summaryLines(summary),
+    "",
+    ...section(
+      "Paths:",
+      Paths.map(({ Path, Note }) => `${Path} ${Note}`),
+    ),
+    ...section("Changes:", plan.Changes.map(plannedLine)),
+  ];
+  return showPlan(context, Object.assign(plan, { Stack: name, Files: source.Files, Paths, ...summary }), o, {
+    before,
+    changes: plan.Changes.length > 0,
+  });
+}
+
+async function deploy(
+  context: Context,
+  { name }: Project,
+  { prepared, body }: Plan,
+  o: UpOptions,
+): Promise<void> {
+  const { client, print, warn } = context;
+  const told = await askAboutDocker(context, name, prepared, body, o);
+  const response = await client.call("POST /creel/stacks/:name/deploy", { params: { name }, body });
+  o.onStart?.(response);
+  const { Deployment, New, Warnings } = response;
+  const changes = New ? Deployment.Changes : [];
+  for (const warning of Warnings) if (!told.includes(warning)) warn(warning);
+  tellOrigins(context, prepared, changes);
+  for (const change of changes) print(changeLine(change));
+  warnOfIgnored(context, body, response);
+  // behind another deployment, its changes are known only when it begins
+  if (changes.length === 0 && !Deployment.Behind) print(`Nothing to change in stack ${name}`);
+
+  const waiting = { ...o, quiet: o.quiet || o.json };
+  const isUnchanged = !New && Deployment.State === "completed";
+  if (!isUnchanged)
+    await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, waiting);
+  const [problems] = await Promise.all([
+    !o.detach && prepared.services.some(({ Spec }) => hasRoutes(Spec)) ? exposureProblems(client) : [],
+    isUnchanged && unready(context, name, prepared).then((ids) => waitFor(context, ids, waiting)),
+  ]);
+  for (const problem of problems) warn(`WARNING: ${problem}`);
+}
+
+function hasRoutes({ Labels, TaskTemplate }: Prepared["services"][number]["Spec"]): boolean {
+  return Object.keys({ ...Labels, ...(TaskTemplate.ContainerSpec.Labels as object) }).some((key) =>
+    key.startsWith("creel.http."),
+  );
+}
+
+/** Says where the images and paths of the services that change are from. */
+function tellOrigins(
+  { warn }: Context,
+  { services, places, lookups, objects }: Prepared,
+  changes: StackChange[],
+): void {
+  const changing = services.filter(({ Spec }) => changes.some(({ Name }) => Name === Spec.Name));
+  for (const { Spec } of changing) {
+    const { Image } = Spec.TaskTemplate.ContainerSpec;
+    const now = objects.services.find((each) => each.Spec.Name === Spec.Name)?.Spec.TaskTemplate.ContainerSpec
+      .Image;
+    if (Image !== now) lookups.tellSource(Image);
+  }
+  for (const place of places) {
+    const isUsual = place.shown.startsWith("/") && place.note === "is mounted from the nodes";
+    if (!isUsual && place.notices.length === 0 && changing.some(({ key }) => place.users.includes(key)))
+      warn(`${place.shown} ${place.note}`);
+  }
+}
+
+/** The ids of the services that are not as their last deployment has left them. Optional ones are only named. */
+async function unready({ client, warn }: Context, name: string, { services }: Prepared): Promise<string[]> {
+  const all = await client.call("GET /services", { query: { ...stackFilter(name), status: true } });
+  const found = all
+    .filter(({ Spec }) => services.some((each) => each.Spec.Name === Spec.Name))
+    .filter(({ Spec }) => !Spec.Mode.ReplicatedJob && !Spec.Mode.GlobalJob)
+    .filter(
+      ({ ServiceStatus: status, UpdateStatus: update }) =>
+        status?.RunningTasks !== status?.DesiredTasks || /^updating|paused$/.test(update?.State ?? ""),
+    );
+  const dependencies = Map.groupBy(
+    services.flatMap(({ DependsOn }) => DependsOn ?? []),
+    ({ Service }) => Service,
+  );
+  const optional = found.filter(({ Spec }) => dependencies.get(Spec.Name)?.every(({ Optional }) => Optional));
+  for (const { Spec } of optional)
+    warn(`WARNING: optional service ${Spec.Name} is not ready: see creel why service ${Spec.Name}`);
+  return found.filter((each) => !optional.includes(each)).map(({ ID }) => ID);
+}
