@@ -1,26 +1,49 @@
+import { stringWidth } from "./string-width.cjs";
+
 // biome-ignore lint/suspicious/noControlCharactersInRegex: colours take no room
 const COLOURS = /\x1b\[[0-9;]*m/g;
+/** Latin text and the client's own symbols, each one column wide. */
+const NARROW = /^[ -~°µ·À-ɏ–…←-↓─-▟✓✗]*$/;
 
-/** The number of characters that a terminal shows of a text. */
+/** The number of columns that a text takes in a terminal. */
 export function visibleWidth(text: string): number {
-  return [...text.replace(COLOURS, "")].length;
+  const plain = text.replace(COLOURS, "");
+  return NARROW.test(plain) ? plain.length : stringWidth(plain);
 }
 
-/** Cuts a text to `width` characters, with `…` at the end if something is missing. */
+function graphemesOf(text: string): string[] {
+  const plain = text.replace(COLOURS, "");
+  return NARROW.test(plain)
+    ? [...plain]
+    : Array.from(new Intl.Segmenter().segment(plain), ({ segment }) => segment);
+}
+
+/** The first graphemes that fit into `width` columns. */
+function fitting(graphemes: string[], width: number): string[] {
+  let used = 0;
+  for (const [i, grapheme] of graphemes.entries()) {
+    used += visibleWidth(grapheme);
+    if (used > width) return graphemes.slice(0, i);
+  }
+  return graphemes;
+}
+
+/** Cuts a text to `width` columns, with `…` at the end if something is missing. */
 export function truncate(text: string, width: number): string {
-  if (visibleWidth(text) <= width) return text;
-  return `${[...text.replace(COLOURS, "")].slice(0, Math.max(0, width - 1)).join("")}…`;
+  return visibleWidth(text) <= width ? text : `${fitting(graphemesOf(text), width - 1).join("")}…`;
 }
 
 /** Cuts out the middle of a name: replicas differ by their end, and images by their tag. */
 export function truncateMiddle(text: string, width: number): string {
   if (visibleWidth(text) <= width) return text;
-  const letters = [...text.replace(COLOURS, "")];
-  const end = Math.floor(width / 2);
-  return `${letters.slice(0, width - end - 1).join("")}…${letters.slice(letters.length - end).join("")}`;
+  const graphemes = graphemesOf(text);
+  const end = fitting(graphemes.toReversed(), Math.floor(width / 2))
+    .reverse()
+    .join("");
+  return `${fitting(graphemes, width - visibleWidth(end) - 1).join("")}…${end}`;
 }
 
-/** Breaks a text into lines of `width` characters at `breaks`. A longer part gets a line of its own. */
+/** Breaks a text into lines of `width` columns at `breaks`. A longer part gets a line of its own. */
 export function wrap(text: string, width: number, breaks: RegExp): string[] {
   const lines: string[] = [];
   for (const part of text.split(breaks)) {

@@ -98,6 +98,7 @@ export async function bundleClient() {
     entryPoints: ["cli/src/main.ts"],
     format: "cjs",
     outExtension: { ".js": ".cjs" },
-    supported: { "dynamic-import": false },
+    // As literals, the Unicode patterns of string-width would be checked whenever the bundle is parsed.
+    supported: { "dynamic-import": false, "regexp-set-notation": false },
   });
 }
