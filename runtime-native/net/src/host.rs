@@ -214,6 +214,7 @@ impl Host {
                 tracing::warn!(%error, "cannot restore the node's interface on the ingress network");
             }
             controller.route_ingress();
+            controller.update_vxlan_egress()?;
             controller.revive_tunnel()?;
             if controller.table.ingress_filter().has_listeners() {
                 controller.update_ingress()?;

@@ -152,6 +152,11 @@ impl HostTable {
         done
     }
 
+    /// The interface by which VXLAN packets may not leave.
+    pub(crate) fn forbidden_link(&self) -> Option<u32> {
+        self.vxlan.forbidden_link
+    }
+
     /// The exceptions that the kernel's tables have.
     pub(crate) fn ingress_filter(&self) -> &IngressFilter {
         &self.filter

@@ -57,6 +57,7 @@ mod sysctl;
 mod tunnel;
 mod update;
 mod vip_rules;
+mod vxlan_egress;
 mod vxlan_filter;
 
 pub use address::{Mac, Subnet};

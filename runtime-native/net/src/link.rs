@@ -341,15 +341,17 @@ impl Links {
 
     /// A link's MTU.
     pub(crate) fn mtu(&mut self, index: u32) -> Result<u32> {
+        Ok(self.by_index(index)?.mtu)
+    }
+
+    pub(crate) fn by_index(&mut self, index: u32) -> Result<Link> {
         let m = Message::new(libc::RTM_GETLINK, 0, &ifinfo(index, 0, 0));
         let found = self
             .socket
             .query(m, false)
             .context(|| format!("look up link {index}"))?;
         let link = found.iter().find_map(|(_, p)| parse(p));
-        Ok(link
-            .ok_or_else(|| Error::new(Kind::NotFound, format!("no link {index}")))?
-            .mtu)
+        link.ok_or_else(|| Error::new(Kind::NotFound, format!("no link {index}")))
     }
 
     /// A link's index by its name.

@@ -9,6 +9,7 @@ use crate::ingress_routes::{self, HostIngress};
 use crate::model::Endpoint;
 use crate::network::{Devices, Network, Spec};
 use crate::nft::{BRIDGE, TABLE};
+use crate::vxlan_egress;
 use crate::vxlan_filter::VxlanFilter;
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
@@ -82,9 +83,28 @@ impl Controller {
         })
     }
 
-    fn vxlan_filter(&self) -> VxlanFilter {
+    fn forbidden_link(&mut self) -> Option<u32> {
+        let address = self
+            .underlay
+            .filter(|_| self.networks.values().any(Network::is_overlay))?;
+        vxlan_egress::forbidden_link(&mut self.links, address).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot find the public interface");
+            self.table.forbidden_link()
+        })
+    }
+
+    /// Follows changes of the node's addresses and default route.
+    pub(crate) fn update_vxlan_egress(&mut self) -> Result<()> {
+        if self.firewall.released || self.forbidden_link() == self.table.forbidden_link() {
+            return Ok(());
+        }
+        self.rebuild_host_table()
+    }
+
+    fn vxlan_filter(&mut self) -> VxlanFilter {
         VxlanFilter {
             port: self.vxlan_port,
+            forbidden_link: self.forbidden_link(),
             senders: self.networks.values().filter_map(senders).collect(),
         }
     }

@@ -5,6 +5,7 @@ use crate::address::Family;
 use crate::host_rules::port_key;
 use crate::model::Protocol;
 use crate::nft::{Batch, Data, Element, Expr, Hook, Map, Verdict, rules};
+use crate::vxlan_egress;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
@@ -15,11 +16,13 @@ const SENDERS: &str = "vxlan_senders";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VxlanFilter {
     pub(crate) port: u16,
+    /// See [`vxlan_egress::forbidden_link`].
+    pub(crate) forbidden_link: Option<u32>,
     pub(crate) senders: BTreeMap<u32, BTreeSet<Ipv4Addr>>,
 }
 
 impl VxlanFilter {
-    /// Writes the sets and the rule.
+    /// Writes the sets and the rules.
     pub(crate) fn write(&self, batch: &mut Batch) {
         batch.set(NETWORKS, 4, Map::Set);
         batch.set(SENDERS, 8, Map::Set);
@@ -53,21 +56,16 @@ impl VxlanFilter {
             into: None,
             invert: true,
         };
-        let known = rules::is_in(NETWORKS);
-        let drop = Expr::Verdict(Verdict::Drop);
-        batch.rule(
-            "vxlan",
-            [
-                protocol,
-                port,
-                is_vxlan,
-                vni,
-                known,
-                rules::source(Family::V4, 1),
-                is_foreign,
-                drop,
-            ],
-        );
+        let is_overlay = [protocol, port, is_vxlan, vni, rules::is_in(NETWORKS)];
+        if let Some(link) = self.forbidden_link {
+            vxlan_egress::write(batch, &is_overlay, link);
+        }
+        let drop = [
+            rules::source(Family::V4, 1),
+            is_foreign,
+            Expr::Verdict(Verdict::Drop),
+        ];
+        batch.rule("vxlan", is_overlay.into_iter().chain(drop));
     }
 
     /// Changes the nodes of one network.

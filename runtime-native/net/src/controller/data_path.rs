@@ -42,7 +42,7 @@ impl Controller {
         self.move_overlays(address)?;
         self.underlay = Some(address);
         self.vxlan_port = port;
-        Ok(())
+        self.update_vxlan_egress()
     }
 
     /// The largest packet of the ingress network that leaves this node. It is below the network's `mtu` if that has moved to

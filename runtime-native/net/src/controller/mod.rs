@@ -37,7 +37,7 @@ pub(crate) struct Controller {
     pub(crate) records: RecordStore,
     pub(crate) dns: Dns,
     pub(crate) conntrack: ConntrackFlusher,
-    underlay: Option<Ipv4Addr>,
+    pub(crate) underlay: Option<Ipv4Addr>,
     pub(crate) vxlan_port: u16,
     /// The MTU of bridges without their own; none: that of the uplink.
     pub(crate) default_mtu: Option<u32>,

@@ -7,6 +7,7 @@ use crate::netlink::Message;
 pub(crate) mod meta {
     pub(crate) const PROTOCOL: u32 = 1;
     pub(crate) const MARK: u32 = 3;
+    pub(crate) const OIF: u32 = 5;
     pub(crate) const IIFNAME: u32 = 6;
     pub(crate) const OIFNAME: u32 = 7;
     pub(crate) const L4PROTO: u32 = 16;
@@ -136,6 +137,10 @@ pub(crate) enum Expr {
     AddressType {
         into: u32,
     },
+    /// One byte: whether the packet's route has an IPsec transformation.
+    UsesIpsec {
+        into: u32,
+    },
     Random {
         modulus: u32,
         into: u32,
@@ -163,6 +168,7 @@ impl Expr {
             Self::Masquerade => "masq",
             Self::Ct { .. } | Self::SetCtMark { .. } | Self::SetOriginalZone { .. } => "ct",
             Self::AddressType { .. } => "fib",
+            Self::UsesIpsec { .. } => "rt",
             Self::Random { .. } => "numgen",
             Self::RejectTcp | Self::RejectPort => "reject",
         };
@@ -283,6 +289,10 @@ impl Expr {
                 const ADDRTYPE: u32 = 3;
                 const DADDR: u32 = 2;
                 m.be32(1, register(*into)).be32(2, ADDRTYPE).be32(3, DADDR);
+            }
+            Self::UsesIpsec { into } => {
+                const XFRM: u32 = 4;
+                m.be32(1, register(*into)).be32(2, XFRM);
             }
             Self::Random { modulus, into } => {
                 m.be32(1, register(*into)).be32(2, *modulus).be32(3, 1).be32(4, 0);
