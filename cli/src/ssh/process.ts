@@ -126,7 +126,9 @@ export class SshProcess {
 
   /** Whether this program goes on for the sake of the connection. */
   hold(needed: boolean): void {
-    for (const handle of [this.#child, this.input, this.output, this.#child.stderr as Socket])
+    // A closed socket would add a listener for each call, to repeat it once it connects.
+    const pipes = [this.input, this.output, this.#child.stderr as Socket].filter((pipe) => !pipe.destroyed);
+    for (const handle of [this.#child, ...pipes])
       if (needed) handle.ref();
       else handle.unref();
   }
