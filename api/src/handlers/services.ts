@@ -9,6 +9,7 @@ import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
+import { awaitFreedPorts } from "../freed-ports.ts";
 import { parseFilters } from "../http/filters.ts";
 import { flag, integer, type Query, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth } from "../http/registry-auth.ts";
@@ -90,6 +91,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
     setAuth(spec, auth);
     await nameGlobalDrivers(context.engine, spec, undefined);
     const image = await pin(request, spec, undefined);
+    await awaitFreedPorts(context, [spec]);
     const { id, warnings } = await cluster.control(
       ControlRequest.fromPartial({ kind: { $case: "createService", value: { spec } } }),
     );
@@ -127,6 +129,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
         existingAuth(service, text(query, "registryAuthFrom"));
       setAuth(spec, auth);
       image = await pin(request, spec, service.spec);
+      await awaitFreedPorts(context, [spec]);
     }
     const version = integer(query, "version", 0);
     const replicas = body && replicaIntent(body, service, version);

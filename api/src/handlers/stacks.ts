@@ -20,6 +20,7 @@ import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
+import { awaitFreedPorts } from "../freed-ports.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { toChanges, toDeployment } from "../map/deployment.ts";
@@ -120,6 +121,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   /** Docker's container often has the stack's port too, but a second writer is the more useful error. */
   async function rehearseBesideDocker(deploy: Deploy, external: string[]) {
     const specs = deploy.content?.services.map(({ spec }) => spec) ?? [];
+    await awaitFreedPorts(context, specs);
     const check = async () => (await cluster.requireManager()).features.docker.check(deploy.stack, specs);
     const result = await rehearse(deploy, external, async () => (await check()).data);
     const { data, warnings } = await check();

@@ -54,7 +54,7 @@ describe("services and the resources of their nodes", () => {
     });
     assert.match(reported, /port 8200\/tcp is in use by \w+ on node2 \(publish another port/);
     await cli("node2").ok("rm", "-f", "holder");
-    await until("it is free", async () => (await cli().run(["service", "create", ...options])).code === 0);
+    await cli().ok("service", "create", ...options);
     await running("taken");
     await cli().ok("service", "rm", "taken");
   });
