@@ -47,11 +47,11 @@ describe("machines that become a cluster over SSH", function () {
     requireStatus(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
     return stdout.trimEnd();
   };
-  /** Runs a command that must fail with one sentence, and leave node5 as it is. */
+  /** Runs a command that must fail with one error, and leave node5 as it is. */
   const refusal = async (...args: string[]) => {
     const { code, stderr } = await run(...args);
     assert.equal(code, 1, stderr);
-    assert.equal(stderr.trimEnd().split("\n").length, 1, stderr);
+    assert.equal(stderr.trimEnd().split(/\n(?! {2}\S)/).length, 1, stderr);
     assert.equal(
       hosts.sh("node5", "ls -d /usr/lib/creel /opt/creel /var/tmp/creel-package.* 2>/dev/null || true"),
       "",

@@ -21,8 +21,17 @@ export interface ClusterPorts {
 }
 
 /** The ports that must be open between nodes. */
-export function nodePortsText({ port = CLUSTER_PORT, dataPathPort = DATA_PATH_PORT }: ClusterPorts): string {
-  return `${port}/tcp, ${port + 10}/tcp and ${dataPathPort}-${dataPathPort + 1}/udp`;
+export function nodePorts({
+  port = CLUSTER_PORT,
+  dataPathPort = DATA_PATH_PORT,
+}: ClusterPorts): Record<"tcp" | "udp", number[]> {
+  return { tcp: [port, port + 10], udp: [dataPathPort, dataPathPort + 1] };
+}
+
+/** The same for a message. */
+export function nodePortsText(ports: ClusterPorts): string {
+  const { tcp, udp } = nodePorts(ports);
+  return `${tcp.join("/tcp, ")}/tcp and ${udp.join("-")}/udp`;
 }
 
 /** Parses the value of `--port` or `--data-path-port`. */

@@ -12,6 +12,7 @@ import { SshError } from "../ssh/process.ts";
 import { targetUrl } from "../ssh/target.ts";
 import { CLUSTER_PORT, type ClusterPorts, candidatesOf, DATA_PATH_PORT, probe } from "./addresses.ts";
 import { type Facts, factsOf, unfitness, waitForCloudInit } from "./facts.ts";
+import { firewallCommands } from "./firewalls.ts";
 import { install, prepareSystem } from "./install.ts";
 import { type Machine, onAll, throwAll } from "./machine.ts";
 import { changeNode, SSH_LABEL, STEP_MS, waitForNode } from "./nodes.ts";
@@ -174,7 +175,7 @@ export async function join(cluster: Client, joining: JoiningMachine, report: Rep
   try {
     await waitForNode(cluster, id, machine.name);
     report("trying the paths to other nodes");
-    if (isNew) await tryPaths(cluster, id, machine.name);
+    if (isNew) await tryPaths(cluster, id, joining);
   } catch (error) {
     if (!isNew || error instanceof SshError) throw error;
     await machine.client.call("POST /swarm/leave", { query: { force: true } });
@@ -214,18 +215,25 @@ async function requestJoin(cluster: Client, { machine, candidates, port }: Joini
   await waitUntilWell(cluster, JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
 }
 
-async function tryPaths(cluster: Client, id: string, name: string): Promise<void> {
+async function tryPaths(cluster: Client, id: string, joining: JoiningMachine): Promise<void> {
+  const { machine, port } = joining;
   const attempt = (): Promise<void> =>
     waitUntilWell(
       cluster,
       PATHS_MS,
       () => closedPath(cluster, id),
-      (problem) => `${name} has not joined, because ${problem}`,
+      (problem) => `${machine.name} has not joined, because ${problem}`,
     );
+  const withCommands = async (error: Error): Promise<never> => {
+    if (error instanceof SshError) throw error;
+    const others = (await cluster.call("GET /nodes")).filter(({ ID }) => ID !== id);
+    const { DataPathPort: dataPathPort } = await cluster.call("GET /swarm");
+    throw invalid(error.message + (await firewallCommands([joining], others, { port, dataPathPort })));
+  };
   await attempt().catch(async (error: Error) => {
     if (error instanceof SshError) throw error;
     await delay(FORGET_MS);
-    await attempt();
+    await attempt().catch(withCommands);
   });
 }
 

@@ -109,6 +109,19 @@ describe("a server in a VPC", function () {
     assert.match(warning, /the firewall of node1 could not be checked/);
   });
 
+  it("publishes a port whose program has just exited [long]", async () => {
+    const file = join(cloud().hosts.dir, "port.yaml");
+    writeFileSync(file, 'services: {web: {image: whoami, ports: ["8200:8080"]}}');
+    const options = `--pull never -f ${file} --project port`;
+    await local("run -d --name holder --network host busybox nc -ll -p 8200 -e cat");
+    await eventually("it is refused", () =>
+      assert.rejects(local(`plan up ${options}`), /8200\/tcp is in use/),
+    );
+    await local("rm -f holder");
+    await local(`up -d ${options}`);
+    await local("stack rm port");
+  });
+
   it("accepts ports that are open only to a CDN [long]", async () => {
     sh(`${ONLY_SSH}; iptables -A INPUT -s 192.0.2.0/24 -p tcp -m multiport --dports 80,443 -j ACCEPT`);
     assert.equal(await up(cloud()), "");
@@ -184,5 +197,48 @@ describe("two servers behind a provider's firewall [long]", function () {
       await up(cloud()),
       /port 443 of node2.*\n.*this computer cannot connect to port 80 of node1/,
     );
+  });
+});
+
+describe("servers whose firewalls admit only SSH [long]", function () {
+  this.timeout(900_000);
+  const cloud = useCloud(4);
+
+  it("become a cluster by the commands that cluster create and node add print", async () => {
+    const { hosts, lab } = cloud();
+    for (const { name } of lab.nodes) cloud().addPublic(name);
+    const ufw = setUpUfw(join(lab.dir, "ufw"));
+    hosts.sh("node1", ONLY_SSH);
+    hosts.sh("node2", `${ufw} allow 22/tcp; ${ufw} --force enable`);
+    const rules = "ct state established accept; iif lo accept; tcp dport 22 accept";
+    hosts.sh(
+      "node3",
+      `echo 'table inet own { chain input { type filter hook input priority 0; policy drop; ${rules}; }; }' | nft -f -`,
+    );
+    hosts.sh("node4", "mkdir -p /run/dbus");
+    const firewalld = new Firewalld(lab, "node4");
+    await firewalld.start();
+
+    async function follow(line: string, firewalls: string[]): Promise<void> {
+      const run = () => cloud().creel.run(line.split(" "), { timeout: 400_000 });
+      const { stderr } = await run();
+      const advice = [...stderr.matchAll(/^ {2}root@(\w+) has (\w+): run `(.*)`/gm)];
+      assert.deepEqual(advice.map(([, , name]) => name).sort(), firewalls, stderr);
+      for (const [, node = "", , command = ""] of advice) hosts.sh(node, command.replaceAll("ufw", ufw));
+      const second = await run();
+      requireStatus(second.code, 0, second.stderr);
+    }
+
+    try {
+      await follow("cluster create prod root@node1 root@node2", ["iptables", "ufw"]);
+      await follow("node add root@node3 root@node4", ["firewalld", "iptables", "nftables", "ufw"]);
+      const doctorSays = (pattern: RegExp): Promise<void> =>
+        eventually("doctor", async () => assert.match(await creel(lab).ok("doctor", "--cluster"), pattern));
+      await doctorSays(/all is well/);
+      hosts.sh("node1", "iptables -D INPUT -i ci+ -p icmp -j ACCEPT");
+      await doctorSays(/`iptables -I INPUT -i ci\+ -p icmp -j ACCEPT`/);
+    } finally {
+      await firewalld.stop();
+    }
   });
 });

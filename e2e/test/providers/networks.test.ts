@@ -69,7 +69,13 @@ describe("servers with only public addresses", function () {
     await deploy(cloud());
     assert.match(await onNode1(cloud(), "network inspect ingress"), /"10\.1\.0\.0\/24"/);
     assert.deepEqual(await readableWays(cloud()), []);
-    await isHealthy(cloud());
+    await eventually("doctor finds only the host name", async () => {
+      assert.match(
+        await onNode1(cloud(), "doctor --cluster"),
+        /node1 \(\w{12}\).*2 nodes have this host name.*\n1 to look at$/s,
+      );
+      assert.match(await onNode1(cloud(), "status"), /All is well/);
+    });
   });
 });
 
@@ -104,6 +110,43 @@ describe("servers with a public /32 and a private network [long]", function () {
     await eventually("nothing is readable", async () => assert.deepEqual(await readableWays(cloud()), []));
     await isHealthy(cloud());
     assert.equal(await onNode1(cloud(), "service ps -q web"), tasks);
+  });
+});
+
+describe("an unencrypted cluster that loses its private network [long]", function () {
+  this.timeout(900_000);
+  const cloud = useCloud(2);
+
+  it("sends no clear text through the public interface, unless that has the private address", async () => {
+    for (const node of NODES) {
+      cloud().addPublic(node);
+      cloud().addPrivate(node);
+    }
+    await run(cloud(), "cluster create prod root@node1 root@node2");
+    await onNode1(cloud(), "network create -d overlay --attachable shop");
+    const start = "run -d --network shop --name";
+    await creel(cloud().lab, "node2").ok(...`${start} server busybox sleep 10000`.split(" "));
+    await onNode1(cloud(), `${start} client busybox sleep 10000`);
+    const sh = (script: string): string => cloud().hosts.sh("node1", script);
+    const isReadable = async (): Promise<boolean> => {
+      const ping = "exec client busybox ping -c 2 -W 1 -p 51 server".split(" ");
+      const wire = await cloud().record(async () =>
+        assert.match((await creel(cloud().lab).run(ping)).stdout, /2 packets transmitted/),
+      );
+      return wire.includes("Q".repeat(16));
+    };
+    const flows = (): Promise<void> => eventually("packets leave", async () => assert.ok(await isReadable()));
+
+    await flows();
+    for (const fault of ["ip route del 10.0.0.0/16", "ip link set priv down"]) {
+      sh(fault);
+      assert.equal(await isReadable(), false, fault);
+      sh("ip link set priv up; ip route add 10.0.0.0/16 via 10.0.0.1 dev priv onlink");
+      await flows();
+    }
+    // As at providers whose machines have one interface for both networks.
+    sh("ip address add 10.0.0.11/32 dev pub; ip link del priv");
+    await flows();
   });
 });
 

@@ -1,4 +1,5 @@
 import type { WhyCause } from "@creel/shared";
+import { PING_ADVICE } from "@creel/shared/firewall";
 import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { NODE_TROUBLES, tunnelPort } from "@creel/shared/kinds/node-troubles";
@@ -38,7 +39,7 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }
     case SymptomKind.SYMPTOM_ENCRYPTED:
       return `containers on ${name} and on ${peers} cannot reach each other on encrypted networks: open ${tunnelPort(overlayPort)}/udp between these nodes`;
     case SymptomKind.SYMPTOM_PINGS:
-      return `a firewall has begun to drop pings between ${name} and ${peers}, so they avoid each other's tasks: accept ICMP on their interfaces ci*`;
+      return `a firewall has begun to drop pings between ${name} and ${peers}, so they avoid each other's tasks: ${PING_ADVICE}`;
     case SymptomKind.SYMPTOM_ENGINE:
       return `creeld runs on ${name}, but its creel-engine does not answer: see engine.log in its data root, or kill the engine, and creeld starts another`;
     case SymptomKind.SYMPTOM_LARGE_PACKETS:

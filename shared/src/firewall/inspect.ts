@@ -1,13 +1,23 @@
 // Finds the firewall of this machine that closes TCP ports. ufw and firewalld are judged by the rules that they have loaded.
 
 import { execFile } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { iptablesAccess } from "./iptables.ts";
 import { chainsAt, nftablesAccess } from "./nftables.ts";
+import {
+  firewalldNodeRules,
+  iptablesNodeRules,
+  type NodeTraffic,
+  nftablesNodeRules,
+  ufwNodeRules,
+} from "./node-rules.ts";
 import type { Access, Visit } from "./rules.ts";
 
+export { PING_ADVICE } from "./node-rules.ts";
+
 const TIMEOUT_MS = 30_000;
+const ROUTES = "/proc/net/route";
 const LEGACY_TABLES = "/proc/net/ip_tables_names";
 
 /** What the host's rules do with visitors. */
@@ -24,13 +34,17 @@ interface Firewall {
   name: NonNullable<FirewallReport["firewall"]>;
   access(visit: Visit): Access;
   command(ports: number[]): string;
+  nodeRules(traffic: NodeTraffic): string;
 }
+
+/** Runs a program on a machine. Returns its output, which is empty if it is missing or fails. */
+type Run = (program: string, ...args: string[]) => Promise<string>;
 
 /** Reads the rules, which needs root. Those that cannot be read close nothing. */
 export async function inspectFirewall(ports: number[]): Promise<FirewallReport> {
   const uplink = uplinkName();
   const interfaces = Object.keys(networkInterfaces());
-  const firewalls = (await Promise.all([iptablesFirewalls(), nftablesFirewalls()])).flat();
+  const firewalls = await firewallsOf(outputOf);
   const judged = firewalls.map((firewall) => ({
     firewall,
     ...Object.groupBy(ports, (port) => firewall.access({ port, uplink, interfaces })),
@@ -43,6 +57,19 @@ export async function inspectFirewall(ports: number[]): Promise<FirewallReport> 
     restricted: those("restricted"),
     ...(first?.closed && { firewall: first.firewall.name, command: first.firewall.command(first.closed) }),
   };
+}
+
+/** Names the first firewall of a machine that may keep other nodes out, with the command that admits them. */
+export async function nodeTrafficAdvice(run: Run, traffic: NodeTraffic): Promise<string | undefined> {
+  const uplink = uplinkName(await run("cat", ROUTES));
+  // Only TCP is followed through the rules. The numbers of the UDP ports reveal a firewall that denies by default.
+  const ports = [...traffic.tcp, ...traffic.udp];
+  const first = (await firewallsOf(run)).find(({ access }) =>
+    ports.some((port) => access({ port, uplink, interfaces: [] }) !== "open"),
+  );
+  return (
+    first && `${first.name}: ${firewallAdvice({ firewall: first.name, command: first.nodeRules(traffic) })}`
+  );
 }
 
 /** Names an nftables chain that drops all new connections to and from containers, with the fix. */
@@ -66,8 +93,8 @@ export async function forwardingProblem(): Promise<string | undefined> {
 }
 
 /** The name of the default route's interface. */
-export function uplinkName(): string | undefined {
-  return /^(\S+)\t0{8}\t/m.exec(readFileSync("/proc/net/route", "utf8"))?.[1];
+export function uplinkName(routes: string = readFileSync(ROUTES, "utf8")): string | undefined {
+  return /^(\S+)\t0{8}\t/m.exec(routes)?.[1];
 }
 
 /** Empty if the program is missing or fails. Rejects if it is killed, as after the timeout. */
@@ -80,36 +107,46 @@ function outputOf(program: string, ...args: string[]): Promise<string> {
   });
 }
 
-function iptablesFirewalls(): Promise<Firewall[]> {
+async function firewallsOf(run: Run): Promise<Firewall[]> {
+  return (await Promise.all([iptablesFirewalls(run), nftablesFirewalls(run)])).flat();
+}
+
+async function iptablesFirewalls(run: Run): Promise<Firewall[]> {
   // Listing a legacy table would create it.
-  const hasLegacy = existsSync(LEGACY_TABLES) && readFileSync(LEGACY_TABLES, "utf8").includes("filter");
+  const hasLegacy = (await run("cat", LEGACY_TABLES)).includes("filter");
   const read = async (program: string): Promise<Firewall> => {
-    const listing = await outputOf(program, "-w", "-S");
+    const listing = await run(program, "-w", "-S");
     const access = (visit: Visit): Access => iptablesAccess(listing, visit);
     // A disabled ufw leaves empty chains behind.
     if (listing.includes("-j ufw-user-input"))
-      return { name: "ufw", access, command: (ports) => `ufw allow ${ports}/tcp` };
+      return { name: "ufw", access, command: (ports) => `ufw allow ${ports}/tcp`, nodeRules: ufwNodeRules };
     if (listing.includes("-j INPUT_ZONES")) return firewalld(access);
+    const typed = hasLegacy ? program : "iptables";
     const command = (ports: number[]): string =>
-      `${hasLegacy ? program : "iptables"} -I INPUT -p tcp -m multiport --dports ${ports} -j ACCEPT`;
-    return { name: "iptables", access, command };
+      `${typed} -I INPUT -p tcp -m multiport --dports ${ports} -j ACCEPT`;
+    return { name: "iptables", access, command, nodeRules: (traffic) => iptablesNodeRules(typed, traffic) };
   };
-  return Promise.all(["iptables-nft", ...(hasLegacy ? ["iptables-legacy"] : [])].map(read));
+  return await Promise.all(["iptables-nft", ...(hasLegacy ? ["iptables-legacy"] : [])].map(read));
 }
 
-async function nftablesFirewalls(): Promise<Firewall[]> {
-  const chains = chainsAt("input", await outputOf("nft", "-j", "list", "chains")).filter(
+async function nftablesFirewalls(run: Run): Promise<Firewall[]> {
+  const chains = chainsAt("input", await run("nft", "-j", "list", "chains")).filter(
     ({ table }) => table !== "creel",
   );
   return await Promise.all(
     chains.map(async (chain): Promise<Firewall> => {
       const { family, table, name } = chain;
-      const listing = await outputOf("nft", "-j", "--terse", "list", "table", family, table);
+      const listing = await run("nft", "-j", "--terse", "list", "table", family, table);
       const access = (visit: Visit): Access => nftablesAccess(listing, chain, visit);
       if (table === "firewalld") return firewalld(access);
       const command = (ports: number[]): string =>
         `nft 'insert rule ${family} ${table} ${name} tcp dport { ${ports} } accept'`;
-      return { name: "nftables", access, command };
+      return {
+        name: "nftables",
+        access,
+        command,
+        nodeRules: (traffic) => nftablesNodeRules(`${family} ${table} ${name}`, traffic),
+      };
     }),
   );
 }
@@ -117,7 +154,7 @@ async function nftablesFirewalls(): Promise<Firewall[]> {
 function firewalld(access: Firewall["access"]): Firewall {
   const command = (ports: number[]): string =>
     `firewall-cmd --permanent ${ports.map((port) => `--add-port=${port}/tcp`).join(" ")} && firewall-cmd --reload`;
-  return { name: "firewalld", access, command };
+  return { name: "firewalld", access, command, nodeRules: firewalldNodeRules };
 }
 
 /** "port 80", or "ports 80 and 443". */

@@ -15,6 +15,7 @@ import {
   soleAddress,
 } from "../../machines/addresses.ts";
 import { checkUp } from "../../machines/checkup.ts";
+import { firewallCommands } from "../../machines/firewalls.ts";
 import { encryptByDefault } from "../../machines/first-node.ts";
 import {
   examine,
@@ -247,22 +248,21 @@ async function chooseAddresses(all: JoiningMachine[], ports: ClusterPorts): Prom
   );
   const cutOff = (one: JoiningMachine, address: string): JoiningMachine[] =>
     all.filter((each, i) => each !== one && !reached[i]!.has(endpoint(address)));
-  throwAll(
-    all.flatMap((one) => {
-      const tried = unique(one);
-      const [best] = tried.toSorted((a, b) => cutOff(one, a).length - cutOff(one, b).length);
-      if (best === undefined)
-        return [
-          `${one.machine.name} has only addresses that other machines have, too: give it one of its own`,
-        ];
-      one.candidates = [best];
-      const names = cutOff(one, best).map(({ machine }) => machine.name);
-      if (names.length === 0) return [];
-      return [
-        `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${nodePortsText(ports)} between the machines`,
-      ];
-    }),
-  );
+  const problems = all.flatMap((one) => {
+    const tried = unique(one);
+    const [best] = tried.toSorted((a, b) => cutOff(one, a).length - cutOff(one, b).length);
+    if (best === undefined)
+      return [`${one.machine.name} has only addresses that other machines have, too: give it one of its own`];
+    one.candidates = [best];
+    const names = cutOff(one, best).map(({ machine }) => machine.name);
+    if (names.length === 0) return [];
+    return [
+      `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${nodePortsText(ports)} between the machines`,
+    ];
+  });
+  if (problems.length > 0 && all.every((one) => unique(one).length > 0))
+    problems.push(problems.pop() + (await firewallCommands(all, [], ports)));
+  throwAll(problems);
 }
 
 function saveContext(name: string, clusterId: string, hosts: string[]): void {

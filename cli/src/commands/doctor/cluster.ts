@@ -1,4 +1,5 @@
 import type { NodeCheck, PathCheck } from "@creel/shared";
+import { PING_ADVICE } from "@creel/shared/firewall";
 import { plural } from "../../output/format.ts";
 import { TOLERANCE_MS } from "./clock.ts";
 import { type Finding, finding } from "./finding.ts";
@@ -8,7 +9,12 @@ const NOTICEABLE_MS = 2000;
 
 /** Judges what the nodes have found. Of the paths, only those that fail are listed. */
 export function checkCluster(checked: NodeCheck[]): Finding[] {
-  const nodes = checked.toSorted((a, b) => a.Hostname.localeCompare(b.Hostname));
+  const clones = [...Map.groupBy(checked, ({ Hostname }) => Hostname)].filter(([, all]) => all.length > 1);
+  const distinct = (node: NodeCheck): NodeCheck =>
+    clones.some(([name]) => name === node.Hostname)
+      ? { ...node, Hostname: `${node.Hostname} (${node.ID.slice(0, 12)})` }
+      : node;
+  const nodes = checked.map(distinct).sort((a, b) => a.Hostname.localeCompare(b.Hostname));
   const byId = new Map(nodes.map((node) => [node.ID, node]));
   const paths = nodes.flatMap((from) => from.Paths.map((path) => checkPath(from, byId.get(path.To)!, path)));
   const good = paths.filter((problems) => problems.length === 0).length;
@@ -18,6 +24,16 @@ export function checkCluster(checked: NodeCheck[]): Finding[] {
   );
   return [
     ...nodes.map(checkNode),
+    ...clones.map(([name, all]) =>
+      finding(
+        "nodes",
+        name,
+        false,
+        `${all.length} nodes have this host name`,
+        "poor",
+        "rename a machine with hostnamectl and restart its creeld, or remove a former node: creel node rm ID",
+      ),
+    ),
     ...paths.flat(),
     ...(good > 0
       ? [finding("paths", plural(good, "path"), true, "pass connections and full packets", "poor", "")]
@@ -82,7 +98,7 @@ function checkPath(
     add(
       "poor",
       "packets of overlay networks pass, but a firewall drops pings",
-      "without them, a lost node gets connections for longer, and the MTU is not tried: accept ICMP on the interfaces ci* of both",
+      `without them, a lost node gets connections for longer, and the MTU is not tried: ${PING_ADVICE}`,
     );
   else if (Overlay.Passed === 0)
     add(

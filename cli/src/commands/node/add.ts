@@ -13,6 +13,7 @@ import {
   probe,
 } from "../../machines/addresses.ts";
 import { checkUp } from "../../machines/checkup.ts";
+import { firewallCommands } from "../../machines/firewalls.ts";
 import { betterAddress, encryptByDefault, moveNode } from "../../machines/first-node.ts";
 import {
   examine,
@@ -79,7 +80,11 @@ async function addNodes(
   refuseForeignNodes(all, nodes);
   const only = nodes.length === 1 && !all.some(isMember) ? nodes[0] : undefined;
   const better = only && (await betterAddress(client, only, all));
-  await onAll(all, (each) => chooseAddress(each, better ? [better] : managerAddresses(nodes), ports));
+  await onAll(all, (each) => chooseAddress(each, better ? [better] : managerAddresses(nodes), ports)).catch(
+    async (error: Error) => {
+      throw invalid(error.message + (await firewallCommands(all, nodes, ports)));
+    },
+  );
   let warnings = await installAll(all, lines);
   // A machine may have kept its data from an earlier installation.
   refuseForeignNodes(all, nodes);
@@ -116,11 +121,11 @@ async function chooseAddress(
   ports: ClusterPorts,
 ): Promise<void> {
   const { machine, candidates } = joining;
+  joining.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
   const reached = await probe(machine, managers);
   const closed = managers.filter((address) => reached.get(address) !== "open");
   if (closed.length > 0)
     throw invalid(
       `${machine.name} does not reach the managers at ${closed.join(", ")}: open ${nodePortsText(ports)} between all nodes`,
     );
-  joining.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
 }
