@@ -25,6 +25,8 @@ const ACTIONS: Record<string, string> = {
   "POST /images/create": "image pull",
   "POST /creel/tasks/:id/connect": "task enter",
   "POST /creel/volumes/:name/connect": "volume cp",
+  "POST /creel/routes/records": "route dns publish",
+  "DELETE /creel/routes/records/:name": "route dns unpublish",
   "POST /creel/users": "user add",
   "POST /creel/users/:name/grants": "user grant",
   "PUT /containers/:id/archive": "container cp",

@@ -101,6 +101,7 @@ const login = lazy(() => import("./commands/registry/login.ts"));
 const registrySearch = lazy(() => import("./commands/registry/search.ts"));
 const routeConvert = lazy(() => import("./commands/route/convert.ts"));
 const dnsDomains = lazy(() => import("./commands/route/dns.ts"));
+const dnsRecords = lazy(() => import("./commands/route/dns-records.ts"));
 const routeMaintenance = lazy(() => import("./commands/route/maintenance.ts"));
 const routeRenew = lazy(() => import("./commands/route/renew.ts"));
 const routes = lazy(() => import("./commands/route/routes.ts"));
@@ -479,11 +480,14 @@ export const groups: CommandGroup[] = [
       ),
       {
         name: "dns",
-        summary: "domains whose certificates are ordered by DNS: for wildcards and private hosts",
+        summary: "DNS providers: records that follow healthy nodes, and wildcard certificates",
         commands: [
           command("add", "add a domain, or replace its provider", dnsDomains.add),
           command("ls", "list the domains", dnsDomains.ls, "list"),
+          command("publish", "keep the A and AAAA records of names on the healthy nodes", dnsRecords.publish),
           command("rm", "remove a domain and its credentials", dnsDomains.rm, "remove"),
+          command("status", "list the published names and their addresses", dnsRecords.status),
+          command("unpublish", "stop updating the records of names", dnsRecords.unpublish),
         ],
       },
       command("logs", "show the last requests to all nodes", routes.logs),

@@ -1,5 +1,6 @@
 import { alerts } from "./alerts/feature.ts";
 import { backups } from "./backups/feature.ts";
+import { dns } from "./dns/feature.ts";
 import { docker } from "./docker/feature.ts";
 import { drains } from "./drains/feature.ts";
 import { environments } from "./environments/feature.ts";
@@ -34,6 +35,7 @@ const BY_NAME = {
   jobs,
   users,
   sites,
+  dns,
   scaling,
   sleep,
   members,
@@ -58,5 +60,7 @@ export type Served = {
 /** Starts the features on a manager. */
 export function serveFeatures(parts: ManagerParts & ManagerDependencies): Served {
   const all = Object.entries<ManagerFeature<ManagerDependencies>>(BY_NAME);
-  return Object.fromEntries(all.map(([name, feature]) => [name, feature.serve?.(parts)])) as Served;
+  return Object.fromEntries(
+    all.map(([name, feature]) => [name, feature.serve?.({ ...parts, explainers: FEATURES })]),
+  ) as Served;
 }

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Plan, Random, Why } from "@creel/shared";
+import type { Clock, Logger, Millis, Plan, Random, Why } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { IdentitySource, NodeConnector } from "@creel/shared/tls";
@@ -24,10 +24,20 @@ export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSo
   loops?(options: LoopOptions): NamedLoop[];
   /** By their names. Each term of leadership starts with new ones. */
   controllers?(parts: ManagerParts & Needs): Record<string, Controller>;
+  /** For `creel why route`. */
+  explainHost?(view: StoreView, host: string, now: Millis): HostExplanation | undefined;
   /** For a plan. */
   routeChanges?(before: StoreView, after: StoreView): Plan["routes"];
   /** Makes the object that answers the REST API on each manager. */
-  serve?(parts: ManagerParts & Needs): object;
+  serve?(parts: ManagerParts & Needs & HostExplainers): object;
+}
+
+/** What a feature knows about a host name. */
+export type HostExplanation = Pick<Why, "summary" | "causes">;
+
+/** The features, for the one that serves `creel why route`. */
+export interface HostExplainers {
+  explainers: readonly Pick<ManagerFeature, "explainHost">[];
 }
 
 /** What loops are made with. */

@@ -35,6 +35,18 @@ export function withoutPasswords(text: string): string {
   return text.replace(/:\/\/[^\s/]*@/g, "://");
 }
 
+/** Replaces the values of a DNS provider's variables by their names. */
+export function withoutCredentials(text: string, environment: Record<string, string>): string {
+  const credentials = Object.entries(environment)
+    .filter(([name, value]) => value !== "" && !/(_TIMEOUT|_INTERVAL|_TTL|SERVER|_ALGORITHM)$/.test(name))
+    .sort(([, a], [, b]) => b.length - a.length);
+  let output = withoutPasswords(text);
+  for (const [name, value] of credentials)
+    for (const form of [value, encodeURIComponent(value), JSON.stringify(value).slice(1, -1)])
+      output = output.replaceAll(form, `$${name}`);
+  return output;
+}
+
 function covers(entry: string, host: string, port: string): boolean {
   const [, name = entry, ownPort = port] = /^\[?([^:\]]*|.*(?=\]))\]?(?::(\d+))?$/.exec(entry) ?? [];
   if (name === "" || ownPort !== port) return false;

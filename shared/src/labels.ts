@@ -205,6 +205,10 @@ export const labelGroups = (): LabelGroup[] => [
         "On a network, secret, config or service: the stacks whose [deployers](../users.md) may use it, such as `shop,blog` or `*`. Only an admin can set it.",
         "none",
       ],
+      "creel.public-address": [
+        "On a node: its addresses for [published DNS records](../dns.md#addresses), such as `203.0.113.7,2001:db8::7`, or `none`. Only an admin can set it.",
+        "those of its interfaces",
+      ],
       "creel.docker.shared": [
         "`true`: [Docker's containers](../from-compose.md#a-plain-creel-up-beside-docker) may write to the databases in the service's bind mounts.",
         "`creel up` refuses, and `status` reports it",

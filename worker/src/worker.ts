@@ -182,6 +182,8 @@ export function startWorker(options: WorkerOptions): Worker {
       node.fullDisk,
       node.oomKills,
       node.lostAddress,
+      node.publicIpv4,
+      node.publicIpv6,
       node.engineLabels,
       node.plugins,
       node.clusterPlugins,

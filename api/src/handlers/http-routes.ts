@@ -96,18 +96,28 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
   });
 
   rest.add("GET /creel/routes/dns", "read:route", async () =>
-    httpSettings(await view()).dnsDomains.map(({ name, provider, environment, resolvers }) => ({
+    httpSettings(await view()).dnsDomains.map(({ name, provider, environment, resolvers, recordsOnly }) => ({
       Name: name,
       Provider: provider,
       Variables: Object.keys(environment).sort(),
       Resolvers: resolvers,
+      Certificates: !recordsOnly,
     })),
   );
 
   rest.add("POST /creel/routes/dns", "admin:route", async ({ body }) => {
-    const { Name, Provider, Env, Resolvers } = readDnsDomain(body);
-    const value = { name: Name, provider: Provider, environment: Env ?? {}, resolvers: Resolvers ?? [] };
-    const doubts = await (await cluster.requireManager()).features.sites.checkDnsProvider(Provider);
+    const { Name, Provider, Env, Resolvers, Certificates } = readDnsDomain(body);
+    const recordsOnly = Certificates === false || Provider === "program" || undefined;
+    const value = {
+      name: Name,
+      provider: Provider,
+      environment: Env ?? {},
+      resolvers: Resolvers ?? [],
+      recordsOnly,
+    };
+    const doubts = recordsOnly
+      ? []
+      : await (await cluster.requireManager()).features.sites.checkDnsProvider(Provider);
     const { id, warnings } = await cluster.control({ kind: { $case: "setDnsDomain", value } });
     return { Name: id, Warnings: [...doubts, ...warnings] };
   });

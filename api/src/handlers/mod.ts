@@ -16,6 +16,7 @@ import { containerStatsHandlers } from "./container-stats.ts";
 import { containerHandlers } from "./containers.ts";
 import { debugHandlers } from "./debug.ts";
 import { diskUsageHandlers } from "./disk-usage.ts";
+import { dnsHandlers } from "./dns.ts";
 import { execHandlers } from "./exec.ts";
 import { httpRouteHandlers } from "./http-routes.ts";
 import { imageArchiveHandlers } from "./image-archives.ts";
@@ -79,6 +80,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   procedureHandlers(rest, context);
   portForwardHandlers(rest, context);
   httpRouteHandlers(rest, context);
+  dnsHandlers(rest, context);
   serviceLogHandlers(rest, context);
   logHandlers(rest, context);
   jobHandlers(rest, context);

@@ -80,7 +80,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
   );
 
   rest.add("POST /creel/nodes/:id/drain", "admin:node", async ({ params, body }) => {
-    const { MoveVolumes, Wait, Retire, Successor, BalancerWait, Timeout } = readDrain(body ?? {});
+    const { MoveVolumes, Wait, Retire, Successor, BalancerWait, DnsWait, Timeout } = readDrain(body ?? {});
     const view = await viewIfSupported();
     const nodeNamed = (name: string) => findNode(view, name, cluster.local().id);
     const node = nodeNamed(params.id);
@@ -92,6 +92,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
       moveVolumes: MoveVolumes ?? false,
       wait: Wait ?? false,
       balancerWait: waitMs > 0 && (await hasBalancer(node)) ? waitMs : 0,
+      dnsWait: typeof DnsWait === "number" ? millis(DnsWait, 0) : undefined,
       timeout: millis(Timeout, TASKS_MS),
       successorId: Successor ? nodeNamed(Successor).id : "",
     };

@@ -10,9 +10,9 @@ import { troubleOf } from "./nodes.ts";
 /** Three checks at the usual interval. */
 export const DEFAULT_WAIT_MS = 30_000;
 /** A longer wait renews its pause so often, so that the pause of an interrupted command ends soon. */
-const RENEW_MS = 30_000;
+export const RENEW_MS = 30_000;
 /** How long a pause lasts beyond its next renewal. */
-const SPARE_MS = 60_000;
+export const SPARE_MS = 60_000;
 
 export interface BalancerOptions {
   /** In nanoseconds. */

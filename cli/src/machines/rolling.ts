@@ -13,6 +13,7 @@ import {
   canBePaused,
   pauseTraffic,
 } from "./balancers.ts";
+import { type DnsWaitOptions, leaveDns } from "./dns.ts";
 import type { Machine } from "./machine.ts";
 import { sshTargetOf, troubleOf } from "./nodes.ts";
 import { type Report, waitUntilWell } from "./progress.ts";
@@ -24,7 +25,7 @@ const DEFAULT_TIMEOUT_MS = 5 * 60_000;
 
 type Verb = "upgrade" | "reboot";
 
-export interface RollingOptions extends BalancerOptions {
+export interface RollingOptions extends BalancerOptions, DnsWaitOptions {
   /** In nanoseconds. */
   timeout?: number;
 }
@@ -77,21 +78,31 @@ export async function rollingTargets(
   return nodes.flatMap((node) => sshTargetOf(node) ?? []);
 }
 
-/** Calls `restart` when the cluster can spare the node, and waits until the node and all services are back. */
-export async function takeTurn(turn: Turn, restart: () => Promise<void>): Promise<void> {
-  const { cluster, nodeId, options, report } = turn;
-  if (nodeId) await awaitSpare(turn, nodeId);
-  if (!nodeId || !(await canBePaused(cluster, nodeId))) return await restartNode(turn, restart);
+/** Calls `restart` when the cluster can spare the node, and waits until the node and all services are back. May return a warning. */
+export async function takeTurn(turn: Turn, restart: () => Promise<void>): Promise<string | undefined> {
+  const { verb, cluster, nodeId, options, report } = turn;
+  if (!nodeId) return void (await restartNode(turn, restart));
+  await awaitSpare(turn, nodeId);
+  // the proxy keeps serving during an upgrade
+  const dns = verb === "reboot" ? await leaveDns(cluster, nodeId, options, report) : undefined;
+  // another node may have failed during that wait
+  if (dns) await awaitSpare(turn, nodeId);
+  const isBalanced = await canBePaused(cluster, nodeId);
+  if (!dns && !isBalanced) return void (await restartNode(turn, restart));
   const balancerMs = balancerWaitMs(options);
-  report("waiting for the load balancer");
+  const awaitBalancer = async (): Promise<void> => {
+    if (!isBalanced) return;
+    report("waiting for the load balancer");
+    await delay(balancerMs);
+  };
   // after a failure, the pause runs out by itself
   await pauseTraffic(cluster, nodeId, balancerMs + 2 * timeoutOf(options));
-  await delay(balancerMs);
+  await awaitBalancer();
   await restartNode(turn, restart);
   await pauseTraffic(cluster, nodeId, 0);
   // it must have taken this node back before the next one turns it away
-  report("waiting for the load balancer");
-  await delay(balancerMs);
+  await awaitBalancer();
+  return dns?.warning;
 }
 
 const nodeTrouble = async (cluster: Client): Promise<string | undefined> =>

@@ -37,6 +37,7 @@ import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, OpenMembership } from "./membership-files.ts";
 import { serveNodeFirewall } from "./node-firewall.ts";
 import { serveNodePaths } from "./node-paths.ts";
+import { publicAddresses } from "./public-addresses.ts";
 import { CertificateRenewal } from "./renewal.ts";
 import { fetchDriverSecret, serveSecretDrivers } from "./secret-drivers.ts";
 import { serveVolumeSteps } from "./volume-steps.ts";
@@ -269,6 +270,7 @@ export class Member {
         identity: () => this.identity.current(),
         clusterPlugins: () => plugins.states(),
         lostAddress: () => this.#lostAddress(),
+        publicAddresses,
         port,
         proxyKey: proxy.join(this.identity.current().nodeId, port),
       },

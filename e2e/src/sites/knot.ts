@@ -18,13 +18,19 @@ const PACKAGES = [
   "libbpf1",
 ];
 
-/**
- * Runs the name server Knot for `example.org` on the lab's last node. The key `creel`, whose secret it returns, may change the TXT
- * records below the `writable` names by RFC 2136. The packages are only unpacked: installing them would start a server.
- */
-export function startKnot(lab: Lab, records: string[], writable: string[]): string {
+/** The command that runs Knot. Its packages are only unpacked: installing them would start a server. */
+export function knotCommand(config: string): string[] {
   const programs = join(CACHE, "debian-bookworm-knot");
   unpackPackages(programs, "bookworm", PACKAGES);
+  const libraries = ["usr/lib", "lib"].map((folder) => join(programs, folder, "x86_64-linux-gnu")).join(":");
+  return ["env", `LD_LIBRARY_PATH=${libraries}`, join(programs, "usr/sbin/knotd"), "--config", config];
+}
+
+/**
+ * Runs the name server Knot for `example.org` on the lab's last node. The key `creel`, whose secret it returns, may change the TXT
+ * records below the `writable` names by RFC 2136.
+ */
+export function startKnot(lab: Lab, records: string[], writable: string[]): string {
   const { name, address } = lab.nodes.at(-1)!;
   const dir = join(lab.dir, name, "knot");
   const secret = randomBytes(32).toString("base64");
@@ -41,9 +47,7 @@ acl:\n  - id: update\n    key: creel\n    action: update\n    update-type: TXT
     update-owner: name\n    update-owner-match: sub\n    update-owner-name: [${writable.join(", ")}]
 zone:\n  - domain: example.org\n    storage: ${dir}\n    acl: update\n`,
   );
-  const libraries = ["usr/lib", "lib"].map((folder) => join(programs, folder, "x86_64-linux-gnu")).join(":");
-  const knotd = [join(programs, "usr/sbin/knotd"), "--daemonize", "--config", join(dir, "knot.conf")];
-  const { code, stderr } = lab.exec(name, ["env", `LD_LIBRARY_PATH=${libraries}`, ...knotd]);
+  const { code, stderr } = lab.exec(name, [...knotCommand(join(dir, "knot.conf")), "--daemonize"]);
   assert.equal(code, 0, stderr);
   return secret;
 }

@@ -10,6 +10,7 @@ import { docker } from "../../src/cli.ts";
 import { nodeState, nodesBy, processIds, runningTasks, Traffic } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
+import { LabDns } from "../../src/sites/lab-dns.ts";
 import { ask, everywhere } from "../../src/sites/sites.ts";
 import { SshHosts } from "../../src/ssh-hosts.ts";
 import { DEADLINE_MS, until } from "../../src/wait.ts";
@@ -108,9 +109,16 @@ describe("reboots", function () {
     );
     rmSync(`${request}-node2`);
 
+    await using dns = await new LabDns(lab).start();
+    await dns.publish(["web.internal"]);
     const result = hosts.creel.run(command, { timeout: 800_000 });
     for (const node of ["node2", "node1"]) {
-      await until(`${node} is to reboot`, async () => existsSync(`${request}-${node}`));
+      await until(`${node} is to reboot`, async () => {
+        // keeps a visitor's cache filled
+        await dns.resolve("web.internal");
+        return existsSync(`${request}-${node}`);
+      });
+      assert.ok(!(await dns.resolve("web.internal")).includes(lab.node(node).address));
       rmSync(`${request}-${node}`);
       await shutDown(lab, node);
       assert.ok(!existsSync(`${request}-node1`));
@@ -121,6 +129,11 @@ describe("reboots", function () {
     const { code, stdout, stderr } = await result;
     assert.equal(code, 0, stderr);
     assert.match(stdout, /Rebooted 2 nodes/);
+    await until(
+      "all are in DNS",
+      async () => (await dns.records("web.internal")).length === lab.nodes.length,
+    );
+    await lab.rest("node1").delete("/creel/routes/records/web.internal");
     assert.equal((await runningTasks(lab, "node1", "web")).length, 2);
   });
 });

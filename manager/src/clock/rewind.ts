@@ -9,6 +9,7 @@ import { ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { DNS_HOLD_DOWNS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
@@ -34,11 +35,13 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [SLEEPS, ["since"], ["retryAt"]],
   [NODE_TROUBLES, ["since"], []],
   [NODE_PAUSES, [], ["until"]],
+  [PUBLISHED_HOSTS, ["since"], ["until"]],
+  [DNS_HOLD_DOWNS, ["healthySince"], []],
   [ALERTS, ["since", "endedAt"], []],
   [ALERT_SILENCES, [], ["until"]],
   [ACME_CERTIFICATES, ["since"], ["retryAt", "askAt"]],
   [OPERATIONS, ["phaseSince", "stoppedAt"], []],
-  [PROCEDURES, ["stepSince", "failingSince"], []],
+  [PROCEDURES, ["stepSince", "heldSince", "failingSince"], []],
   [BACKUP_CONFIGS, ["backedUpUntil", "verifiedUntil"], []],
   [BACKUP_RECORDS, ["at"], []],
   [USERS, ["ownersSince", "lastRemoval"], []],

@@ -2,6 +2,7 @@ import { CreelError, invalid } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import type { RemoveNode, UpdateNode } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { PUBLIC_ADDRESS_LABEL, parsePublicAddresses } from "@creel/shared/public-address";
 import { forgetVolumesOn } from "../locations/mod.ts";
 import { requireLevelOfManager } from "../membership/feature-level.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
@@ -15,6 +16,13 @@ export function updateNode(request: UpdateNode, context: RequestContext): Propos
   if (!spec) throw invalid("spec is missing");
   if (!Object.values(Availability).includes(spec.availability)) throw invalid("invalid availability");
   if (!Object.values(NodeRole).includes(spec.role)) throw invalid("invalid role");
+  const addresses = spec.labels[PUBLIC_ADDRESS_LABEL];
+  if (
+    addresses &&
+    addresses !== existing.spec.labels[PUBLIC_ADDRESS_LABEL] &&
+    !parsePublicAddresses(addresses)
+  )
+    throw invalid(`${PUBLIC_ADDRESS_LABEL} must be IP addresses with commas between them, or none`);
   if (isManager(existing) && spec.role === NodeRole.NODE_ROLE_WORKER) checkDemotion(existing, context);
   if (!isManager(existing) && spec.role === NodeRole.NODE_ROLE_MANAGER)
     requireLevelOfManager(existing, levelOf(existing), context.view);

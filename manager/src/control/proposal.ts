@@ -26,8 +26,11 @@ export interface RequestChecks {
   checkSecretValue?(id: string, value: Uint8Array, view: StoreView): void;
   checkSecretRemoval?(id: string, view: StoreView): void;
   /** Keeps the procedure's current step from beginning, for as long as it returns what that has to wait for. */
-  holdStep?(procedure: Procedure, view: StoreView, now: Millis): string | undefined;
+  holdStep?(procedure: Procedure, view: StoreView, now: Millis): StepHold | undefined;
 }
+
+/** What a step waits for, or a warning with which it begins. */
+export type StepHold = string | { warning: string };
 
 /** A spec as a feature wants it, and what its user should know of that. */
 export interface Fitted {

@@ -16,6 +16,7 @@ export function drainNode(request: DrainNode, { view }: RequestContext): Proposa
   const node = view.node(request.nodeId);
   if (!node) throw new CreelError("no_such_node", { id: request.nodeId });
   if (request.balancerWait > MAX_BALANCER_WAIT_MS) throw invalid("a load balancer can be given at most 24h");
+  if ((request.dnsWait ?? 0) > MAX_BALANCER_WAIT_MS) throw invalid("DNS can be given at most 24h");
   const isSame = (other: DrainNode) =>
     request.retire ? other.retire && other.nodeId === node.id : isDeepStrictEqual(other, request);
   const same = runningProcedures(view).find(

@@ -71,18 +71,23 @@ function advance<F extends DataField>(
   }
   if (!step)
     return record(type, turn, { waiting: `waiting for a leader that knows the step ${procedure.step}` });
+  let warnings: string[] = [];
   if (procedure.stepSince === 0) {
     if (step.applies?.(data) === false) return record(type, turn, {});
-    const hold = checks.map((each) => each.holdStep?.(procedure, view, now)).find(Boolean);
-    if (hold) return record(type, turn, { waiting: hold });
+    const holds = checks.flatMap((each) => each.holdStep?.(procedure, view, now) || []);
+    const waiting = holds.find((hold) => typeof hold === "string");
+    const held = { ...procedure, heldSince: procedure.heldSince ?? Math.round(now) };
+    if (waiting) return record(type, { ...turn, procedure: held }, { waiting });
+    warnings = holds.flatMap((hold) => (typeof hold === "string" ? [] : hold.warning));
   }
   const cancellable = procedure.cancellable && !step.irreversible;
   const begun = { ...turn, procedure: { ...procedure, stepSince: procedure.stepSince || now, cancellable } };
   // an irreversible step acts only once the store has ruled out a cancellation
   if (!("advance" in step) || cancellable !== procedure.cancellable)
-    return procedure.stepSince === 0 ? record(type, begun, { waiting: "" }) : [];
+    return procedure.stepSince === 0 ? record(type, begun, { waiting: "", warnings }) : [];
   try {
-    return record(type, begun, step.advance(begun, checks));
+    const progress = step.advance(begun, checks);
+    return record(type, begun, { ...progress, warnings: [...warnings, ...(progress.warnings ?? [])] });
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
     return record(type, begun, { failure: messageOf(error) });
@@ -125,7 +130,7 @@ function record<F extends DataField>(
   else if (waiting === undefined && actions.length === 0) {
     const later = type.steps.slice(type.steps.findIndex(({ name }) => name === procedure.step) + 1);
     const following = later.find((step) => step.applies?.(data) ?? true);
-    Object.assign(next, following ? { step: following.name, stepSince: 0 } : SUCCEEDED);
+    Object.assign(next, following ? { step: following.name, stepSince: 0, heldSince: undefined } : SUCCEEDED);
   }
   const all = [...writes, ...((failure !== undefined && type.cleanUp?.({ ...turn, data })) || [])];
   if (all.length === 0 && isDeepStrictEqual(next, view.of(PROCEDURES).get(procedure.id))) return actions;

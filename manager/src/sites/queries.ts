@@ -9,7 +9,7 @@ import {
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { connect } from "@creel/shared/tls";
-import type { ManagerParts } from "../feature.ts";
+import type { HostExplainers, ManagerParts } from "../feature.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { isDown } from "../store/mod.ts";
 import { checkDnsProvider, type FindDnsProviders } from "./acme/providers.ts";
@@ -24,7 +24,7 @@ import { type Findings, routedHost, whyRoute } from "./why.ts";
 const TIMEOUT_MS = 8_000;
 const AT_ONCE = 32;
 
-type Parts = ManagerParts & { web: Web; findDnsProviders: FindDnsProviders };
+type Parts = ManagerParts & HostExplainers & { web: Web; findDnsProviders: FindDnsProviders };
 type Answer<T> = { node: Node; name: string; value?: T; error?: string };
 
 /** Answers users' questions about routes. */
@@ -49,7 +49,7 @@ export class RouteQueries {
   }
 
   async why(asked: string): Promise<Omit<Why, "kind">> {
-    const { replica, web, clock, why } = this.#parts;
+    const { replica, web, clock, why, explainers } = this.#parts;
     const view = await replica.linearizableView();
     const whyService = (id: string) => why(view, "service", id);
     const host = routedHost(view, asked);
@@ -60,7 +60,13 @@ export class RouteQueries {
       this.exposure(),
     ]);
     for (const { Cause } of exposure) if (Cause) problems.push({ text: Cause, serviceId: "" });
-    return whyRoute(view, host, { name, problems, whyService }, clock.now());
+    const own = whyRoute(view, host, { name, problems, whyService }, clock.now());
+    const all = [own, ...explainers.flatMap((each) => each.explainHost?.(view, host, own.now) ?? [])];
+    return {
+      ...own,
+      summary: all.map(({ summary }) => summary).join("; "),
+      causes: all.flatMap(({ causes }) => causes),
+    };
   }
 
   /** Calls that overlap share one check. */

@@ -8,7 +8,7 @@ const MAX_BODY_BYTES = 1 << 20;
 
 export interface WebRequest {
   url: string;
-  method: "GET" | "HEAD" | "POST";
+  method: "GET" | "HEAD" | "POST" | "DELETE";
   headers: Record<string, string>;
   body?: string;
   /** PEM: the roots to trust; empty: the usual ones. */

@@ -2,6 +2,7 @@ import { type IdentitySource, type NodeConnector, tlsNodeConnector } from "@cree
 import type { RaftOptions } from "node-raft-server";
 import { type CallWebhook, webhookCaller } from "../alerts/webhook.ts";
 import { issueCertificate } from "../ca/certificates.ts";
+import { type OpenDnsProvider, systemDnsProviders } from "../dns/providers/choice.ts";
 import { NO_PROXIES, type Proxies } from "../outbound.ts";
 import { legoOrders, type OrderByDns } from "../sites/acme/lego.ts";
 import { type FindDnsProviders, legoProviders } from "../sites/acme/providers.ts";
@@ -19,6 +20,8 @@ export interface ManagerDependencies {
   web: Web;
   orderByDns: OrderByDns;
   findDnsProviders: FindDnsProviders;
+  /** For the records of published hosts. */
+  openDnsProvider: OpenDnsProvider;
   /** Carries the Raft messages of the member `id`; default: gRPC on the node's port. */
   raftTransport?: (id: number) => RaftOptions["transport"];
 }
@@ -40,6 +43,7 @@ export function dependenciesOf({
     web: systemWeb(proxies),
     orderByDns: legoOrders(proxies),
     findDnsProviders: legoProviders,
+    openDnsProvider: systemDnsProviders(proxies),
     issueCertificate,
     ...dependencies,
   };

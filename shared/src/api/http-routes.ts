@@ -161,7 +161,7 @@ export const HttpSettingsSchema = Type.Object({
   TrustedProxies: maybe(Type.Array(Type.String())),
 });
 
-/** A domain whose hosts get their certificates by DNS-01. */
+/** A domain with its DNS provider. */
 export interface DnsDomain {
   Name: string;
   /** lego's code of the DNS provider. */
@@ -169,6 +169,8 @@ export interface DnsDomain {
   /** The names of the provider's variables. Their values are never shown. */
   Variables: string[];
   Resolvers: string[];
+  /** Whether its hosts get their certificates by DNS-01. Absent from older managers, where they do. */
+  Certificates?: boolean;
 }
 
 /** The body of POST /creel/routes/dns. */
@@ -179,6 +181,8 @@ export const DnsDomainSchema = Type.Object({
   Env: maybe(Type.Record(Type.String(), Type.String())),
   /** Name servers to ask in place of the manager's own. */
   Resolvers: maybe(Type.Array(Type.String())),
+  /** False: the provider is only for published records. */
+  Certificates: maybe(Type.Boolean()),
 });
 
 /** The body of POST /creel/routes/renew. */
@@ -228,7 +232,7 @@ export interface HttpRouteApi {
   };
   /** For a while, the node answers load balancers that it is not ready. It still serves all requests. */
   "POST /creel/routes/pause": { body: Static<typeof PauseSchema>; status: 204 };
-  /** The domains whose hosts get their certificates by DNS-01. */
+  /** The domains that have a DNS provider: for certificates by DNS-01, and for published records. */
   "GET /creel/routes/dns": { response: DnsDomain[] };
   /** Adds or replaces such a domain. */
   "POST /creel/routes/dns": {

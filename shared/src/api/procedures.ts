@@ -55,6 +55,8 @@ export const DrainSchema = Type.Object({
   Successor: maybe(Type.String()),
   /** How long a load balancer takes to notice, if one checks the node; absent: 30 s. */
   BalancerWait: Nanos,
+  /** The longest wait for the node's address to leave published DNS records and caches; absent: the TTL plus 2 minutes. */
+  DnsWait: Nanos,
   /** How long the tasks may take to move; absent: 5 minutes. */
   Timeout: Nanos,
 });

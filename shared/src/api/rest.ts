@@ -1,6 +1,7 @@
 import type { AlertApi } from "./alerts.ts";
 import type { ClusterVolumeApi } from "./cluster-volumes.ts";
 import type { ContainerApi } from "./containers.ts";
+import type { DnsApi } from "./dns.ts";
 import type { DockerApi } from "./docker.ts";
 import type { DoctorApi } from "./doctor.ts";
 import type { HttpRouteApi } from "./http-routes.ts";
@@ -41,6 +42,7 @@ export interface RestApi
     DockerApi,
     DoctorApi,
     HttpRouteApi,
+    DnsApi,
     ImageApi,
     JobApi,
     NetworkApi,

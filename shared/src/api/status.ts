@@ -30,6 +30,7 @@ export type ProblemKind =
   | "cluster-twin"
   | "expiring"
   | "route-failed"
+  | "dns-failed"
   | "site-failing"
   | "sites-hidden"
   | "certificate-failed";

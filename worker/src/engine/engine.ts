@@ -37,6 +37,7 @@ export interface NodeFacts {
   clusterPlugins?(): Promise<NodePlugin[]>;
   /** An address of this node that its machine does not have. */
   lostAddress?(): LostAddress | undefined;
+  publicAddresses?(): Pick<NodeDescription, "publicIpv4" | "publicIpv6">;
   /** TCP port on which this node serves other nodes. */
   port: number;
   /** The public key of its proxy. */
@@ -97,6 +98,7 @@ export function workerEngine(
         fullDisk: disk.check(info.dataRoot, clock.now()),
         oomKills: oomKills.list(),
         lostAddress: facts.lostAddress?.(),
+        ...facts.publicAddresses?.(),
         proxyKey: facts.proxyKey,
         listeners: listeners.slice(0, MAX_LISTED),
         volumes: named.map(({ name }) => name),

@@ -4,6 +4,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { dnsWaitOption } from "../../machines/dns.ts";
 import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
 import { MachineLines, waitUntilWell } from "../../machines/progress.ts";
 import {
@@ -29,7 +30,7 @@ interface RebootOptions extends RollingOptions {
 
 /** `creel cluster reboot` */
 export function reboot(command: Command, bind: Bind): void {
-  rollingOptions(command)
+  dnsWaitOption(rollingOptions(command))
     .option(
       "--if-required",
       "only machines that have /run/reboot-required, as after a kernel update on Debian or Ubuntu",
@@ -71,17 +72,20 @@ async function rebootAll(context: Context, machines: Machine[], options: RebootO
     return isDue ? [{ machine, node }] : [];
   });
   const due = turns.flat().sort((a, b) => rankOf(a.node) - rankOf(b.node));
+  const warnings: string[] = [];
   for (const { machine, node } of due)
     await lines.on(machine.name, async (report) => {
-      await takeTurn(
+      const warning = await takeTurn(
         { verb: "reboot", options, cluster: clusterFor(machine), machine, nodeId: node.ID, report },
         () => {
           report("rebooting");
           return rebootMachine(machine, timeoutOf(options));
         },
       );
+      if (warning) warnings.push(warning);
       report(`rebooted, runs Linux ${await machine.run("read the kernel's version", "uname -r")}`);
     });
+  for (const warning of warnings) context.warn(`Warning: ${warning}`);
   context.print(`\nRebooted ${plural(due.length, "node")}.`);
 }
 

@@ -4,13 +4,14 @@ import type { DrainBody, Procedure } from "@creel/shared/api/procedures";
 import type { Context } from "../../context.ts";
 import { unlessOlderDaemon } from "../../error.ts";
 import type { BalancerOptions } from "../../machines/balancers.ts";
+import type { DnsWaitOptions } from "../../machines/dns.ts";
 import { updateNode } from "../../machines/nodes.ts";
 import type { Client } from "../../rest/client.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
 import { drainByClient } from "./older-managers.ts";
 
 /** The options of `creel node drain`. */
-export interface DrainOptions extends BalancerOptions {
+export interface DrainOptions extends BalancerOptions, DnsWaitOptions {
   moveVolumes?: boolean;
   wait?: boolean;
   /** In nanoseconds. */
@@ -27,7 +28,13 @@ export async function drainNode(context: Context, node: Node, o: DrainOptions): 
   const { client } = context;
   if (context.planning)
     return void (await updateNode(client, node, (spec) => ({ ...spec, Availability: "drain" })));
-  const body = { MoveVolumes: o.moveVolumes, Wait: o.wait, BalancerWait: o.balancerWait, Timeout: o.timeout };
+  const body = {
+    MoveVolumes: o.moveVolumes,
+    Wait: o.wait,
+    BalancerWait: o.balancerWait,
+    DnsWait: o.dnsWait,
+    Timeout: o.timeout,
+  };
   const started = await startDrain(client, node.ID, body);
   if (!started) return await drainByClient(context, node, o);
   // as with Docker's client, standard output of a plain drain has only the node's name

@@ -4,6 +4,7 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { type BalancerOptions, balancerOption, resumeTraffic } from "../../machines/balancers.ts";
+import { dnsWaitOption } from "../../machines/dns.ts";
 import { updateNode } from "../../machines/nodes.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect, parseDuration } from "../../options/values.ts";
@@ -28,7 +29,7 @@ export function inspect(command: Command, bind: Bind): void {
 }
 
 export function update(command: Command, bind: Bind): void {
-  balancerOption(command)
+  dnsWaitOption(balancerOption(command))
     .argument("<node>")
     .addOption(
       new Option("--availability <state>", "which tasks the node runs: all, no new ones, or none").choices([
@@ -77,7 +78,7 @@ function withOptions(spec: NodeSpec, o: UpdateOptions): NodeSpec {
 }
 
 export function drain(command: Command, bind: Bind): void {
-  balancerOption(command)
+  dnsWaitOption(balancerOption(command))
     .argument("<node...>")
     .option("--move-volumes", "first move the volumes of its services to other nodes")
     .option("--wait", "return only when no task runs on the node")

@@ -3,6 +3,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { type BalancerOptions, balancerOption } from "../../machines/balancers.ts";
+import { type DnsWaitOptions, dnsWaitOption } from "../../machines/dns.ts";
 import { changeContextHosts, sshTargetOf } from "../../machines/nodes.ts";
 import { parseDuration } from "../../options/values.ts";
 import { Client } from "../../rest/client.ts";
@@ -13,7 +14,7 @@ import { startDrain } from "./drain.ts";
 import { retireByClient } from "./older-managers.ts";
 import { planRetirement, type Retirement } from "./retire-plan.ts";
 
-interface RetireOptions extends BalancerOptions {
+interface RetireOptions extends BalancerOptions, DnsWaitOptions {
   yes?: boolean;
   dryRun?: boolean;
   /** In nanoseconds. */
@@ -22,7 +23,7 @@ interface RetireOptions extends BalancerOptions {
 
 /** `creel node retire` */
 export function retire(command: Command, bind: Bind): void {
-  balancerOption(command)
+  dnsWaitOption(balancerOption(command))
     .argument("<node>")
     .option("-y, --yes", "do not ask for confirmation")
     .option("--dry-run", "only show the plan")
@@ -62,7 +63,13 @@ async function carryOut(context: Context, plan: Retirement, o: RetireOptions): P
   const { client, globalOptions, print, warn } = context;
   const { node, name, successor, otherManager } = plan;
   const [own, added] = [sshTargetOf(node), successor && sshTargetOf(successor)];
-  const body = { Retire: true, Successor: successor?.ID, BalancerWait: o.balancerWait, Timeout: o.timeout };
+  const body = {
+    Retire: true,
+    Successor: successor?.ID,
+    BalancerWait: o.balancerWait,
+    DnsWait: o.dnsWait,
+    Timeout: o.timeout,
+  };
   const started = await startDrain(client, node.ID, body);
   // at once, so that the context has a manager even if this command is interrupted
   if (added) changeContextHosts(globalOptions, (hosts) => [...new Set([...hosts, targetUrl(added)])]);

@@ -1,8 +1,10 @@
 import type { DnsDomain } from "@creel/shared/api/http-routes";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { credentialsIn } from "../../compose/credentials-file.ts";
 import type { Context } from "../../context.ts";
+import { unlessOlderDaemon } from "../../error.ts";
 import { collect } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 
@@ -12,8 +14,9 @@ const view: ListView<DnsDomain> = {
     Provider: (domain) => domain.Provider,
     Variables: (domain) => domain.Variables.join(", "),
     Resolvers: (domain) => domain.Resolvers.join(", "),
+    Certificates: (domain) => (domain.Certificates === false ? "no" : "yes"),
   },
-  columns: ["Domain", "Provider", "Variables", "Resolvers"],
+  columns: ["Domain", "Provider", "Variables", "Resolvers", "Certificates"],
   quiet: "Domain",
 };
 
@@ -21,21 +24,37 @@ interface AddOptions {
   provider: string;
   envFile?: string;
   resolver?: string[];
+  certificates: boolean;
 }
 
 export function add(command: Command, bind: Bind): void {
   command
     .argument("<domain>")
-    .requiredOption("--provider <code>", "lego's code of the DNS provider, such as cloudflare or rfc2136")
+    .requiredOption(
+      "--provider <code>",
+      "lego's code of the DNS provider, such as cloudflare or rfc2136, or program",
+    )
     .option("--env-file <file>", "the provider's credentials and settings, as NAME=VALUE")
     .option("--resolver <address>", "name server to ask in place of the manager's own", collect)
+    .option("--no-certificates", "use the provider only to publish records, which needs no lego")
     .action(
       bind(async (context: Context, domain: string, o: AddOptions) => {
         const Env = o.envFile === undefined ? {} : credentialsIn(o.envFile, context.warn);
+        const Certificates = o.certificates && o.provider !== "program";
+        // an older manager would ignore the field, and order certificates through the provider
+        if (
+          !Certificates &&
+          !(await context.client.call("GET /creel/routes/records").catch(unlessOlderDaemon))
+        )
+          throw invalid("the managers cannot publish DNS records yet: upgrade them first");
         const { Name, Warnings } = await context.client.call("POST /creel/routes/dns", {
-          body: { Name: domain, Provider: o.provider, Env, Resolvers: o.resolver },
+          body: { Name: domain, Provider: o.provider, Env, Resolvers: o.resolver, Certificates },
         });
         for (const warning of Warnings) context.warn(warning);
+        if (!Certificates)
+          return context.print(
+            `Records in ${Name} can now follow the healthy nodes: creel route dns publish NAME`,
+          );
         context.print(`Certificates for ${Name} and its hosts are ordered through ${o.provider}.`);
         context.print("Nothing has been tried yet: creel route renew HOST does, and says how it went.");
       }),
@@ -44,11 +63,15 @@ export function add(command: Command, bind: Bind): void {
 }
 
 export function ls(command: Command, bind: Bind): void {
-  listOptions(command, { trunc: false, quiet: "print only the domains" }).action(
-    bind(async ({ client, print }: Context, o: ListOptions) => {
-      for (const line of await formatList(await client.call("GET /creel/routes/dns"), view, o)) print(line);
-    }),
-  );
+  listOptions(command, { trunc: false, quiet: "print only the domains" })
+    .option("--json", "print one JSON document")
+    .action(
+      bind(async ({ client, print }: Context, o: ListOptions & { json?: boolean }) => {
+        const domains = await client.call("GET /creel/routes/dns");
+        if (o.json) return print(JSON.stringify(domains, null, 2));
+        for (const line of await formatList(domains, view, o)) print(line);
+      }),
+    );
   examples(command, "creel route dns ls");
 }
 

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import type { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
-import { type Proxies, withoutPasswords } from "../../outbound.ts";
+import { type Proxies, withoutCredentials } from "../../outbound.ts";
 import { AcmeError } from "./client.ts";
 
 /** Some providers take a quarter of an hour to publish a record, and a wildcard with its apex needs two. */
@@ -93,13 +93,7 @@ export function legoError(error: unknown, { provider, environment }: DnsDomain):
     return new Error("orders by DNS need the program lego on every manager: apt install lego");
   if (typeof stderr !== "string") return error;
   if (killed) return new Error(`lego has not ended within ${TIMEOUT_MS / 60_000} minutes`);
-  const credentials = Object.entries(environment)
-    .filter(([name, value]) => value !== "" && !/(_TIMEOUT|_INTERVAL|_TTL|SERVER|_ALGORITHM)$/.test(name))
-    .sort(([, a], [, b]) => b.length - a.length);
-  let output = withoutPasswords(`${stdout}${stderr}`);
-  for (const [name, value] of credentials)
-    for (const form of [value, encodeURIComponent(value), JSON.stringify(value).slice(1, -1)])
-      output = output.replaceAll(form, `$${name}`);
+  const output = withoutCredentials(`${stdout}${stderr}`, environment);
   // an entry of its log begins with the time, and may have further lines
   const last =
     output

@@ -80,6 +80,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "no task of a route is ready or can be reached, or most of its requests have got a 5xx or no response for a minute ([routes](../routes.md#when-a-site-fails))",
     "at once; 30 s if no task is ready",
   ],
+  "dns-failed": [
+    "[published DNS records](../dns.md) cannot be updated, or lead elsewhere; all are one problem",
+    "5 min; 30 s if one leads to a node that is down",
+  ],
   "route-failed": [
     "a route cannot be served as its labels say, as when another program has its port on every node",
     "30 s",

@@ -1,0 +1,53 @@
+// Takes a node out of the published DNS records before it stops serving.
+import type { DnsWithdrawal } from "@creel/shared/api/dns";
+import type { Command } from "commander";
+import { unlessOlderDaemon } from "../error.ts";
+import { OUTAGE_MS, polled, until } from "../live/follow.ts";
+import { parseDuration } from "../options/values.ts";
+import type { Client } from "../rest/client.ts";
+import { pauseTraffic, RENEW_MS, SPARE_MS } from "./balancers.ts";
+import type { Report } from "./progress.ts";
+
+/** The value of {@link dnsWaitOption}. */
+export interface DnsWaitOptions {
+  /** In nanoseconds. */
+  dnsWait?: number;
+}
+
+/** Adds `--dns-wait`. */
+export function dnsWaitOption(command: Command): Command {
+  return command.option(
+    "--dns-wait <duration>",
+    "longest wait for a node's address to leave published DNS records and caches (default: the TTL plus 2m)",
+    parseDuration,
+  );
+}
+
+/** Pauses the node, and waits until no resolver has its address. Undefined, and no pause, if DNS does not lead there. */
+export async function leaveDns(
+  client: Client,
+  id: string,
+  { dnsWait }: DnsWaitOptions,
+  report: Report,
+): Promise<{ warning: string | undefined } | undefined> {
+  const { clock } = client;
+  const ask = (): Promise<DnsWithdrawal> => client.call("GET /creel/nodes/:id/dns", { params: { id } });
+  const first = await ask().catch(unlessOlderDaemon);
+  if (!first?.LimitSeconds) return undefined;
+  const end = clock.now() + (dnsWait === undefined ? first.LimitSeconds * 1000 : dnsWait / 1e6);
+  let renewAt = 0;
+  async function pauseAndAsk(): Promise<DnsWithdrawal> {
+    if (clock.now() >= renewAt) {
+      await pauseTraffic(client, id, RENEW_MS + SPARE_MS);
+      renewAt = clock.now() + RENEW_MS;
+    }
+    const state = await ask();
+    if (state.Waiting) report(`waiting, as ${state.Waiting}`);
+    return state;
+  }
+  const { Waiting, Warning } = await until(
+    polled(pauseAndAsk, { everyMs: 1_000, outageMs: OUTAGE_MS, clock }),
+    (state) => !state.Waiting || clock.now() >= end,
+  );
+  return { warning: Waiting ? `continuing although ${Waiting}` : Warning };
+}

@@ -1,0 +1,28 @@
+import { existsSync, readFileSync } from "node:fs";
+import { isContainerInterface } from "@creel/shared/container-interfaces";
+import type { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { canonicalAddress, isPublic } from "@creel/shared/public-address";
+import { machineAddresses } from "./addresses.ts";
+
+const IPV6_TABLE = "/proc/net/if_inet6";
+/** IFA_F_TEMPORARY, IFA_F_DADFAILED, IFA_F_DEPRECATED and IFA_F_TENTATIVE */
+const UNSTABLE = 0x01 | 0x08 | 0x20 | 0x40;
+
+/** The public addresses of this machine's interfaces. */
+export function publicAddresses(): Pick<NodeDescription, "publicIpv4" | "publicIpv6"> {
+  return {
+    publicIpv4: machineAddresses().find(isPublic),
+    publicIpv6: existsSync(IPV6_TABLE) ? stableIpv6(readFileSync(IPV6_TABLE, "utf8")) : undefined,
+  };
+}
+
+/** The lowest global address in the kernel's table that is neither temporary nor a container network's. */
+export function stableIpv6(table: string): string | undefined {
+  for (const line of table.split("\n").sort()) {
+    const [hex = "", , , , flags = "", name = ""] = line.split(/\s+/);
+    const isStable = (Number.parseInt(flags, 16) & UNSTABLE) === 0;
+    if (/^[23]/.test(hex) && isStable && name !== "lo" && !isContainerInterface(name))
+      return canonicalAddress(hex.replace(/.{4}(?=.)/g, "$&:"));
+  }
+  return undefined;
+}

@@ -1,0 +1,52 @@
+import { maybe, type Static, Type } from "./schema.ts";
+
+/** A host name whose A and AAAA records follow the healthy nodes. */
+export interface PublishedHost {
+  Name: string;
+  /** In seconds. */
+  TTL: number;
+  Private: boolean;
+  State: "synced" | "updating" | "failed";
+  /** Creel's records, as last seen at the provider. */
+  Addresses: string[];
+  /** The nodes that are not in the records. */
+  Omitted: { Node: string; Reason: string }[];
+  /** With the state `failed`. */
+  Error?: string;
+}
+
+/** Whether DNS still sends visitors to a node that is paused or drained. */
+export interface DnsWithdrawal {
+  /** What is worth waiting for. */
+  Waiting?: string;
+  /** Why visitors will keep coming anyway. */
+  Warning?: string;
+  /** The default limit for that wait. 0: no visitor has the node's address from Creel's records. */
+  LimitSeconds: number;
+}
+
+/** The body of POST /creel/routes/records. */
+export const PublishHostSchema = Type.Object({
+  Name: Type.String({ maxLength: 300 }),
+  /** In seconds; absent: as before, or 60. */
+  TTL: maybe(Type.Integer({ minimum: 0, maximum: 2 ** 31 })),
+  /** Publishes the addresses that the nodes have in the cluster; absent: as before. */
+  Private: maybe(Type.Boolean()),
+  /** Addresses of existing records that are no node's, and may be removed. */
+  Replace: maybe(Type.Array(Type.String({ maxLength: 100 }))),
+});
+
+/** The REST routes about DNS records. */
+export interface DnsApi {
+  /** The host names whose records follow the healthy nodes. */
+  "GET /creel/routes/records": { response: PublishedHost[] };
+  /** Adds or changes such a name. It is refused if the name has a CNAME, or an address of no node that is not in `Replace`. */
+  "POST /creel/routes/records": {
+    body: Static<typeof PublishHostSchema>;
+    response: { Name: string; Warnings: string[] };
+  };
+  /** Stops updating a name. Its records stay. */
+  "DELETE /creel/routes/records/:name": { status: 204 };
+  /** Whether these records still send visitors to a node. */
+  "GET /creel/nodes/:id/dns": { response: DnsWithdrawal };
+}
