@@ -23,6 +23,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   deploy: async () => (await import("./deploy.ts")).deploy,
   share: async () => (await import("./share.ts")).share,
   move: async () => (await import("./move.ts")).move,
+  standby: async () => (await import("./standby.ts")).standby,
   migration: async () => (await import("./migration.ts")).migration,
   backup: async () => (await import("./backup.ts")).backup,
   recovery: async () => (await import("./recovery.ts")).recovery,

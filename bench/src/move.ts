@@ -1,14 +1,11 @@
-import { execFile, execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
-import type { Lab } from "../../tools/src/lab/lab.ts";
 import type { Bench } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";
 import { type Measure, measure } from "./measure.ts";
-import { find } from "./peers.ts";
 import { interleave } from "./rounds.ts";
+import { plainRsync } from "./rsync.ts";
 import { dataOn, operationEnded, seconds, startOnVolume } from "./volume.ts";
 
 const FILES = 200;
@@ -19,19 +16,6 @@ while :; do
   for file in 0 1; do dd if=/dev/urandom of=/data/$file bs=100k count=1 seek=$((RANDOM % 97)) conv=notrunc 2>&-; done
   sleep 0.2 & wait
 done`;
-
-/** Starts sshd on each host; returns the remote shell for rsync. */
-function startSshd(lab: Lab, dir: string): string {
-  const key = join(dir, "key");
-  execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", key]);
-  mkdirSync("/run/sshd", { recursive: true });
-  const options = [`AuthorizedKeysFile=${key}.pub`, "StrictModes=no", "PidFile=none"].flatMap((each) => [
-    "-o",
-    each,
-  ]);
-  for (const { name } of lab.nodes) lab.exec(name, [find("sshd")!, "-f", "/dev/null", "-h", key, ...options]);
-  return `ssh -q -F /dev/null -i ${key} -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null`;
-}
 
 /** The move of a volume that is in use, beside a plain copy of it. */
 export const move: Bench = {
@@ -45,7 +29,7 @@ export const move: Bench = {
       for (let i = 0; i < FILES; i++)
         writeFileSync(join(dataOn(lab, "node1"), String(i)), randomBytes(FILE_BYTES));
     });
-    const shell = startSshd(lab, dir);
+    const rsync = plainRsync(lab, dir);
     log(`${rounds} times ${(FILES * FILE_BYTES) / 1e9} GB between two hosts`);
     let [home, away] = ["node1", "node2"];
     const stopped: number[] = [];
@@ -58,9 +42,7 @@ export const move: Bench = {
         }),
       rsync: async () => {
         const copy = join(dir, "copy");
-        const script = `rsync -aHAX -e '${shell}' ${lab.node(home).address}:${dataOn(lab, home)}/ ${copy} && sync -f ${copy}`;
-        const [program, ...args] = lab.command(away, ["sh", "-c", script]);
-        const took = await seconds(() => promisify(execFile)(program!, args));
+        const took = await rsync(home, away, copy);
         rmSync(copy, { recursive: true });
         return took;
       },

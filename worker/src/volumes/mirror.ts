@@ -2,7 +2,7 @@
 // since, and never waits for the repository.
 
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, lstatSync, mkdirSync, readFileSync, statfsSync, statSync } from "node:fs";
 import { readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
@@ -10,6 +10,7 @@ import { CreelError } from "@creel/shared";
 import { refuseMounts, removeTree } from "@creel/shared/remove-tree";
 import { failure, type StepContext } from "./environment.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
+import { patchFile } from "./patch.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
 import { freeShare } from "./room.ts";
 
@@ -31,6 +32,8 @@ const IDENTITY = "%D %i %s %C@ %T@\\n";
 const [INCOMPLETE, VANISHED] = [23, 24];
 /** Such files go by `cp`, which is faster and clones them where the file system can. */
 const LARGE = { bytes: 4 << 20, count: 64 };
+/** btrfs and XFS. Elsewhere, a large file's copy is patched. */
+const CLONING = [0x9123683e, 0x58465342];
 /** Passes are repeated until one or its copying is this short, or it is not much shorter than the one before. */
 const SHORT_MS = { pass: 1_500, copying: 500 };
 const MAX_PASSES = 5;
@@ -214,18 +217,35 @@ export class Mirror {
     for (const { path } of files.filter(({ isLarge }) => isLarge).slice(0, LARGE.count))
       if (await this.#clone(context, path, isLive)) cloned.add(path);
     const inside = (path: string) => `${path}/`;
-    const run = async (paths: string[], option: string) => {
+    const run = async (paths: string[], ...own: string[]) => {
       if (paths.length === 0) return true;
       const list = join(context.tempDir, "list");
       await writeFile(list, paths.map((path) => `./${path === "/" ? "" : path}\0`).join(""), "latin1");
-      const options = [option, "-d", "--from0", `--files-from=${list}`, "--ignore-missing-args"];
+      const options = [...own, "-d", "--from0", `--files-from=${list}`, "--ignore-missing-args"];
       return await this.#rsync(context, options, isLive);
     };
     const rest = files.flatMap(({ path }) => (cloned.has(path) ? [] : path));
     const hasFiles = await run([...moved.map(inside), ...rest], "--ignore-times");
     const parents = [...cloned].map((path) => (path.includes("/") ? dirname(path) : ""));
-    const hasFolders = await run([...new Set([...touched, ...moved, ...parents])].map(inside), "--delete");
+    // the next pass has these anyway, and rsync would rewrite them whole
+    const busy = isLive
+      ? [...cloned].filter((path) => !/[*?[\\]/.test(path) && this.#hasChangedAgain(path))
+      : [];
+    const hasFolders = await run(
+      [...new Set([...touched, ...moved, ...parents])].map(inside),
+      "--delete",
+      ...busy.map((path) => `--exclude=/${path}`),
+    );
     return hasFiles && hasFolders;
+  }
+
+  #hasChangedAgain(path: string): boolean {
+    try {
+      return lstatSync(join(this.#source, path)).mtimeMs !== lstatSync(join(this.path, path)).mtimeMs;
+    } catch {
+      // rsync deals with what has vanished
+      return false;
+    }
   }
 
   /** Returns false for a file that is left to rsync. */
@@ -235,6 +255,12 @@ export class Mirror {
     // a link that a task has made must not lead the copy out of the mirror
     const parent = await realpath(dirname(to)).catch(() => "");
     if (parent !== dirname(to) || !statSync(parent).isDirectory()) return false;
+    // rsync's pass over its folder then sets its owner and mode
+    if (
+      !CLONING.includes(statfsSync(parent).type) &&
+      (await patchFile(context, this.#source, this.path, path))
+    )
+      return true;
     await removeTree(to);
     const command = ["cp", "-aT", "--reflink=auto", join(this.#source, path), to];
     return (await runProgram(context, command, { lowPriority: isLive })).code === 0;
