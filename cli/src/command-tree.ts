@@ -81,6 +81,8 @@ const imageList = lazy(() => import("./commands/image/list.ts"));
 const imagePull = lazy(() => import("./commands/image/pull.ts"));
 const imageVerify = lazy(() => import("./commands/image/verify.ts"));
 const inspect = lazy(() => import("./commands/inspect.ts"));
+const failover = lazy(() => import("./commands/failover/failover.ts"));
+const planFailure = lazy(() => import("./commands/plan/failure.ts"));
 const jobList = lazy(() => import("./commands/job/list.ts"));
 const jobPause = lazy(() => import("./commands/job/pause.ts"));
 const previewPreviews = lazy(() => import("./commands/preview/previews.ts"));
@@ -352,6 +354,19 @@ export const groups: CommandGroup[] = [
     ],
   },
   {
+    name: "failover",
+    summary: "manage automatic failover",
+    commands: [
+      command("ack", "acknowledge failovers, which clears their alerts", failover.ack),
+      command(
+        "ls",
+        "list the services with automatic failover, and whether they are ready",
+        failover.ls,
+        "list",
+      ),
+    ],
+  },
+  {
     name: "image",
     summary: "images on one node",
     commands: [
@@ -427,6 +442,7 @@ export const groups: CommandGroup[] = [
           command("update", "plan a change of a node's role, availability or labels", planned(nodes.update)),
         ],
       },
+      command("failure", "show what would happen if a node died", planFailure.failure),
       command("up", "plan what creel up would change", stackDeploy.planUp),
       {
         name: "service",

@@ -39,6 +39,18 @@ export class Audience {
     );
   }
 
+  /** When the last visitor completed a first successful visit that began after `time`. */
+  firstServedAfter(time: number): number {
+    return [...this.#byVisitor.values()]
+      .map((visits) => visits.find(({ began, error }) => began >= time && !error)?.ended ?? Infinity)
+      .reduce((a, b) => Math.max(a, b));
+  }
+
+  /** Visitors who have waited this long for a response give up, and come again. */
+  reloadAfter(ms: number): void {
+    for (const visitor of this.#byVisitor.keys()) if (Date.now() - visitor.waitingSince > ms) visitor.close();
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     for (const visitor of this.#byVisitor.keys()) visitor.close();
@@ -53,7 +65,7 @@ export class Audience {
       own.push(visit);
       this.visits.push(visit);
       // Slow responses mean that the machine is short of CPU.
-      await delay(Math.min(this.#pauseMs + 3 * (Date.now() - visit.began), MAX_PAUSE_MS));
+      await delay(Math.min(this.#pauseMs + (visit.error ? 0 : 3 * (Date.now() - visit.began)), MAX_PAUSE_MS));
     }
     visitor.close();
   }

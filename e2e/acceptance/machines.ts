@@ -1,8 +1,9 @@
 // What happens to a lab's machines, and what can be seen of them without asking Creel.
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, globSync, readFileSync, readlinkSync } from "node:fs";
+import { existsSync, globSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { isUp, startTimeOf } from "../../tools/src/lab/state.ts";
@@ -44,6 +45,21 @@ export async function shutDown(
   await lab.kill(node);
 }
 
+/** A thawed container has this long to be killed: its shim looks at the lease twice a second. */
+const THAW_MS = 3_000;
+/** By the cgroups of nodes. */
+const frozenUntil = new Map<string, number>();
+
+/** Stops or resumes all of a node's processes. Its kernel keeps accepting connections, which is harder on others than a paused VM. */
+export function setFrozen(lab: Lab, node: string, isFrozen: boolean): void {
+  const cgroup = join(lab.cgroup, node);
+  frozenUntil.set(cgroup, isFrozen ? Infinity : Date.now() + THAW_MS);
+  if (existsSync("/sys/fs/cgroup/freezer"))
+    writeFileSync(join("/sys/fs/cgroup/freezer", cgroup, "freezer.state"), isFrozen ? "FROZEN" : "THAWED");
+  else writeFileSync(join("/sys/fs/cgroup", cgroup, "cgroup.freeze"), isFrozen ? "1" : "0");
+  for (const { pid } of hostProcesses(lab, node)) process.kill(pid, isFrozen ? "SIGSTOP" : "SIGCONT");
+}
+
 /** Delays every fsync of a node's creeld, and so of its Raft log. */
 export const slowDisk = (lab: Lab, node: string, ms: number): Promise<Repair> =>
   injectIntoSyncs(lab, node, `delay_exit=${ms}ms`);
@@ -83,6 +99,7 @@ export function serversOn(lab: Lab, volume: string, command: RegExp): string[] {
   const cwd = join(existsSync("/sys/fs/cgroup/pids") ? "/sys/fs/cgroup/pids" : "/sys/fs/cgroup", lab.cgroup);
   const found = globSync("*/*", { cwd })
     .filter((cgroup) => /\/[\da-f]{64}/.test(cgroup))
+    .filter((cgroup) => Date.now() > (frozenUntil.get(join(lab.cgroup, dirname(cgroup))) ?? 0))
     .flatMap((cgroup) =>
       (readIfThere(join(cwd, cgroup, "cgroup.procs")).match(/\d+/g) ?? []).map((pid) => ({
         pid,

@@ -131,10 +131,7 @@ export async function createWorld(
     ? undefined
     : cleanup.adopt(await StorageServer.sftp(lab), (server) => server.kill());
   const webhooks = cleanup.adopt(await Webhooks.start(lab), (server) => server.stop());
-  const world = cleanup.adopt(new World(lab, options, timeline, repository), ({ audience }) =>
-    audience.stop(),
-  );
-
+  const world = cleanup.adopt(new World(lab, options, timeline, repository), (each) => each.stop());
   const password = `--password-file=${new FolderRepository(lab).passwordFile}`;
   const context = join(dir, "ci.context");
   for (const command of [
@@ -164,6 +161,6 @@ export const FIRST_DEPLOYMENT: Event = {
     await world.deploy((await world.checkOut()).version);
     await app.setUp?.(production);
     for (let i = 0; i < Math.max(2, lab.nodes.length); i++)
-      world.audience.add(new Visitor(production.origin, () => lab.node(world.node(i)).address));
+      world.audience.add(new Visitor(production.origin, () => world.addressFor(i)));
   },
 };

@@ -32,6 +32,8 @@ export class Visitor {
   /** Reaches the site by its host name, for WebSocket clients. */
   readonly agent: Agent;
   readonly address: () => string;
+  /** When it sent its last request. */
+  waitingSince = Infinity;
   readonly #cookies = new CookieJar();
 
   /** `address` stands in for the DNS. */
@@ -85,10 +87,12 @@ export class Visitor {
 
   /** Closes its connections. The cookies stay. */
   close(): void {
+    this.waitingSince = Date.now();
     this.agent.destroy();
   }
 
   async #send(url: URL, { method, headers, body }: RequestOptions): Promise<Reply> {
+    this.waitingSince = Date.now();
     const encoded = new Response(body);
     const content = Buffer.from(await encoded.arrayBuffer());
     const cookie = await this.#cookies.getCookieString(url.href);

@@ -8,6 +8,7 @@ import { root } from "../../tools/src/root.ts";
 import type { Result } from "../src/cli.ts";
 import { takeOffline } from "../src/offline.ts";
 import { Project } from "../src/project.ts";
+import { LabDns } from "../src/sites/lab-dns.ts";
 import type { StorageServer } from "../src/storage-servers.ts";
 import { until } from "../src/wait.ts";
 import type { Application, Checkout, Site } from "./application.ts";
@@ -18,6 +19,7 @@ import type { Timeline } from "./timeline.ts";
 import { Visitor } from "./visitor.ts";
 
 export const PRODUCTION = "--environment=production";
+const DNS_TTL_SECONDS = 10;
 const COMMAND_TIMEOUT_MS = 1_200_000;
 
 /** A violated invariant. An event throws it if it cannot continue. */
@@ -71,6 +73,10 @@ export class World {
   readonly violations: Violation[] = [];
   /** What a registry would have: new machines get these too. */
   readonly images: Buffer[] = [];
+  /** The addresses of production's name in the visitors' resolver, once they use DNS. */
+  resolved: string[] = [];
+  followsDns = false;
+  #dns: { server: LabDns; lookups: NodeJS.Timeout } | undefined;
   #project: Project;
   #versions = 0;
 
@@ -95,6 +101,32 @@ export class World {
   node(index = 0): string {
     const nodes = this.lab.nodes.filter(({ name }) => !this.avoided.has(name));
     return nodes[index % nodes.length]?.name ?? "node1";
+  }
+
+  /** The address to which a visitor connects. With `followsDns`, nobody tells it which nodes to avoid. */
+  addressFor(visitor: number): string {
+    return (
+      (this.followsDns && this.resolved[visitor % this.resolved.length]) ||
+      this.lab.node(this.node(visitor)).address
+    );
+  }
+
+  /** Publishes production's name on a real name server. */
+  async publishName(): Promise<void> {
+    const { host } = new URL(this.production.origin);
+    const server = this.#dns?.server ?? new LabDns(this.lab);
+    const lookUp = async (): Promise<void> => {
+      // a resolver serves its last response if it gets none
+      this.resolved = (await server.resolve(host).catch(() => this.resolved)).sort();
+    };
+    this.#dns ??= { server, lookups: setInterval(lookUp, 250) };
+    await (await server.start()).publish([host], DNS_TTL_SECONDS, this.node());
+  }
+
+  async stop(): Promise<void> {
+    await this.audience.stop();
+    clearInterval(this.#dns?.lookups);
+    await this.#dns?.server.stop();
   }
 
   /** The nodes on which each of production's databases runs. */

@@ -4,6 +4,7 @@ import { dns } from "./dns/feature.ts";
 import { docker } from "./docker/feature.ts";
 import { drains } from "./drains/feature.ts";
 import { environments } from "./environments/feature.ts";
+import { failover } from "./failover/feature.ts";
 import type { ManagerFeature, ManagerParts } from "./feature.ts";
 import { jobs } from "./jobs/feature.ts";
 import { members } from "./members/feature.ts";
@@ -20,6 +21,7 @@ import { standby } from "./standby/feature.ts";
 import type { ManagerDependencies } from "./startup/dependencies.ts";
 import { users } from "./users/feature.ts";
 import { volumes } from "./volumes/feature.ts";
+import { whatIf } from "./what-if/feature.ts";
 
 export { RoutingTable } from "./sites/table.ts";
 
@@ -42,6 +44,8 @@ const BY_NAME = {
   volumes,
   backups,
   standby,
+  failover,
+  whatIf,
   docker,
   alerts,
   plugins,

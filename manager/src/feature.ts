@@ -1,7 +1,8 @@
 import type { Clock, Logger, Millis, Plan, Random, Why } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { IdentitySource, NodeConnector } from "@creel/shared/tls";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { IdentitySource, NodeConnector, NodeServer } from "@creel/shared/tls";
 import type { RaftServer } from "node-raft-server";
 import type { Handlers, RequestChecks } from "./control/proposal.ts";
 import type { WriteCheck } from "./control/writes.ts";
@@ -10,7 +11,7 @@ import type { NamedLoop } from "./loops/mod.ts";
 import type { Replica } from "./replica/replica.ts";
 import type { Monitor } from "./status/monitor.ts";
 import type { StatusSource } from "./status/services.ts";
-import type { StoreView } from "./store/mod.ts";
+import type { Store, StoreView } from "./store/mod.ts";
 
 /** All that the core knows of a feature. `Needs` is what it uses of `ManagerDependencies`. */
 export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {
@@ -54,6 +55,12 @@ export interface ManagerParts {
   monitor: Monitor;
   identity: IdentitySource;
   peers: NodeConnector;
+  /** For a feature's own gRPC service. */
+  server: NodeServer;
+  /** Whether the cluster had no leader between this manager's start and its election. */
+  leadsAfterOutage(): boolean;
+  /** Runs the loops on a fork of the store. */
+  rehearse(store: Store): Rehearsal;
   control(request: ControlRequest): Promise<ControlReply>;
   /** The leader comes first. */
   managers(): { addr: string }[];
@@ -63,4 +70,14 @@ export interface ManagerParts {
   clock: Clock;
   random: Random;
   logger: Logger;
+}
+
+/** A simulated cluster. */
+export interface Rehearsal {
+  readonly view: StoreView;
+  apply(actions: Action[]): unknown;
+  /** Lets the loops do what needs no waiting. */
+  settle(): Promise<void>;
+  /** Marks the node as down, and settles. */
+  loseNode(node: Node): Promise<void>;
 }

@@ -22,6 +22,7 @@ import { RemovalCheck } from "./membership/removal-check.ts";
 import { actingRole } from "./membership/roles.ts";
 import { Membership } from "./membership/service.ts";
 import { Orchestrator } from "./orchestrator.ts";
+import { DryRun } from "./plan/dry-run.ts";
 import { ChangePlan } from "./plan/plan.ts";
 import { Replica } from "./replica/replica.ts";
 import { Control } from "./requests.ts";
@@ -94,6 +95,7 @@ export class Manager {
   #started = false;
   /** Whether the cluster has had a leader since the start of this manager. */
   #hadLeader = false;
+  #leadsAfterOutage = false;
   #stopping: Promise<void> | undefined;
 
   /** For {@link startManager}. */
@@ -118,6 +120,9 @@ export class Manager {
       raft,
       monitor: this.monitor,
       identity: options.identity,
+      server,
+      leadsAfterOutage: () => this.#leadsAfterOutage,
+      rehearse: (fork) => new DryRun(fork, { clock, random }),
       control: (request) => this.control(request),
       managers: () => this.managers(),
       why: (view, kind, id) => this.#why(view, kind, id),
@@ -381,7 +386,8 @@ export class Manager {
 
   #setWorking(isWorking: boolean): void {
     if (isWorking) {
-      this.#dispatcher.start(this.view(), !this.#hadLeader);
+      this.#leadsAfterOutage = !this.#hadLeader;
+      this.#dispatcher.start(this.view(), this.#leadsAfterOutage);
       this.#hadLeader = true;
       this.#orchestrator.start();
       this.#membershipReconciler.start();

@@ -213,6 +213,10 @@ export const labelGroups = (): LabelGroup[] => [
         "`true`: [Docker's containers](../from-compose.md#a-plain-creel-up-beside-docker) may write to the databases in the service's bind mounts.",
         "`creel up` refuses, and `status` reports it",
       ],
+      "creel.failover": [
+        "Turns on [automatic failover](../failover.md). The value is the data loss that you accept, such as `5m`.",
+        "`off`",
+      ],
       "creel.standby": [
         "How often a [standby copy](../standby.md) of the service's volumes is refreshed on a second node, such as `1m`.",
         "`off`",

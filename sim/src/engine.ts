@@ -1,8 +1,10 @@
-import { CreelError, type Random } from "@creel/shared";
+import { CreelError, invalid, type Random } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container, type ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import type { SetLeaseRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Balancer, Network } from "@creel/shared/gen/engine/v1/network.ts";
+import type { LeasePorts } from "@creel/worker";
 import { type Engine, TASK_LABEL } from "@creel/worker";
 import type { Process, VirtualTime } from "./time.ts";
 import type { Trace } from "./trace.ts";
@@ -23,6 +25,8 @@ export class SimulatedEngine {
   readonly volumes = new Map<string, number>();
   /** Restarts that are under way, by container. As in the engine, a stop waits for them. */
   readonly #restarts = new Map<string, Promise<void>>();
+  /** As the shims have them. */
+  readonly #leases = new Map<string, SetLeaseRequest>();
   readonly #stopping = new Set<string>();
   readonly #machine: string;
   readonly #time: VirtualTime;
@@ -79,7 +83,7 @@ export class SimulatedEngine {
     if (this.containers.get(id)?.state?.status !== "running" || this.#stopping.has(id)) return;
     const restart = this.#sleep(20 * this.#random.next()).then(() => {
       this.#restarts.delete(id);
-      if (this.containers.has(id)) this.#start(id);
+      if (this.containers.has(id) && !this.#hasExpired(id)) this.#start(id);
     });
     this.#restarts.set(id, restart);
     this.exit(id, 143);
@@ -93,6 +97,7 @@ export class SimulatedEngine {
   /** Ends all processes. */
   powerOff(): void {
     this.#boot++;
+    this.#leases.clear();
     this.#restarts.clear();
     this.#stopping.clear();
     this.#waiting.clear();
@@ -168,6 +173,32 @@ export class SimulatedEngine {
     };
   }
 
+  /** The worker's calls about leases. */
+  leasesFor(process: Process): Omit<LeasePorts, "renew"> {
+    return {
+      time: () => process.external(() => this.#delay(1).then(() => Math.floor(this.#time.now))),
+      set: (request) => process.external(() => this.#delay(1).then(() => this.#setLease(request))),
+    };
+  }
+
+  #hasExpired(id: string): boolean {
+    return (this.#leases.get(id)?.term?.stopAt ?? Infinity) <= this.#time.now;
+  }
+
+  /** A container ends at the last moment. */
+  #setLease(request: SetLeaseRequest): void {
+    const { id, term, sentAt } = request;
+    const { state } = this.#get(id);
+    if (sentAt < (this.#leases.get(id)?.sentAt ?? 0)) throw invalid("a later lease has been set");
+    this.#leases.set(id, request);
+    if (!term) return;
+    this.#time.after(term.killAt - this.#time.now, () => {
+      if (this.#leases.get(id) !== request || state.status !== "running") return;
+      state.interrupted = true;
+      this.exit(id, 137);
+    });
+  }
+
   #apply({ networkId, full, set, remove }: ApplyRequest): void {
     const balancers = this.balancers.getOrInsertComputed(networkId, () => new Map());
     if (full) balancers.clear();
@@ -205,6 +236,7 @@ export class SimulatedEngine {
   #start(id: string): void {
     const { state, name, spec } = this.#get(id);
     if (state.status === "running") throw new CreelError("not_modified");
+    if (this.#hasExpired(id)) throw invalid("its lease has expired");
     this.onStart(this.#get(id));
     Object.assign(state, { status: "running", pid: 100 + this.#created });
     this.#trace.log(this.#machine, `${name} runs ${spec.image}`);

@@ -2,9 +2,6 @@ import { nodeAddress } from "@creel/manager";
 import type { Machine } from "./machine.ts";
 import type { World } from "./world.ts";
 
-/** Maximum time between two faults. */
-const MAX_PAUSE_MS = 12_000;
-
 /** A fault and its repair. */
 interface Fault {
   description: string;
@@ -16,6 +13,8 @@ interface Fault {
 export class Faults {
   /** By how much clocks may be wrong, in either direction. */
   clockSteps = [3_000, 45_000, 2 * 3_600_000];
+  /** Maximum time between two faults. */
+  maxPauseMs = 12_000;
   readonly #world: World;
   readonly #active = new Set<Fault>();
   #running = false;
@@ -35,9 +34,26 @@ export class Faults {
     for (const fault of [...this.#active]) this.#end(fault);
   }
 
+  /** Takes this machine out for a while, in a random way. */
+  strike(machine: Machine, ms: number): void {
+    const others = this.#world.machines.filter((other) => other !== machine).map(({ name }) => name);
+    const pairs = others.flatMap((name): [string, string][] => [
+      [machine.name, name],
+      [name, machine.name],
+    ]);
+    const fault = this.#world.pick([
+      () => this.#block(`${machine.name} is cut off`, pairs),
+      () => this.#isolate(machine),
+      () => this.#stopMachine(machine),
+      () => this.#stopMachine(machine),
+      () => this.#stopEngine(machine),
+    ])();
+    if (fault) this.#begin(fault, ms);
+  }
+
   #next(): void {
     const { time, random } = this.#world;
-    time.after(random.next() * MAX_PAUSE_MS, () => {
+    time.after(random.next() * this.maxPauseMs, () => {
       if (!this.#running) return;
       const fault = this.#randomFault();
       if (fault) this.#begin(fault, 500 + random.next() ** 2 * 40_000);

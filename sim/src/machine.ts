@@ -4,7 +4,15 @@ import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { type Identity, LiveIdentity } from "@creel/shared/tls";
-import { changeRole, type Engine, Reconciler, Shutdown, startWorker, type Worker } from "@creel/worker";
+import {
+  changeRole,
+  type Engine,
+  leaseRenewal,
+  Reconciler,
+  Shutdown,
+  startWorker,
+  type Worker,
+} from "@creel/worker";
 import { MemoryDisk, steppedOpener } from "node-raft-server/simulation";
 import { SimulatedEngine } from "./engine.ts";
 import type { Environment } from "./environment.ts";
@@ -125,6 +133,12 @@ export class Machine {
     this.disk.crash(completedWrites);
   }
 
+  /** Stops the daemon in order, as for an upgrade; containers keep running. */
+  async stopDaemon(): Promise<void> {
+    await this.#worker?.stop();
+    this.kill();
+  }
+
   /** An orderly shutdown. It never resolves if the daemon is killed meanwhile. */
   async shutDown(): Promise<void> {
     const process = this.#process;
@@ -186,7 +200,9 @@ export class Machine {
     const connect = this.#env.rpc.dispatchers(process, () => identity.current());
     this.#proxy = new SimulatedProxy(this.engine, process.clock, this.#random);
     this.#proxy.serve(server);
+    const peers = this.#env.rpc.peers(process, () => identity.current());
     const worker = startWorker({
+      leases: { ...this.engine.leasesFor(process), renew: leaseRenewal(peers, () => this.#managers) },
       proxy: this.#proxy,
       nodeId: identity.current().nodeId,
       managers: this.#managers,
@@ -205,7 +221,6 @@ export class Machine {
     servePaths(server, this.#env, () => worker.connected());
     serveAnnouncements(server, (addrs) => worker.addManagers(addrs));
     this.onServe(server);
-    const peers = this.#env.rpc.peers(process, () => identity.current());
     // it ends with the process, whose clock stops
     void announce(() => this.#manager, peers, process.clock, new AbortController().signal);
     if (identity.current().role !== NodeRole.NODE_ROLE_MANAGER) return;

@@ -1,4 +1,4 @@
-// npm run sim -- --seed N [--seeds COUNT] [--minutes M] [--releases] [--trace FILE]
+// npm run sim -- --seed N [--seeds COUNT] [--minutes M] [--releases | --failover] [--trace FILE]
 import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,6 +11,7 @@ const { values } = parseArgs({
     seeds: { type: "string", default: "1" },
     minutes: { type: "string", default: "5" },
     releases: { type: "boolean", default: false },
+    failover: { type: "boolean", default: false },
     trace: { type: "string" },
   },
 });
@@ -28,9 +29,15 @@ const first = Number(values.seed);
 const minutes = Number(values.minutes);
 let failed = 0;
 let passed = 0;
+let failovers = 0;
 const start = Date.now();
 for (let seed = first; seed < first + Number(values.seeds); seed++) {
-  const result = await simulate(seed, minutes, values.releases ? "releases" : "commands");
+  const result = await simulate(
+    seed,
+    minutes,
+    values.failover ? "failover" : values.releases ? "releases" : "commands",
+  );
+  failovers += result.trace.filter((line) => line.includes("has failed over")).length;
   const { failure, events, entries, acknowledged, digest } = result;
   if (failure === undefined) passed++;
   else {
@@ -43,6 +50,7 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
     console.log(`trace ${digest}`);
   }
 }
+if (values.failover) console.log(`${failovers} failovers`);
 const { user, system } = process.cpuUsage();
 const seconds = (ms: number) => `${Math.round(ms / 1000)} s`;
 const took = `${seconds(Date.now() - start)}, ${seconds((user + system) / 1000)} of processor time`;

@@ -3,6 +3,7 @@ import { whyNotConverged } from "./checks/convergence.ts";
 import { DataChecker } from "./checks/data-checker.ts";
 import { SlotChecker } from "./checks/slot-checker.ts";
 import { StopChecker } from "./checks/stop-checker.ts";
+import { failOverUnderFaults } from "./failover/run.ts";
 import { Faults } from "./faults.ts";
 import { deployReleases } from "./releases/run.ts";
 import { Users } from "./users.ts";
@@ -24,8 +25,8 @@ export interface SimulationResult {
   acknowledged: number;
 }
 
-/** What the users do: commands for services and nodes, or deployments of a stack. */
-export type Workload = "commands" | "releases";
+/** What the users do: commands for services and nodes, deployments of a stack, or nothing while their databases fail over. */
+export type Workload = "commands" | "releases" | "failover";
 
 /** Simulates a cluster: `minutes` of a workload and faults, then a quiet period until it has reached its desired state. */
 export async function simulate(
@@ -33,7 +34,10 @@ export async function simulate(
   minutes: number,
   workload: Workload = "commands",
 ): Promise<SimulationResult> {
-  const world = new World(seed, sizeOf(seed));
+  const world =
+    workload === "failover"
+      ? new World(seed, { managers: 3, workers: seed % 2 }, 5_000)
+      : new World(seed, sizeOf(seed));
   const fail = (reason: string) => world.fail(reason);
   const onUnhandled = (error: unknown) =>
     world.fail(`unhandled error: ${error instanceof Error ? error.stack : error}`);
@@ -41,6 +45,7 @@ export async function simulate(
   const acknowledged = new AcknowledgedChanges(world.logChecker, fail);
   try {
     if (workload === "releases") await deployReleases(world, minutes);
+    else if (workload === "failover") await failOverUnderFaults(world, minutes);
     else await runCommandsAndFaults(world, minutes, acknowledged, new SlotChecker(world.logChecker, fail));
   } catch (error) {
     onUnhandled(error);

@@ -10,9 +10,9 @@ import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { retire } from "../../cli/src/commands/node/retire.ts";
 import { whyNotConverged } from "../src/checks/convergence.ts";
 import type { Machine } from "../src/machine.ts";
+import { VolumeSteps } from "../src/volume-steps.ts";
 import { World } from "../src/world.ts";
 import { runCommand } from "./commands.ts";
-import { VolumeSteps } from "./volume-steps.ts";
 
 const TICK_MS = 100;
 const TIMEOUT_MS = 20 * 60_000;

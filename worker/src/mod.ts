@@ -12,6 +12,8 @@ export { doDockerStep } from "./docker/steps.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
 export { nodeStreams } from "./engine/streams.ts";
+export type { LeasePorts } from "./failover/lease-keeper.ts";
+export { leaseRenewal } from "./failover/renewal.ts";
 export { FastNodeImagesService } from "./images/content-codec.ts";
 export { distributeImageTo } from "./images/distribution.ts";
 export { ImageFetcher, type ImageFetcherOptions } from "./images/fetcher.ts";

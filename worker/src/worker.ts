@@ -8,6 +8,7 @@ import { applyAssignments, NO_ROUTES } from "./assignments.ts";
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
 import { AssignedBalancers } from "./balancers.ts";
 import type { DispatcherConnector, Engine, FileWriter, HostPaths, HttpProxy } from "./dependencies.ts";
+import { LeaseKeeper, type LeasePorts } from "./failover/lease-keeper.ts";
 import { Fence } from "./fence.ts";
 import { AssignmentRecorder, type AssignmentStorage } from "./last-assignments.ts";
 import { Reporter } from "./reporter/reporter.ts";
@@ -29,6 +30,8 @@ export interface WorkerOptions {
   storage?: AssignmentStorage;
   hostPaths?: HostPaths;
   proxy?: HttpProxy;
+  /** Without them, no service fails over from this node. */
+  leases?: LeasePorts;
   /** Has a manager ask a secret's plugin for the value of one task. */
   driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
   /** The IPv4 address at which VXLAN traffic reaches this node. */
@@ -86,7 +89,10 @@ export function startWorker(options: WorkerOptions): Worker {
   const reporter = new Reporter(() => session.scheduleReports());
   const networks = new Networks(engine, clock, logger, () => session.connected && session.reconnect());
   const secretsAndConfigs = new SecretsAndConfigs();
+  const leases =
+    options.leases && new LeaseKeeper({ ports: options.leases, engine, clock, logger, signal: stop.signal });
   const tasks = new Tasks({
+    admit: leases && ((id) => leases.admit(id)),
     engine,
     files: options.files,
     hostPaths: options.hostPaths,
@@ -150,6 +156,7 @@ export function startWorker(options: WorkerOptions): Worker {
         balancers.complete(assignments);
         recorder?.record(assignments, engineInstance);
         fence.assigned(assignments);
+        leases?.assigned(assignments);
         return applyAssignments(targets, assignments);
       },
       onManagers: (addrs) => options.onManagers?.(addrs),
@@ -220,6 +227,7 @@ export function startWorker(options: WorkerOptions): Worker {
     stop.abort();
     networks.stop();
     attachments.stop();
+    if (leases) await leases.extend();
     await session();
     await recorder?.flush();
   }

@@ -18,6 +18,7 @@ import { debugHandlers } from "./debug.ts";
 import { diskUsageHandlers } from "./disk-usage.ts";
 import { dnsHandlers } from "./dns.ts";
 import { execHandlers } from "./exec.ts";
+import { failoverHandlers } from "./failover.ts";
 import { httpRouteHandlers } from "./http-routes.ts";
 import { imageArchiveHandlers } from "./image-archives.ts";
 import { imageHandlers } from "./images.ts";
@@ -84,6 +85,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   serviceLogHandlers(rest, context);
   logHandlers(rest, context);
   jobHandlers(rest, context);
+  failoverHandlers(rest, context);
   taskHandlers(rest, context);
   taskConnectionHandlers(rest, context);
   clusterImageHandlers(rest, context);

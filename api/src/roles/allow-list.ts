@@ -45,7 +45,7 @@ export function only(what: string, test: RegExp): (values: string | string[]) =>
 const RESERVED_LABEL = /^(creel\.|com\.docker\.swarm\.)/;
 /** Those of them that affect nothing but the object that has them. Routes have a check of their own. */
 const ALLOWED_LABEL =
-  /^creel\.(drain|check|keep-old|standby|docker\.shared|volumes|path|anonymous|project|run|implied-job|pre-start|container-name|members(\.(primary|serving))?|dns\.starting|schedule(\.(timezone|overlap|deadline|timeout))?|backup(\.(dump|restore|path|exclude|schedule|verify|continuous|synchronous))?|(http|scale)\..+)$/;
+  /^creel\.(drain|check|keep-old|standby|failover|docker\.shared|volumes|path|anonymous|project|run|implied-job|pre-start|container-name|members(\.(primary|serving))?|dns\.starting|schedule(\.(timezone|overlap|deadline|timeout))?|backup(\.(dump|restore|path|exclude|schedule|verify|continuous|synchronous))?|(http|scale)\..+)$/;
 
 /** Names the labels that the user may not set. */
 export function unlistedLabels(scope: Scope, labels: Record<string, string>): string[] {

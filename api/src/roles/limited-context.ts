@@ -108,6 +108,22 @@ type Limit<T> = (whole: T, scope: Scope, currentScope: () => Promise<Scope>) => 
 const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
   backups: limitedVolumes,
   sites: limitedRoutes,
+  failover: (failover, scope) =>
+    onlyMethods<Served["failover"]>(
+      {
+        list: async () =>
+          (await failover.list()).filter(
+            ({ Service }) =>
+              scope.user.role === "viewer" || scope.owns(scope.view.serviceByName(Service)?.spec),
+          ),
+      },
+      () => scope.refuse("acknowledge a failover"),
+    ),
+  // it names the volumes and errors of all stacks
+  whatIf: (whatIf, scope) =>
+    scope.user.role === "viewer"
+      ? whatIf
+      : onlyMethods<Served["whatIf"]>({}, () => scope.refuse("plan the failure of a node")),
   jobs: (jobs, _, currentScope) => ({
     async list() {
       const [all, current] = [await jobs.list(), await currentScope()];

@@ -17,6 +17,7 @@ import {
   type AddressLease,
   changeRole,
   dispatcherConnector,
+  leaseRenewal,
   nodeStreams,
   Reconciler,
   Shutdown,
@@ -44,6 +45,7 @@ import { serveVolumeSteps } from "./volume-steps.ts";
 
 const MAX_RETRY_MS = 30_000;
 const MANAGER_RESTART_MS = 3_000;
+const LEASE_CALL_MS = 10_000;
 const POLL_MS = 50;
 /** For the Raft log, so that a user can still remove what has filled the disk. */
 const RESERVE_BYTES = 32 << 20;
@@ -288,6 +290,11 @@ export class Member {
       storage: assignmentFile(this.#files.dir, this.#raftKey, () => this.#isManager()),
       hostPaths: this.#dependencies.hostPaths,
       proxy,
+      leases: {
+        time: async () => (await engine.containers.leaseTime({}, { timeoutMs: LEASE_CALL_MS })).now,
+        set: (request) => engine.containers.setLease(request, { timeoutMs: LEASE_CALL_MS }),
+        renew: leaseRenewal(tlsNodeConnector(this.identity), () => this.state.managers),
+      },
       driverSecret: (request) => fetchDriverSecret(this.identity, this.state.managers, request),
       dataPathAddr: addresses.dataPath,
       clock,

@@ -1,3 +1,4 @@
+import { NodeFailureCard } from "../parts/node-failure.tsx";
 import type { NodeSummary } from "@creel/shared/api/overview";
 import type { NodeUsage } from "@creel/shared/api/usage";
 import { missingTexts } from "@creel/shared/overview";
@@ -104,6 +105,7 @@ export function NodeView({ id }: { id: string }) {
     >
       <Problems all={[...own, ...consequences]} />
       <Plots title="Usage" of={{ node: ID }} />
+      {node.State === "ready" && <NodeFailureCard id={ID} />}
       <Card title="Tasks">
         <TaskTable tasks={[...cluster.tasks.values()].filter(({ NodeID }) => NodeID === ID)} rows={20} />
       </Card>

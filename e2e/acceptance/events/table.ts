@@ -6,6 +6,7 @@ import type { Disruption } from "../invariants.ts";
 import type { World } from "../world.ts";
 import { backUp, backUpAndRestore, drain, moveVolume, stopDatabase, unreachableRepository } from "./data.ts";
 import { preview, staging } from "./environments.ts";
+import { loseEachNode } from "./failover.ts";
 import { hungryBuild } from "./memory.ts";
 import {
   crash,
@@ -102,6 +103,13 @@ export function eventsFor(app: Application, nodes: number): Event[] {
       applies: several,
     },
     { name: "lose-node", run: loseNode, disruption: NODE_DOWN, applies: several },
+    ...(["kill", "cut", "freeze"] as const).map((death) => ({
+      name: `failover:${death}`,
+      run: (world: World) => loseEachNode(world, death),
+      disruption: { reason: "a failover takes about a minute (docs/failover.md)" },
+      weight: 0.1,
+      applies: several,
+    })),
     { name: "lose-cluster", run: loseCluster, disruption: NODE_DOWN, weight: 0.5 },
     { name: "slow-disk", run: (world) => slowDisks(world, 200), breaks: true, overlap: "background" },
     { name: "stalled-disk", run: (world) => slowDisks(world, 2500), breaks: true, weight: 0.5 },

@@ -13,7 +13,7 @@ export const READING =
 export const UNSCOPED =
   `build, dashboard, import, init, load, login, logout, pull, push, rmi, tag, alert add, alert rm, alert test,
   backup init, backup password, backup prune, backup update, builder *, cluster *, context *, image *, node *, plugin *,
-  preview update, route dns *, swarm *, system dial-stdio, user *`.split(/,\s+/);
+  preview update, failover *, route dns *, swarm *, system dial-stdio, user *`.split(/,\s+/);
 
 const REFUSED = /does not belong to|has no service|is the stack|leave out/;
 

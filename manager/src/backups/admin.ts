@@ -219,6 +219,12 @@ export class VolumeAdmin {
 
   /** `request.Node` is a node's id. `at`: a time, as users write it. */
   async restore(request: RestoreVolumeRequest, at?: string): Promise<OperationsStarted> {
+    const plan = await this.planRestore(request, at);
+    return await this.#start((view) => [plan(view)]);
+  }
+
+  /** Reads what can be restored. The result makes the operation for a state of the cluster. */
+  async planRestore(request: RestoreVolumeRequest, at?: string): Promise<(view: StoreView) => Operation> {
     const { peers, clock } = this.#parts;
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
@@ -241,7 +247,7 @@ export class VolumeAdmin {
       standby?.contested ?? replayedBy(before, request),
       time || clock.now(),
     );
-    return await this.#start((view) => [restoreOf(view, request, catalog, clock.now(), time)]);
+    return (view) => restoreOf(view, request, catalog, clock.now(), time);
   }
 
   /** Gives a volume back what a restore has replaced. */
@@ -274,7 +280,7 @@ export class VolumeAdmin {
           : "it was cancelled",
         this.#parts.clock.now(),
       );
-      return [OPERATIONS.put(cancelled, operation.meta?.version)];
+      return [OPERATIONS.put({ ...cancelled, cancelled: true }, operation.meta?.version)];
     });
   }
 

@@ -9,6 +9,7 @@ import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { dataVolumes, isNeeded } from "../locations/mod.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { leasesOn } from "./leases.ts";
 import { primariesOf } from "./primaries.ts";
 import { type Routing, RoutingTracker } from "./routing.ts";
 import { SecretTracker } from "./secrets.ts";
@@ -47,6 +48,7 @@ export class AssignmentTracker {
   readonly #data = new SecretTracker();
   readonly #routing = new RoutingTracker();
   #attachments = "";
+  #leases = "";
   #primaries = Primaries.fromPartial({});
 
   constructor(nodeId: string) {
@@ -113,6 +115,7 @@ export class AssignmentTracker {
     this.#diffNetworks(networks, message);
     this.#diffEndpoints(networks, endpoints, message);
     this.#diffAttachments(view, message);
+    this.#diffLeases(view, message);
     const primaries = primariesOf(view);
     if (!isDeepStrictEqual(primaries, this.#primaries)) message.primaries = primaries;
     this.#primaries = primaries;
@@ -155,6 +158,13 @@ export class AssignmentTracker {
     if (!message.full && text === this.#attachments) return;
     this.#attachments = text;
     message.attachments = { attachments };
+  }
+
+  #diffLeases(view: StoreView, message: Assignments): void {
+    const leases = leasesOn(view, this.nodeId);
+    const text = leases.map(({ id, state }) => `${id} ${state === "revoked"}`).join();
+    if (text !== this.#leases) message.leases = { leases };
+    this.#leases = text;
   }
 
   #diffNetworks(networks: Map<string, AssignedNetwork>, message: Assignments): void {
@@ -212,8 +222,14 @@ function isAssigned(task: TaskRecord): boolean {
 }
 
 function isEmpty(message: Assignments): boolean {
-  const { sequence, full, attachments, routing, primaries, ...lists } = message;
-  return !attachments && !routing && !primaries && Object.values(lists).every((list) => list.length === 0);
+  const { sequence, full, attachments, routing, primaries, leases, ...lists } = message;
+  return (
+    !attachments &&
+    !routing &&
+    !primaries &&
+    !leases &&
+    Object.values(lists).every((list) => list.length === 0)
+  );
 }
 
 function add<K>(counts: Map<K, number>, key: K, sign: 1 | -1): void {

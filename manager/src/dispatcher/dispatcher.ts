@@ -14,6 +14,7 @@ import type {
   StatusReport,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeDescription, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { LEASES } from "@creel/shared/kinds/failover";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
 import type { AuthenticatedCall, Caller } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
@@ -173,7 +174,9 @@ export class Dispatcher implements SessionHandler {
       this.#needs = undefined;
       all = true;
     }
-    all ||= changes.objects.size > 0 && changesOf(CLUSTER_PLUGINS, changes).length > 0;
+    all ||=
+      changes.objects.size > 0 &&
+      changesOf(CLUSTER_PLUGINS, changes).length + changesOf(LEASES, changes).length > 0;
     for (const [id, { before, after }] of changes.nodes) {
       if (after) this.#markChanged(id);
       else this.#onNodeRemoved(id);

@@ -8,6 +8,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
 import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
+import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL } from "@creel/shared/stack";
 import { expandName, taskName } from "@creel/shared/task-template";
@@ -16,6 +17,7 @@ import {
   acceptsTraffic,
   addressedTasks,
   type ChangeSet,
+  changesOf,
   hasMemberCheck,
   hasMembers,
   isDown,
@@ -25,6 +27,7 @@ import {
 } from "../store/mod.ts";
 import { aliasNames } from "./aliases.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
+import { isFenced } from "./leases.ts";
 import { memberBackends } from "./member-names.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
@@ -178,6 +181,11 @@ export class Endpoints {
         }
       }
     }
+    for (const { before, after } of changesOf(LEASES, changes)) {
+      const lease = after ?? before;
+      if (lease?.state === "revoked")
+        for (const task of view.recordsOnNode(lease.nodeId)) this.#setTask(task, view);
+    }
     for (const [id, { before, after }] of changes.tasks) {
       if (after) this.#setTask(after, view);
       else if (before)
@@ -264,7 +272,8 @@ export class Endpoints {
       // the others have to give up a member that cannot have the address, and its clients their connections
       const isLostMember = task.spec.members !== undefined && isDown(node);
       const peer = { address, mac: chosen ?? macOf(address), vtep, node: false, key };
-      const peers = vtep === "" || address === "" || isWithheld || isLostMember ? [] : [peer];
+      const peers =
+        vtep === "" || address === "" || isWithheld || isLostMember || isFenced(view, task) ? [] : [peer];
       this.#tables.get(networkId)?.setPeers(task.id, task.nodeId, peers);
     }
   }

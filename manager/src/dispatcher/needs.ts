@@ -7,6 +7,7 @@ import {
   type ServiceSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { FAILOVERS } from "@creel/shared/kinds/failover";
 import { scaleLabels } from "@creel/shared/scale-labels";
 import { WITH_LABEL } from "@creel/shared/sleep-labels";
 import { serviceImages } from "@creel/shared/stack";
@@ -33,7 +34,11 @@ export class Needs {
 
   constructor(view: StoreView) {
     const services = view.services().filter(hasNeeds);
-    this.#volumes = [...services.flatMap((service) => volumesOf(view, service)), ...arrivingVolumes(view)];
+    this.#volumes = [
+      ...services.flatMap((service) => volumesOf(view, service)),
+      ...arrivingVolumes(view),
+      ...volumesLeftBehind(view),
+    ];
     this.#images = serviceImages(
       services.filter((each) => maySleep(each) || isJob(each)).map(({ spec }) => spec),
     );
@@ -55,7 +60,8 @@ export function changesNeeds(changes: ChangeSet): boolean {
     changes.full ||
     changes.volumes.size > 0 ||
     changes.services.values().some(({ before, after }) => hasNeeds(before) || hasNeeds(after)) ||
-    (changes.objects.size > 0 && changesOf(OPERATIONS, changes).length > 0)
+    (changes.objects.size > 0 &&
+      changesOf(OPERATIONS, changes).length + changesOf(FAILOVERS, changes).length > 0)
   );
 }
 
@@ -107,6 +113,17 @@ function expandedNames(service: Service, source: string, { id, description }: No
     if (isCreelError(error)) return [];
     throw error;
   }
+}
+
+/** They have the writes that a failover has lost. */
+function volumesLeftBehind(view: StoreView): Need[] {
+  return view
+    .of(FAILOVERS)
+    .list()
+    .map(({ fromNodeId, volumes }) => ({
+      sleeper: "",
+      namesOn: ({ id }) => (id === fromNodeId ? volumes.map(({ kept }) => kept) : []),
+    }));
 }
 
 /** A node knows of a volume that is moved to it before the data arrives, and so before the other node gives up its copy. */

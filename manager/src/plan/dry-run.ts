@@ -1,6 +1,6 @@
 import { type Clock, type Millis, type Random, sleep } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { allLoops } from "../all-loops.ts";
 import { loopContext, runLoops } from "../loops/mod.ts";
 import {
@@ -18,6 +18,8 @@ import { simulatedReports } from "./simulated-agents.ts";
 /** How far ahead delays of updates and restarts are simulated. */
 const HORIZON_MS = 12 * 3_600_000;
 const MAX_ROUNDS = 20_000;
+/** Enough to stop, create, allocate and place the tasks of a lost node. */
+const SETTLE_ROUNDS = 12;
 /** Real time that one dry run may take. */
 const MAX_WORK_MS = 8_000;
 /** Simulated nodes start any number of tasks at once, and each round takes longer with them. */
@@ -60,6 +62,29 @@ export class DryRun {
     const changed = this.#store.apply({ time: this.#now, actions }, ++this.#index);
     this.#pending = mergeChanges(this.#pending, changed);
     return changed.refusals;
+  }
+
+  /** Lets the loops do what needs no waiting. */
+  async settle(): Promise<void> {
+    let rounds = 0;
+    do await sleep(this.#clock, 0);
+    while (this.runRound() === undefined && ++rounds < SETTLE_ROUNDS);
+  }
+
+  /** Marks the node as down, and settles. */
+  async loseNode({ id: nodeId, status: before }: Node): Promise<void> {
+    const status = {
+      state: NodeState.NODE_STATE_DOWN,
+      message: "lost",
+      addr: before?.addr ?? "",
+      since: this.#clock.now(),
+    };
+    this.apply([
+      {
+        kind: { $case: "setNodeStatus", value: { nodeId, status, description: undefined, dataPathAddr: "" } },
+      },
+    ]);
+    await this.settle();
   }
 
   /** Runs until nothing changes any more; returns false if a limit was reached first. */

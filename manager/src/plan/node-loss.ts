@@ -1,5 +1,5 @@
-import { type Clock, type Millis, type Plan, type Random, sleep, type Unplaced } from "@creel/shared";
-import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Clock, Plan, Random, Unplaced } from "@creel/shared";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { hostnameOf } from "@creel/shared/node-name";
 import { Locations } from "../locations/mod.ts";
@@ -10,8 +10,6 @@ import { DryRun } from "./dry-run.ts";
 
 /** Real time for all nodes together. */
 const MAX_WORK_MS = 5_000;
-/** Enough to stop, create, allocate and place the tasks of a lost node. */
-const MAX_ROUNDS = 12;
 
 /** Simulates the loss of each node that runs tasks, or may wake some, busiest first, and returns the tasks that no other node can run. */
 export async function simulateNodeLosses(
@@ -47,23 +45,8 @@ async function unplacedWithout(
   environment: { clock: Clock; random: Random },
 ): Promise<Unplaced[]> {
   const before = new Set(unplaced(store.view()).map((task) => task.id));
-  let rounds = 0;
   const dryRun = new DryRun(store.fork(), environment);
-  dryRun.apply([
-    {
-      kind: {
-        $case: "setNodeStatus",
-        value: {
-          nodeId: node.id,
-          status: downStatus(node, environment.clock.now()),
-          description: undefined,
-          dataPathAddr: "",
-        },
-      },
-    },
-  ]);
-  do await sleep(environment.clock, 0);
-  while (dryRun.runRound() === undefined && ++rounds < MAX_ROUNDS);
+  await dryRun.loseNode(node);
   const found = new Map<string, Unplaced>();
   for (const task of unplaced(dryRun.view)) {
     if (before.has(task.id)) continue;
@@ -95,8 +78,4 @@ function dataReason(view: StoreView, node: Node, serviceId: string): string | un
       locations.copiesOf(each).some(({ nodeId }) => nodeId === node.id),
   );
   return name && `the data of volume ${name} is on ${hostnameOf(node)}`;
-}
-
-function downStatus(node: Node, since: Millis): Node["status"] {
-  return { state: NodeState.NODE_STATE_DOWN, message: "lost", addr: node.status?.addr ?? "", since };
 }

@@ -3,7 +3,7 @@
 import { invalid, minOf, type NonEmpty } from "@creel/shared";
 import { durationInMillis } from "@creel/shared/duration";
 import { type Feature, requireFeatures } from "@creel/shared/features";
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { previewOf } from "@creel/shared/kinds/previews";
@@ -42,21 +42,44 @@ export function checkLabel(spec: ServiceSpec, existing: ServiceSpec | undefined,
   if (spec.mode?.$case === "global" || spec.mode?.$case === "globalJob")
     throw invalid(`${LABEL} is not for a global service, whose volumes belong to their nodes`);
   requireFeatures([STANDBY_VOLUMES], view.nodes());
+  return hasLocalData(spec) ? [] : [`service ${spec.name} has no local volume, so ${LABEL} has no effect`];
+}
+
+/** Whether the service has a volume or folder that could be copied. */
+export function hasLocalData(spec: ServiceSpec): boolean {
   const hasFolder =
     stackOf({ spec }) !== undefined &&
     spec.task.container.mounts.some((mount) => !mount.readOnly && hostPathOf(mount));
-  return dataMounts(spec).length > 0 || hasFolder
-    ? []
-    : [`service ${spec.name} has no local volume, so ${LABEL} has no effect`];
+  return dataMounts(spec).length > 0 || hasFolder;
 }
 
 /** Also those whose node is down. Previews get no copies. */
 export function groupsIn(view: StoreView): Group[] {
   if (!view.services().some(({ spec }) => intervalOf(spec))) return [];
+  return sharingTasks(view).flatMap(({ holdings, services }) => {
+    const intervals = services.flatMap(({ spec }) => intervalOf(spec) ?? []);
+    return intervals.length > 0 ? { holdings, intervalMs: minOf(intervals) } : [];
+  });
+}
+
+interface Sharing {
+  holdings: NonEmpty<Holding>;
+  /** Without those of previews. */
+  services: Service[];
+}
+
+const sharings = new WeakMap<StoreView, Sharing[]>();
+
+/** All volumes and folders, in sets that have to be on one node. */
+export function sharingTasks(view: StoreView): Sharing[] {
+  return sharings.getOrInsertComputed(view, findSharing);
+}
+
+function findSharing(view: StoreView): Sharing[] {
   const left = new Set(
     allHoldings(view).filter((each) => !isPerNodeHolding(each) || !each.services.every(isPerNode)),
   );
-  const groups: Group[] = [];
+  const groups: Sharing[] = [];
   for (const first of left) {
     const holdings: NonEmpty<Holding> = [first];
     left.delete(first);
@@ -72,8 +95,7 @@ export function groupsIn(view: StoreView): Group[] {
     const services = holdings
       .flatMap((each) => each.services)
       .filter((service) => !previewOf(view, stackOf(service)));
-    const intervals = services.flatMap(({ spec }) => intervalOf(spec) ?? []);
-    if (intervals.length > 0) groups.push({ holdings, intervalMs: minOf(intervals) });
+    groups.push({ holdings, services });
   }
   return groups;
 }

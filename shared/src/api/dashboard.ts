@@ -10,6 +10,7 @@ export const READ_CALLS = [
   "GET /services",
   "GET /creel/routes",
   "GET /creel/jobs",
+  "GET /creel/plan/failures",
   "GET /creel/volumes",
   "GET /creel/backups",
   "GET /creel/operations",

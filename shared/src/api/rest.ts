@@ -4,6 +4,7 @@ import type { ContainerApi } from "./containers.ts";
 import type { DnsApi } from "./dns.ts";
 import type { DockerApi } from "./docker.ts";
 import type { DoctorApi } from "./doctor.ts";
+import type { FailoverApi } from "./failover.ts";
 import type { HttpRouteApi } from "./http-routes.ts";
 import type { ImageApi } from "./images.ts";
 import type { JobApi } from "./jobs.ts";
@@ -41,6 +42,7 @@ export interface RestApi
     ContainerApi,
     DockerApi,
     DoctorApi,
+    FailoverApi,
     HttpRouteApi,
     DnsApi,
     ImageApi,

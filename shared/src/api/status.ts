@@ -26,6 +26,8 @@ export type ProblemKind =
   | "backup-stream"
   | "commits-waiting"
   | "standby-stale"
+  | "failed-over"
+  | "failover-blocked"
   | "second-writer"
   | "cluster-twin"
   | "expiring"
@@ -73,6 +75,7 @@ export type RiskKind =
   | "closed-ports"
   | "overlapping-network"
   | "full-network"
+  | "no-failover"
   | "no-backups"
   | "alerts-refused"
   | "no-heartbeat";

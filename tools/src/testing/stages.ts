@@ -96,6 +96,11 @@ function simulations(tier: Tier): Stage[] {
       area: "sim",
       command: node("sim/src/main.ts", "--releases", "--seeds", releases),
     },
+    {
+      name: "simulation of failovers",
+      area: "sim",
+      command: node("sim/src/main.ts", "--failover", "--minutes=2", "--seeds", releases),
+    },
   ];
 }
 

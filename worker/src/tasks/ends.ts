@@ -27,9 +27,9 @@ export interface End {
   exitCode?: number;
 }
 
-/** The end of a task whose machine has shut down or lost power. One that must run at most once has failed, and is not replaced. */
-export function interrupted({ spec }: Task): End {
-  const text = "its node shut down or lost power";
+/** The end of a task whose machine has shut down, lost power or lost its lease. One that must run at most once has failed, and is not replaced. */
+export function interrupted({ spec }: Task, cause = ""): End {
+  const text = cause || "its node shut down or lost power";
   return spec.restart?.condition === "none"
     ? failed("failed", { code: TaskError.TASK_ERROR_EXITED, text })
     : { state: TaskState.TASK_STATE_SHUTDOWN, message: text };

@@ -26,6 +26,8 @@ export interface TaskEnvironment {
   secretsAndConfigs: SecretsAndConfigs;
   /** Has a manager ask a secret's plugin for the value of one task. */
   driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
+  /** Whether the container has its failover lease, or needs none. */
+  admit?: ((containerId: string) => Promise<boolean>) | undefined;
   report(taskId: string, status: TaskStatus): void;
   /** Sends the node's description to the managers if it has changed. */
   describeNode(): Promise<void>;

@@ -208,7 +208,7 @@ export class Supervision {
   }
 
   #endOf({ exitCode, trouble }: Exit, state: ContainerState | undefined): End {
-    if (state?.interrupted) return { ...interrupted(this.#runner.task()), exitCode };
+    if (state?.interrupted) return { ...interrupted(this.#runner.task(), state.error), exitCode };
     if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
     // also if restored managers want it to run again
     if (this.#runner.isUnwanted() || this.#stopping)

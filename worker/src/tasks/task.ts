@@ -1,4 +1,4 @@
-import { isCreelError, messageOf, sleep, withTimeout } from "@creel/shared";
+import { invalid, isCreelError, messageOf, sleep, withTimeout } from "@creel/shared";
 import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
@@ -18,6 +18,10 @@ const VOLUME_POLL_MS = 100;
 /** How long the report of a failure may wait for a look at the task's data. */
 const DATA_SCAN_MS = 3_000;
 
+const NO_LEASE = "its node has no failover lease from the leader";
+const LEASE_POLL_MS = 250;
+/** A first grant takes a moment, which is not worth a report. */
+const QUIET_LEASE_POLLS = 40;
 const UNWANTED = Symbol("the task is to stop");
 
 /**
@@ -265,9 +269,11 @@ export class TaskRunner {
     const { engine, calls } = this.#env;
     if (this.#isUnwanted) return shutdownBefore("started");
     const { sent, runOptions } = this.#task.spec?.container ?? {};
+    const needsAdmission = this.#env.admit && this.#task.spec.container.mounts.length > 0;
     let attempts = 0;
     try {
       if (sent) await this.#preparation.fillVolumes(this.#containerId, { dryRun: false });
+      if (needsAdmission) await this.#waitForLease();
       if (this.#isUnwanted) return shutdownBefore("started");
       this.#startedAt = this.#env.clock.now();
       this.#report(TaskState.TASK_STATE_STARTING, "starting");
@@ -282,6 +288,9 @@ export class TaskRunner {
       await calls.retry(async () => {
         // An attempt whose answer was lost may have run the process to its end.
         if (attempts++ > 0 && hasEnded(await engine.inspectContainer(this.#containerId))) return;
+        // An engine that has restarted has forgotten the lease.
+        if (needsAdmission && attempts > 1 && !(await this.#env.admit?.(this.#containerId)))
+          throw invalid(NO_LEASE);
         await engine.startContainer(this.#containerId);
       });
     } catch (error) {
@@ -289,6 +298,24 @@ export class TaskRunner {
         return failed("starting", { code: TaskError.TASK_ERROR_NOT_STARTED, text: messageOf(error) });
     }
     return undefined;
+  }
+
+  /** Resolves when the container may write to its volumes, or when the task is stopped. */
+  async #waitForLease(): Promise<void> {
+    const { admit, calls, clock } = this.#env;
+    const id = this.#containerId;
+    for (
+      let polls = 0;
+      admit && !this.#isUnwanted && (await calls.insist("lease", id, () => admit(id))) === false;
+      polls++
+    ) {
+      if (polls === QUIET_LEASE_POLLS)
+        this.#report(this.#state, "waiting for a lease", {
+          code: TaskError.TASK_ERROR_VOLUME_IN_USE,
+          text: NO_LEASE,
+        });
+      await sleep(clock, LEASE_POLL_MS);
+    }
   }
 
   /** Resolves when no previous user of the task's volumes runs, or when the task is stopped. */

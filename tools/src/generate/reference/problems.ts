@@ -47,6 +47,14 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a [standby copy](../standby.md) is too old, or cannot be made",
     "at once; 2 min for a first copy",
   ],
+  "failed-over": [
+    "a service has [failed over](../failover.md#after-a-failover), and nobody has acknowledged that",
+    "at once",
+  ],
+  "failover-blocked": [
+    "a service's node is down, and it [cannot fail over](../failover.md#when-there-is-no-failover)",
+    "10 s",
+  ],
   "second-writer": [
     "a container of [Docker](../from-compose.md#a-plain-creel-up-beside-docker) can write to a service's database",
     "at once",
@@ -127,6 +135,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
 
 const RISKS: Record<RiskKind, string> = {
   "two-managers": "the cluster needs both of its managers",
+  "no-failover": "a service with `creel.failover` would not [fail over](../failover.md)",
   "shared-hostname": "several nodes have one host name",
   "closed-ports":
     "a [firewall](../firewall.md#when-a-firewall-hides-your-sites) closes port 80 or 443 of a node",

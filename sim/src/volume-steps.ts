@@ -1,14 +1,16 @@
 import { CreelError, toGrpc } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
+  Captured,
   NodeVolumesService,
   type RepositorySnapshot,
+  type StandbyStep,
   type Step,
   type StepReport,
   StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import type { Machine } from "../src/machine.ts";
-import type { World } from "../src/world.ts";
+import type { Machine } from "./machine.ts";
+import type { World } from "./world.ts";
 
 const STEP_MS = 400;
 const PRUNE_MS = 10_000;
@@ -19,6 +21,10 @@ export class VolumeSteps {
   /** By `MACHINE/VOLUME`, and for scratch volumes by `MACHINE/VOLUME/OPERATION`. */
   readonly contents = new Map<string, number>();
   readonly snapshots: (RepositorySnapshot & { content: number })[] = [];
+  /** Steps of standby copies that fail, or never end. */
+  failing: StandbyStep["action"] | undefined;
+  hanging: StandbyStep["action"] | undefined;
+  #unpacked = 0;
   readonly #versions = new Map<string, number>();
   readonly #installed = new Set<string>();
 
@@ -28,6 +34,7 @@ export class VolumeSteps {
       const { machine, clock } = server.process;
       const doStep = ({ request }: { request: Step }, done: (error: unknown, report?: StepReport) => void) =>
         clock.after(request.kind?.$case === "prune" ? PRUNE_MS : STEP_MS, () => {
+          if (request.kind?.$case === "standby" && request.kind.value.action === this.hanging) return;
           try {
             done(null, {
               progress: "",
@@ -70,6 +77,12 @@ export class VolumeSteps {
         const { snapshot, volume } = kind.value;
         contents.set(scratch(volume), snapshots.find(({ id }) => id === snapshot?.id)?.content ?? -1);
         return {};
+      }
+      case "standby": {
+        const { action, volume } = kind.value;
+        if (action === this.failing) throw new CreelError("conflict", { message: "the disk is full" });
+        if (action === "unpack") contents.set(scratch(volume), ++this.#unpacked);
+        return { ready: true, captured: Captured.fromPartial({ offers: [{}] }) };
       }
       case "offer": {
         const bytes = contents.get(`${name}/${kind.value.volume}`) ?? 0;

@@ -1,0 +1,39 @@
+import type { FailoverStatus } from "@creel/shared/api/failover";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+
+const view: ListView<FailoverStatus> = {
+  fields: {
+    Service: ({ Service }) => Service,
+    Node: ({ Node }) => Node,
+    Volumes: ({ Volumes }) => Volumes.join(", "),
+    MaxLoss: ({ MaxLossSeconds: seconds }) => (seconds % 60 === 0 ? `${seconds / 60}m` : `${seconds}s`),
+    State: ({ State }) => State,
+    Message: ({ Message }) => Message,
+  },
+  columns: ["Service", "Node", "Volumes", "MaxLoss", "State", "Message"],
+  quiet: "Service",
+};
+
+/** `creel failover ls` */
+export function ls(command: Command, bind: Bind): void {
+  listOptions(command, { quiet: "print only the services' names" }).action(
+    bind(async ({ client, print }: Context, o: ListOptions) => {
+      for (const line of await formatList(await client.call("GET /creel/failover"), view, o)) print(line);
+    }),
+  );
+  examples(command, "creel failover ls");
+}
+
+/** `creel failover ack` */
+export function ack(command: Command, bind: Bind): void {
+  command.argument("[name]", "a service's full name, as in creel status; default: all").action(
+    bind(async ({ client, print }: Context, service: string | undefined) => {
+      const { Services } = await client.call("POST /creel/failover/acknowledge", { query: { service } });
+      for (const name of Services) print(name);
+    }),
+  );
+  examples(command, "creel failover ack shop_db");
+}

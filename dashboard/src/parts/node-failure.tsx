@@ -1,0 +1,33 @@
+import { type FailureRow, failureRows, failureSummary } from "@creel/shared/node-failure";
+import type { JSX } from "preact";
+import { useRead } from "../use-read.ts";
+import { Card, Facts, Note } from "./basics.tsx";
+
+/** Each answer is a simulation on a manager. */
+const REFRESH_MS = 30_000;
+
+/** The same as `creel plan failure NODE`. */
+export function NodeFailureCard({ id }: { id: string }): JSX.Element {
+  const { value, error } = useRead("GET /creel/plan/failures", { node: id }, REFRESH_MS);
+  const [failure] = value ?? [];
+  return (
+    <Card title="If this node dies">
+      {failure && !error ? (
+        <Facts of={[["Outcome", <strong>{failureSummary(failure)}</strong>], ...failureRows(failure).map(factOf)]} />
+      ) : (
+        <Note>{error}</Note>
+      )}
+    </Card>
+  );
+}
+
+function factOf({ subject, outcome, detail, fix }: FailureRow): [string, JSX.Element] {
+  return [
+    subject,
+    <>
+      <strong>{outcome}</strong>
+      {detail && ` (${detail})`}
+      {fix && <div>Fix: {fix}</div>}
+    </>,
+  ];
+}

@@ -1,0 +1,125 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import type { Lab } from "../../../tools/src/lab/lab.ts";
+import { dataRoot, serversOn, shutDown } from "../../acceptance/machines.ts";
+import { creel } from "../../src/cli.ts";
+import { nodeState, pidOf, runningTasks } from "../../src/faults.ts";
+import { startLab } from "../../src/fixture.ts";
+import { busyboxImage } from "../../src/images.ts";
+import { takeOffline } from "../../src/offline.ts";
+import { until } from "../../src/wait.ts";
+
+const WAIT_MS = 400_000;
+const WRITER = "while true; do busybox date +%s >> /data/log; sleep 1; done";
+
+describe("automatic failover", function () {
+  this.timeout(1_200_000);
+  let lab: Lab;
+  let remove: () => Promise<void>;
+  let home: string;
+  let other: string;
+  const writers = () => serversOn(lab, "data", /while true/);
+  const logOn = (node: string) =>
+    readFileSync(join(dataRoot(lab, node), "volumes/data/_data/log"), "utf8")
+      .trim()
+      .split("\n")
+      .map(Number);
+  const ready = (via: string) =>
+    until(
+      "it is ready for a failover",
+      async () => (await lab.rest(via).get<{ State: string }[]>("/creel/failover"))[0]?.State === "ready",
+      WAIT_MS,
+      1_000,
+    );
+
+  beforeEach(async () => {
+    // a disk of its own, since a copy needs a share of it to be free
+    ({ lab, remove } = await startLab({ nodes: 3, managers: 3, disk: { kind: "ext4", megabytes: 2_000 } }));
+    takeOffline(lab);
+    await lab.rest("node1").call("POST", "/images/load", await busyboxImage());
+    await creel(lab).ok(
+      "service",
+      "create",
+      "--name=db",
+      "--mount=source=data,target=/data",
+      "busybox",
+      "sh",
+      "-c",
+      WRITER,
+    );
+    // on a container that runs already
+    await creel(lab).ok(
+      "service",
+      "update",
+      "-d",
+      "--label-add=creel.standby=10s",
+      "--label-add=creel.failover=1h",
+      "db",
+    );
+    await ready("node1");
+    home = await until("the writer", async () => writers()[0]);
+    other = home === "node1" ? "node2" : "node1";
+  });
+  afterEach(() => remove());
+
+  it("stops the old writer while its creeld and engine hang, and keeps its data", async () => {
+    assert.match(
+      await creel(lab).ok("plan", "failure", home),
+      /service db: fails over.*data data: loses up to/s,
+    );
+    const programs = [pidOf(lab, home, "creeld"), pidOf(lab, home, "engine")].join(" ");
+    lab.exec(home, ["sh", "-c", `kill -STOP ${programs}`]);
+    const next = await until(
+      "the new writer",
+      async () => writers().find((node) => node !== home),
+      WAIT_MS,
+      500,
+    );
+    assert.deepEqual(writers(), [next]);
+    const old = logOn(home);
+    assert.equal(logOn(next)[0], old[0]);
+
+    lab.exec(home, ["sh", "-c", `kill -CONT ${programs}`]);
+    await nodeState(lab, other, home, "ready", WAIT_MS);
+    await ready(other);
+    const { stdout } = await creel(lab, other).run(["status"]);
+    const [, from = "", to = ""] =
+      /failed over.*?writes from\s+(\S+)\s+to\s+(\S+)/s.exec(stdout) ?? assert.fail(stdout);
+    const missing = old.filter((second) => !logOn(next).includes(second));
+    assert.ok(
+      missing.length > 0 &&
+        missing.every((second) => second >= Date.parse(from) / 1000 - 5 && second <= Date.parse(to) / 1000),
+      `${missing}: ${stdout}`,
+    );
+
+    await creel(lab, home).ok("container", "prune", "-f");
+    await creel(lab, home).ok("volume", "prune", "-af");
+    assert.deepEqual(logOn(home), old);
+    assert.equal(await creel(lab, other).ok("failover", "ack"), "db");
+  });
+
+  it("waits for a node that reboots in order for longer than a lease [long]", async () => {
+    await shutDown(lab, home);
+    await delay(70_000);
+    assert.match(await creel(lab, other).ok("failover", "ls"), /waiting/);
+    await lab.restart(home);
+    assert.equal(await until("the writer", async () => writers()[0], WAIT_MS), home);
+  });
+
+  it("keeps its task while creeld is stopped for longer than a lease [long]", async () => {
+    const [before] = await runningTasks(lab, other);
+    // the host's init would restart creeld
+    process.kill(lab.node(home).pid, "SIGSTOP");
+    lab.exec(home, ["sh", "-c", `kill ${pidOf(lab, home, "creeld")}`]);
+    await delay(70_000);
+    process.kill(lab.node(home).pid, "SIGCONT");
+    assert.deepEqual(writers(), [home]);
+    await until(
+      "the same task runs",
+      async () => (await runningTasks(lab, other))[0]?.ID === before?.ID,
+      WAIT_MS,
+    );
+  });
+});

@@ -1,0 +1,143 @@
+import { backoff, elapsed, type Millis, messageOf, newId, retryOutOfSequence, unless } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
+import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
+import { leaseTermMs } from "@creel/shared/leases";
+import { hostnameOf } from "@creel/shared/node-name";
+import { VolumeAdmin } from "../backups/admin.ts";
+import { numbered } from "../backups/requests.ts";
+import { checkRestore } from "../backups/restore.ts";
+import type { Controller, ControllerContext } from "../controllers/controller.ts";
+import type { ManagerParts } from "../feature.ts";
+import { ended, isActive } from "../locations/mod.ts";
+import { type ChangeSet, changesOf, isDown, isReady, isShuttingDown, type StoreView } from "../store/mod.ts";
+import { Grants } from "./grants.ts";
+import { isFailoverOn, isLeaseOf, maxLossOf, type Protected, protectedIn } from "./policy.ts";
+import { changed, recordWrites, restoreUnder } from "./records.ts";
+import { checkLoss, requestFor } from "./restore.ts";
+
+const TICK_MS = 1_000;
+const RETRY_MS = { first: 5_000, max: 60_000 };
+
+/** Keeps a lease for each protected group of volumes, and restores the group elsewhere once its lease has expired. */
+export class FailoverController implements Controller {
+  readonly #parts: ManagerParts;
+  #grants: Grants | undefined;
+  #hasBegun = false;
+  /** By lease. `nextAt` is infinite during an attempt. */
+  readonly #attempts = new Map<string, { count: number; nextAt: number }>();
+
+  constructor(parts: ManagerParts) {
+    this.#parts = parts;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    const isLabelled = changes.services.values().some(({ after }) => after && maxLossOf(after.spec));
+    // the operator may have removed the obstacle
+    if (isLabelled || changes.nodes.values().some(({ before, after }) => !isReady(before) && isReady(after)))
+      for (const attempt of this.#attempts.values())
+        if (attempt.nextAt < Infinity) attempt.nextAt = -Infinity;
+    return isLabelled || changesOf(LEASES, changes).length > 0;
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    const { view, clock, random } = context;
+    this.#grants ??= new Grants(this.#parts, context);
+    const commit = async (writes: ObjectWrite[]): Promise<void> => {
+      // a node's report was faster: the next round looks again
+      if (writes.length > 0) await context.propose([write(writes)]).catch(unless("out_of_sequence"));
+    };
+    // After all machines were off, one that boots slowly gets as long as for a reboot.
+    if (!this.#hasBegun && this.#parts.leadsAfterOutage())
+      for (const lease of view().of(LEASES).list())
+        if (lease.state === "held") await commit([changed(lease, { extended: true })]);
+    this.#hasBegun = true;
+
+    await commit(recordWrites(view(), activeGroups(view()), () => newId(random)));
+    for (const id of this.#attempts.keys()) if (!view().of(LEASES).get(id)) this.#attempts.delete(id);
+    const grants = this.#grants;
+    await commit(
+      view()
+        .of(LEASES)
+        .list()
+        .flatMap((lease) => this.#attend(context, lease, grants.hasExpired(lease)) ?? []),
+    );
+    const isInUse =
+      view().of(LEASES).size + view().of(FAILOVERS).size > 0 ||
+      view()
+        .services()
+        .some(({ spec }) => maxLossOf(spec));
+    return isInUse ? clock.now() + TICK_MS : undefined;
+  }
+
+  #attend(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite | undefined {
+    const [view, now] = [context.view(), context.clock.now()];
+    const [node, restore] = [view.node(lease.nodeId), restoreUnder(view, lease)];
+    if (!node || lease.recorded) return undefined;
+    if (restore && isActive(restore)) {
+      if (!isReady(node) || restore.phase > Phase.PHASE_RUNNING) return undefined;
+      return OPERATIONS.put(
+        ended(restore, false, `${hostnameOf(node)} is back with newer data; the data is where it was`, now),
+        restore.meta?.version,
+      );
+    }
+    if (!isDown(node) || !hasExpired) return undefined;
+    const downAt = node.status?.since ?? now;
+    if (lease.state === "held") {
+      if (isShuttingDown(node) && now < downAt + leaseTermMs(true)) return undefined;
+      // without creeld, containers may have gone on writing for the whole long term
+      const lostAt = lease.extended && !isShuttingDown(node) ? now : downAt;
+      return changed(lease, { state: "revoked", lostAt, stoppedAt: now });
+    }
+    if (lease.state === "revoked" && !restore?.cancelled) this.#attemptIfDue(context, lease);
+    return undefined;
+  }
+
+  #attemptIfDue(context: ControllerContext, lease: Lease): void {
+    const { clock, logger, signal } = context;
+    const attempt = this.#attempts.getOrInsert(lease.id, { count: 0, nextAt: -Infinity });
+    if (elapsed(clock) < attempt.nextAt) return;
+    attempt.nextAt = Infinity;
+    void this.#restore(context, lease)
+      .catch(async (error: unknown) => {
+        const problem = messageOf(error);
+        if (problem !== lease.problem) await context.propose([write([changed(lease, { problem })])]);
+      })
+      .catch(
+        (error: unknown) =>
+          signal.aborted ||
+          logger.warn({ error: messageOf(error) }, "cannot record why a failover has failed"),
+      )
+      .finally(() => {
+        attempt.nextAt = elapsed(clock) + backoff(RETRY_MS.first, RETRY_MS.max, ++attempt.count);
+      });
+  }
+
+  async #restore({ view, clock, propose, logger }: ControllerContext, lease: Lease): Promise<void> {
+    const lostGroup = (): Protected | undefined =>
+      activeGroups(view()).find((group) => isLeaseOf(lease, group) && isDown(view().node(lease.nodeId)));
+    const before = lostGroup();
+    if (!before) return;
+    const plan = await new VolumeAdmin(this.#parts).planRestore(requestFor(before));
+    await retryOutOfSequence(async () => {
+      const group = lostGroup();
+      if (!group) return;
+      const [operation, now] = [plan(view()), clock.now()];
+      checkLoss(group, lease, operation, now);
+      if (operation.snapshot) checkRestore(view(), operation, operation.snapshot, now);
+      const {
+        ids: [operationId = ""],
+        writes,
+      } = numbered(view(), [operation], now);
+      await propose([write([...writes, changed(lease, { operationId, problem: "" })])]);
+      logger.warn({ volumes: lease.volumes, node: lease.nodeId, operation: operationId }, "failing over");
+    });
+  }
+}
+
+function activeGroups(view: StoreView): Protected[] {
+  return isFailoverOn(view) ? protectedIn(view) : [];
+}

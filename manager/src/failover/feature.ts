@@ -1,0 +1,41 @@
+import { invalid } from "@creel/shared";
+import type { FailoverStatus } from "@creel/shared/api/failover";
+import { write } from "@creel/shared/kind";
+import { FAILOVERS } from "@creel/shared/kinds/failover";
+import { writable } from "../control/writes.ts";
+import type { ManagerFeature } from "../feature.ts";
+import { FailoverController } from "./controller.ts";
+import { checkLabel, protectedIn } from "./policy.ts";
+import { failoverFindings, failoverRisks, statusOf } from "./report.ts";
+import { spareImages } from "./spare-images.ts";
+/** Automatic failover of services with volumes. */
+export const failover = {
+  writes: [
+    writable(FAILOVERS, () => {
+      throw invalid("only the leader records a failover");
+    }),
+  ],
+  checkService: (spec, existing, { view }) => checkLabel(spec, existing?.spec, view),
+  controllers: (parts) => ({
+    failover: new FailoverController(parts),
+    "spare images": spareImages(parts.peers),
+  }),
+  findings: ({ view, now }) => failoverFindings(view, now),
+  risks: failoverRisks,
+  serve: ({ replica, clock, control }) => ({
+    async list(): Promise<FailoverStatus[]> {
+      const view = await replica.linearizableView();
+      return protectedIn(view).map((group) => statusOf(view, group, clock.now()));
+    },
+    /** Clears the problems of a service's failovers, or of all. Returns their services. */
+    async acknowledge(service?: string): Promise<string[]> {
+      const all = (await replica.linearizableView()).of(FAILOVERS).list();
+      const found = all.filter(
+        ({ serviceId, serviceName }) => !service || [serviceId, serviceName].includes(service),
+      );
+      if (service && found.length === 0) throw invalid(`service ${service} has no failover to acknowledge`);
+      if (found.length > 0) await control(write(found.map(({ id }) => FAILOVERS.remove(id))));
+      return [...new Set(found.map(({ serviceName }) => serviceName))];
+    },
+  }),
+} satisfies ManagerFeature;

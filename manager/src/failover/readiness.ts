@@ -1,0 +1,90 @@
+// What a restore would have if a node died now, and whether a failover would make it.
+
+import type { Millis } from "@creel/shared";
+import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { restartConditionOf } from "@creel/shared/stack";
+import { streamOf } from "../backups/continuous/status.ts";
+import { type Holding, holdingText } from "../backups/holding.ts";
+import { continuousOf } from "../backups/labels.ts";
+import { standbyOf } from "../locations/mod.ts";
+import { currentCopy, groupsIn } from "../standby/groups.ts";
+import { isJob, isReady, type StoreView } from "../store/mod.ts";
+import { hasEnoughManagers, isFailoverOn, isOftenEnough, leaseOf, type Protected } from "./policy.ts";
+
+/** docs/continuous-backup.md */
+const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };
+/** What a refresh usually takes. If it takes longer, the copy's age shows that. */
+const REFRESH_MS = 30_000;
+
+/** A copy that outlives a volume's node. */
+export interface Source {
+  kind: "wal" | "standby" | "backup";
+  /** How much of the last writes it may lack. */
+  lossMs: number;
+}
+
+/** Why there would be no failover, and what to do about it. */
+export interface Blocker {
+  cause: string;
+  fix: string;
+}
+
+/** The one that loses the least. */
+export function bestSource(view: StoreView, holding: Holding, now: Millis): Source | undefined {
+  const { series, included, nodeId } = holding;
+  const sources: Source[] = [];
+  const stream = view.of(LOG_STREAMS).get(series);
+  if (stream && streamOf(view, series).Stream && !stream.trouble) {
+    const lossMs = stream.synchronous ? 0 : WAL_LOSS_MS.otherNode;
+    sources.push({ kind: "wal", lossMs: stream.receiverId === nodeId ? WAL_LOSS_MS.ownNode : lossMs });
+  }
+  const copy = standbyOf(view, holding);
+  const intervalMs = groupsIn(view).find(({ holdings }) => holdings.includes(holding))?.intervalMs ?? 0;
+  if (copy && isReady(view.node(copy.nodeId)))
+    sources.push({ kind: "standby", lossMs: Math.max(intervalMs + REFRESH_MS, now - copy.time) });
+  const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
+  if (last) sources.push({ kind: "backup", lossMs: Math.max(now - last.time, 0) });
+  // a backup that has only just been made says nothing about tonight
+  const rank = ({ kind, lossMs }: Source): number =>
+    kind === "backup" ? Math.max(lossMs, 2 * intervalMs + WAL_LOSS_MS.ownNode) : lossMs;
+  return sources.sort((a, b) => rank(a) - rank(b))[0];
+}
+
+/** Undefined if the group would fail over. */
+export function blockerOf(view: StoreView, group: Protected, now: Millis): Blocker | undefined {
+  const { holdings, service, maxLossMs } = group;
+  if (!hasEnoughManagers(view))
+    return {
+      cause: "the cluster has fewer than three managers",
+      fix: "add managers: creel node promote, or creel node add --role manager",
+    };
+  if (!isFailoverOn(view)) return { cause: "a node has an older release", fix: "run creel cluster upgrade" };
+  const standby = groupsIn(view).find((each) => each.holdings.includes(holdings[0]));
+  for (const holding of holdings) {
+    const source = bestSource(view, holding, now);
+    if (source && source.kind !== "backup" && source.lossMs <= maxLossMs) continue;
+    const cause = `${holdingText(holding.name)} has no ${source ? "copy that is kept new enough" : "copy on another node"}`;
+    if (standby && !isOftenEnough(standby.intervalMs, maxLossMs))
+      return { cause, fix: "shorten creel.standby, or raise creel.failover" };
+    if (standby) return { cause, fix: currentCopy(view, standby)?.error || "wait for its standby copy" };
+    const hasWal = continuousOf(holding.services, holding.name);
+    return {
+      cause,
+      fix: hasWal
+        ? "check its WAL stream: creel backup status"
+        : `add the label creel.standby to ${service.spec.name}`,
+    };
+  }
+  const lease = leaseOf(view, group);
+  if (lease?.state !== "held")
+    return { cause: "its tasks have no lease yet", fix: lease?.problem || "wait a few seconds" };
+  const unreplaced = holdings
+    .flatMap(({ services }) => services)
+    .find((each) => !isJob(each) && restartConditionOf(each.spec) === "none");
+  return (
+    unreplaced && {
+      cause: `${unreplaced.spec.name} is never restarted`,
+      fix: "give it restart: unless-stopped",
+    }
+  );
+}

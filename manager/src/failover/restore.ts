@@ -1,0 +1,40 @@
+// The restore of a failover: that of `creel backup restore --lost`, within the loss that the label allows.
+
+import { invalid, type Millis } from "@creel/shared";
+import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
+import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { secondText } from "../backups/continuous/points.ts";
+import { holdingText } from "../backups/holding.ts";
+import { continuousOf } from "../backups/labels.ts";
+import type { Protected } from "./policy.ts";
+
+/** If newer data exists but cannot be read, it is waited for this long. */
+const AWAIT_NEWER_MS = 120_000;
+
+/** What to ask the restore planner for. */
+export function requestFor({ holdings: [{ name, series, hostname }] }: Protected): RestoreVolumeRequest {
+  return { Volume: name, From: series === name ? undefined : hostname, OnlyIfLost: true, AcceptLoss: true };
+}
+
+/** Throws unless the restore has all the volumes, and loses no more than allowed. */
+export function checkLoss(
+  { holdings, maxLossMs }: Protected,
+  { lostAt, stoppedAt }: Lease,
+  { volumes }: Operation,
+  now: Millis,
+): void {
+  for (const { name, services } of holdings) {
+    const points = volumes.find((each) => each.name === name)?.points;
+    if (!points) throw invalid(`${holdingText(name)} has no copy`);
+    const { reached, shortfall } = points;
+    if (lostAt - reached > maxLossMs)
+      throw invalid(
+        `the newest copy of ${holdingText(name)} is from ${secondText(reached)}, which would lose more than creel.failover allows`,
+      );
+    if (reached - now > maxLossMs)
+      throw invalid(`the age of the copy of ${holdingText(name)} is unknown, because a clock is wrong`);
+    if (shortfall && (now < stoppedAt + AWAIT_NEWER_MS || continuousOf(services, name)?.synchronous))
+      throw invalid(`${holdingText(name)} has newer data than can be restored: ${shortfall}`);
+  }
+}

@@ -1,0 +1,63 @@
+/** `ready` and `not ready` are for a node that is up; the others for one that is down. */
+export type FailoverState = "ready" | "not ready" | "waiting" | "restoring" | "blocked";
+
+/** Volumes of one node with automatic failover. */
+export interface FailoverStatus {
+  Service: string;
+  Volumes: string[];
+  Node: string;
+  MaxLossSeconds: number;
+  State: FailoverState;
+  Message: string;
+}
+
+/** `down` lasts until someone acts. `restarts` and `fails over` are outages that end by themselves. */
+export type Outcome = "stays up" | "restarts" | "fails over" | "down";
+
+/** What a node's death does to a service. */
+export interface ServiceImpact {
+  Name: string;
+  Outcome: Outcome;
+  Reason: string;
+  /** The setting that would improve the outcome. */
+  Fix?: string;
+}
+
+/** The same for a route. */
+export interface SiteImpact extends ServiceImpact {
+  /** Present if DNS follows the healthy nodes. */
+  DnsTtlSeconds?: number;
+}
+
+/** What is left of a volume or folder. */
+export interface DataImpact {
+  Name: string;
+  Source: "wal" | "standby" | "backup" | "none";
+  /** The writes of this long before the death may be lost. Absent: all. */
+  LossSeconds?: number;
+  Fix?: string;
+}
+
+/** What would happen if a node died now. */
+export interface NodeFailure {
+  NodeID: string;
+  Node: string;
+  /** Whether a majority of the managers is left. */
+  KeepsQuorum: boolean;
+  /** Whether the other nodes can run what moves to them. */
+  HasCapacity: boolean;
+  Sites: SiteImpact[];
+  /** Those that it affects. */
+  Services: ServiceImpact[];
+  Data: DataImpact[];
+}
+
+/** The REST routes of failovers. */
+export interface FailoverApi {
+  /** Lists the volumes with automatic failover, and whether each is ready for it. */
+  "GET /creel/failover": { response: FailoverStatus[] };
+  /** Clears the problems that report the past failovers of a service, or of all. */
+  "POST /creel/failover/acknowledge": { query: { service?: string }; response: { Services: string[] } };
+  /** Shows what would happen if a node died, for one node or for each. */
+  "GET /creel/plan/failures": { query: { node?: string }; response: NodeFailure[] };
+}

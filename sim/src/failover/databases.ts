@@ -1,0 +1,87 @@
+import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { writtenVolumes } from "@creel/shared/volume-mounts";
+import { whyNotConverged } from "../checks/convergence.ts";
+import type { Machine } from "../machine.ts";
+import { VolumeSteps } from "../volume-steps.ts";
+import type { World } from "../world.ts";
+
+/** Services with a volume of their own name, a standby copy and failover. The second ignores its stop signal. */
+const IMAGES: Record<string, string> = { db: "db:1", files: "slow:1" };
+const SET_UP_MS = 120_000;
+
+/** Runs such services, and checks that none has two writers, or goes back to data that a failover has replaced. */
+export class Databases {
+  readonly steps: VolumeSteps;
+  readonly #world: World;
+  /** The newest content that has been used, by volume. Each restore makes a newer one. */
+  readonly #used = new Map<string, number>();
+
+  /** Before the world is set up. */
+  constructor(world: World) {
+    this.#world = world;
+    this.steps = new VolumeSteps(world);
+    for (const machine of world.machines)
+      machine.engine.onStart = ({ spec }) => {
+        for (const volume of writtenVolumes(spec.mounts)) this.#checkStart(machine, volume);
+      };
+  }
+
+  async create(maxLoss: string): Promise<void> {
+    const world = this.#world;
+    for (const [name, image] of Object.entries(IMAGES)) {
+      const spec = ServiceSpec.fromPartial({
+        name,
+        labels: { "creel.standby": "20s", "creel.failover": maxLoss },
+        task: { container: { image, mounts: [{ type: "volume", source: name, target: "/data" }] } },
+        mode: { $case: "replicated", value: { replicas: 1 } },
+      });
+      await world.waitFor(
+        Promise.resolve(world.leader()?.control({ kind: { $case: "createService", value: { spec } } })),
+        SET_UP_MS,
+      );
+    }
+    await this.awaitProtection(SET_UP_MS);
+  }
+
+  /** Fails the simulation unless all run, and are ready for a failover, within this time. */
+  async awaitProtection(ms: number): Promise<void> {
+    const world = this.#world;
+    for (const end = world.time.now + ms; world.failure === undefined; await world.advance(2_000)) {
+      const reason = whyNotConverged(world) ?? (await this.#whyUnprotected());
+      if (reason === undefined) return;
+      if (world.time.now > end) world.fail(`not protected after ${ms / 1000} s: ${reason}`);
+    }
+  }
+
+  /** The machine on which a container writes to the volume. */
+  writerOf(volume: string): Machine | undefined {
+    return this.#world.machines.find(({ engine }) =>
+      engine.containers
+        .values()
+        .some(
+          ({ state, spec }) => state.status === "running" && writtenVolumes(spec.mounts).includes(volume),
+        ),
+    );
+  }
+
+  async #whyUnprotected(): Promise<string | undefined> {
+    const listing = this.#world
+      .leader()
+      ?.features.failover.list()
+      .catch(() => []);
+    const listed = (listing && (await this.#world.waitFor(listing, 20_000))) ?? [];
+    return listed.filter(({ State }) => State === "ready").length === Object.keys(IMAGES).length
+      ? undefined
+      : JSON.stringify(listed);
+  }
+
+  #checkStart({ name }: Machine, volume: string): void {
+    const [world, other] = [this.#world, this.writerOf(volume)];
+    if (other) world.fail(`a second writer of ${volume} starts on ${name}, while one runs on ${other.name}`);
+    const [content, used] = [this.steps.contents.get(`${name}/${volume}`), this.#used.get(volume)];
+    if (used === undefined) this.steps.contents.set(`${name}/${volume}`, 0);
+    else if ((content ?? -1) < used) world.fail(`${volume} starts on ${name} with outdated or no data`);
+    else if (content !== used) world.trace.log("CHECK", `${volume} has failed over to ${name}`);
+    this.#used.set(volume, content ?? 0);
+  }
+}

@@ -1,0 +1,172 @@
+import assert from "node:assert/strict";
+import { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
+import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { FAILOVERS } from "@creel/shared/kinds/failover";
+import { Databases } from "../src/failover/databases.ts";
+import type { Machine } from "../src/machine.ts";
+import { World } from "../src/world.ts";
+
+describe("automatic failover", () => {
+  let world: World;
+  let databases: Databases;
+  let home: Machine;
+  beforeEach(async () => {
+    world = new World(3, { managers: 3, workers: 0 }, 5_000);
+    databases = new Databases(world);
+    await world.setUp();
+    await databases.create("2m");
+    home = databases.writerOf("db") ?? assert.fail(world.failure);
+  });
+  afterEach(() => {
+    world.end();
+    assert.equal(world.failure, undefined, world.trace.lines.slice(-40).join("\n"));
+  });
+
+  const leader = () => world.leader() ?? assert.fail("there is no leader");
+  const done = async <T>(work: Promise<T>) => (await world.waitFor(work, 30_000)) as T;
+  const others = () => world.machines.filter((each) => each !== home);
+  const place = () => databases.writerOf("db")?.name;
+  const hasMoved = () => ![undefined, home.name].includes(place());
+  const state = async () =>
+    (await done(leader().features.failover.list())).find(({ Service }) => Service === "db");
+  const problems = async (kind: string) =>
+    (await done(leader().monitor.status())).Problems.filter(
+      ({ Kind, Subject }) => Kind === kind && Subject.Name === "db",
+    );
+  const plan = async () => (await done(leader().features.whatIf.nodeFailures(home.id)))[0]!;
+  function link(how: "block" | "unblock"): void {
+    for (const { name } of others()) {
+      world.network[how](home.name, name);
+      world.network[how](name, home.name);
+    }
+  }
+  async function relabel(labels: Record<string, string>): Promise<void> {
+    const { id, meta, spec } = leader().view().serviceByName("db")!;
+    const value = UpdateService.fromPartial({ id, version: meta?.version, spec: { ...spec, labels } });
+    await done(leader().control({ kind: { $case: "updateService", value } }));
+    await world.advance(10_000);
+  }
+
+  it("stops a cut-off writer, restores within a minute, and says what is missing until that is acknowledged", async () => {
+    link("block");
+    await world.advance(60_000, hasMoved);
+    assert.ok(hasMoved());
+    link("unblock");
+    await databases.awaitProtection(180_000);
+    const [problem] = await problems("failed-over");
+    assert.match(
+      `${problem?.Summary}; ${problem?.Causes}`,
+      new RegExp(`writes from 2026.* to 2026.*on ${home.name}, in volume db`),
+    );
+    assert.ok(home.engine.volumes.has("db") && hasMoved());
+    await done(leader().features.failover.acknowledge("db"));
+    await world.advance(5_000);
+    assert.deepEqual(await problems("failed-over"), []);
+  });
+
+  it("restarts nothing in elections, or while creeld is stopped for five minutes", async () => {
+    const tasks = home.engine.running();
+    for (const machine of world.machines) {
+      machine.kill();
+      await world.advance(12_000);
+      machine.start();
+      await world.advance(20_000);
+    }
+    await done(home.stopDaemon());
+    await world.advance(300_000);
+    home.start();
+    await databases.awaitProtection(120_000);
+    assert.deepEqual(home.engine.running(), tasks);
+
+    await world.advance(15_000);
+    home.powerOff();
+    await world.advance(60_000, hasMoved);
+    assert.ok(hasMoved(), "the long term has ended with creeld's return");
+  });
+
+  it("gives an orderly shutdown ten minutes", async () => {
+    await done(home.shutDown());
+    await world.advance(580_000, hasMoved);
+    assert.equal(place(), undefined);
+    await world.advance(60_000, hasMoved);
+    assert.ok(hasMoved());
+  });
+
+  it("waits for a node that boots slowly after a power cut of all", async () => {
+    for (const machine of world.machines) machine.powerOff();
+    for (const machine of others()) machine.start();
+    await world.advance(240_000);
+    home.start();
+    await databases.awaitProtection(120_000);
+    assert.equal(leader().view().of(FAILOVERS).size, 0);
+  });
+
+  it("refuses a copy that is too old, until the label allows it", async () => {
+    databases.steps.failing = "capture";
+    await world.advance(130_000);
+    assert.equal((await state())?.State, "not ready");
+    home.powerOff();
+    await world.advance(90_000);
+    assert.equal(place(), undefined);
+    assert.match(
+      String((await problems("failover-blocked"))[0]?.Causes),
+      /would lose more than creel.failover allows/,
+    );
+    await relabel({ "creel.standby": "20s", "creel.failover": "1h" });
+    assert.ok(hasMoved());
+  });
+
+  it("goes on with the newest data if the node returns during the restore", async () => {
+    databases.steps.hanging = "unpack";
+    link("block");
+    await world.advance(70_000);
+    assert.equal((await state())?.State, "restoring");
+    link("unblock");
+    await databases.awaitProtection(120_000);
+    assert.equal(place(), home.name);
+  });
+
+  it("does not repeat a restore that the operator has cancelled", async () => {
+    databases.steps.hanging = "unpack";
+    home.powerOff();
+    await world.advance(70_000);
+    for (const { ID } of await done(leader().features.backups.operations()))
+      await done(leader().features.backups.cancel(ID));
+    databases.steps.hanging = undefined;
+    await world.advance(120_000);
+    assert.deepEqual([place(), (await state())?.State], [undefined, "blocked"]);
+  });
+
+  for (const hasLabel of [true, false])
+    it(`${hasLabel ? "stops" : "with the label removed, keeps"} the service without a majority`, async () => {
+      if (!hasLabel) await relabel({});
+      for (const machine of others()) machine.powerOff();
+      await world.advance(60_000);
+      assert.equal(place(), hasLabel ? undefined : home.name);
+      for (const machine of others()) machine.start();
+      await world.advance(60_000);
+      assert.equal(place(), home.name);
+    });
+
+  it("is foreseen by the plan, as are a missing label, capacity and quorum", async () => {
+    const outcome = async (name = "db") =>
+      JSON.stringify((await plan()).Services.find(({ Name }) => Name === name));
+    assert.match(await outcome(), /fails over.*on node\d/);
+    assert.partialDeepStrictEqual((await plan()).Data, [{ Name: "db", Source: "standby", LossSeconds: 50 }]);
+
+    const spec = ServiceSpec.fromPartial({
+      name: "large",
+      task: { container: { image: "web:1" }, reservations: { memoryBytes: 10e9 } },
+      mode: { $case: "replicated", value: { replicas: 3 } },
+    });
+    await done(leader().control({ kind: { $case: "createService", value: { spec } } }));
+    await relabel({ "creel.standby": "20s" });
+    assert.match(await outcome(), /"down".*add the label creel.failover/);
+    assert.match(await outcome("large"), /stays up.*2 of 3 replicas.*add a node/);
+    assert.partialDeepStrictEqual(await plan(), { HasCapacity: false, KeepsQuorum: true });
+
+    others()[0]?.powerOff();
+    await world.advance(30_000);
+    assert.equal((await plan()).KeepsQuorum, false);
+  });
+});

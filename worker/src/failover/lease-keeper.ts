@@ -1,0 +1,187 @@
+import {
+  type Clock,
+  invalid,
+  isCreelError,
+  type Logger,
+  messageOf,
+  minOf,
+  Semaphore,
+  sleep,
+  withTimeout,
+} from "@creel/shared";
+import type { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import type { Lease, LeaseReport } from "@creel/shared/gen/cluster/v1/failover.ts";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import type { SetLeaseRequest } from "@creel/shared/gen/engine/v1/engine.ts";
+import { isUnderLease, LEASE_GRACE_MS, leaseTermMs } from "@creel/shared/leases";
+import { TASK_LABEL } from "@creel/shared/task-template";
+import type { Engine } from "../dependencies.ts";
+import type { Renew } from "./renewal.ts";
+
+const RENEW_MS = 3_000;
+const RETRY_MS = 500;
+/** A task does not start on a lease that is about to expire. */
+const START_RESERVE_MS = 15_000;
+const EXTEND_TIMEOUT_MS = 8_000;
+/** Covers the long term. An engine of an older release never accepts a release. */
+const RELEASE_ROUNDS = leaseTermMs(true) / RENEW_MS;
+
+/** The engine's and the leader's side of leases. */
+export interface LeasePorts {
+  /** Milliseconds since the boot. */
+  time(): Promise<number>;
+  set(request: SetLeaseRequest): Promise<unknown>;
+  renew: Renew;
+}
+
+interface Options {
+  ports: LeasePorts;
+  engine: Pick<Engine, "containersWithLabel" | "inspectContainer">;
+  clock: Clock;
+  logger: Logger;
+  signal: AbortSignal;
+}
+
+/** Renews this node's failover leases, and passes them to the containers of the tasks that need them. */
+export class LeaseKeeper {
+  readonly #options: Options;
+  readonly #turn = new Semaphore(1);
+  /** Unknown before the first assignments. */
+  #leases: Lease[] | undefined;
+  #grants = new Map<string, { version: number; killAt: number }>();
+  #reports: LeaseReport[] = [];
+  /** While positive, containers may have a lease that has been removed. */
+  #releaseRounds = 0;
+  #isRenewing = false;
+  #extension: Promise<void> | undefined;
+
+  constructor(options: Options) {
+    this.#options = options;
+  }
+
+  /** To be called with all assignments, before they are carried out. */
+  assigned({ full, leases }: Assignments): void {
+    if (!leases && (!full || this.#leases?.length === 0)) return;
+    this.#leases = leases?.leases ?? [];
+    this.#releaseRounds = RELEASE_ROUNDS;
+    // The clock of a frozen machine may have stood still, so a revoked lease has to end now. If this fails, the loop repeats it.
+    if (this.#leases.some(({ state }) => state === "revoked")) this.#apply().catch(() => {});
+    if (!this.#isRenewing) void this.#keepRenewing();
+  }
+
+  /** Gives a container its lease, if it needs one. False: it may not start yet. */
+  async admit(containerId: string): Promise<boolean> {
+    const { engine, ports } = this.#options;
+    if (!this.#leases?.length && this.#releaseRounds === 0) return true;
+    const container = await engine.inspectContainer(containerId);
+    if (this.#leasesOf(container).length === 0) return true;
+    return await this.#turn.run(async () => {
+      const now = await ports.time();
+      const leases = this.#leasesOf(container);
+      if (leases.some((lease) => (this.#killTimeOf(lease) ?? 0) < now + START_RESERVE_MS)) return false;
+      await this.#set(container, leases, now);
+      return true;
+    });
+  }
+
+  /** For an orderly stop of creeld, after the signal has aborted: neither an upgrade nor a reboot is to cause a failover. */
+  extend(): Promise<void> {
+    const { clock, logger } = this.#options;
+    if (!this.#leases?.length) return Promise.resolve();
+    const over = new AbortController();
+    const attempt = async (): Promise<void> => {
+      while (!(await this.#renew(true)) && !over.signal.aborted) await sleep(clock, RETRY_MS);
+      if (!over.signal.aborted) await this.#apply();
+    };
+    this.#extension ??= withTimeout(clock, EXTEND_TIMEOUT_MS, "the leader", attempt()).catch(
+      (error: unknown) => {
+        over.abort();
+        logger.warn(
+          { error: messageOf(error) },
+          "cannot extend the failover leases; their tasks stop unless creeld is back within 30 s",
+        );
+      },
+    );
+    return this.#extension;
+  }
+
+  async #keepRenewing(): Promise<void> {
+    const { clock, logger, signal } = this.#options;
+    this.#isRenewing = true;
+    while (!signal.aborted && (this.#leases?.length || this.#releaseRounds > 0)) {
+      const isRenewed = !this.#leases?.length || (await this.#renew(false));
+      if (signal.aborted) break;
+      await this.#apply().catch((error: unknown) =>
+        logger.debug({ error: messageOf(error) }, "cannot pass the leases to the engine"),
+      );
+      await sleep(clock, isRenewed ? RENEW_MS : RETRY_MS, signal);
+    }
+    this.#isRenewing = false;
+  }
+
+  /** The term counts from before the request, so that it ends earlier here than the leader assumes. */
+  async #renew(extend: boolean): Promise<boolean> {
+    const { ports, logger, signal } = this.#options;
+    try {
+      const killAt = (await ports.time()) + leaseTermMs(extend);
+      const { versions } = await ports.renew({ extend, reports: this.#reports });
+      if (signal.aborted && !extend) return false;
+      this.#grants = new Map(
+        [...this.#grants].filter(([id]) => this.#leases?.some((lease) => lease.id === id)),
+      );
+      for (const [id, version] of Object.entries(versions)) this.#grants.set(id, { version, killAt });
+      return true;
+    } catch (error) {
+      logger.debug({ error: messageOf(error) }, "cannot renew the failover leases");
+      return false;
+    }
+  }
+
+  #apply(): Promise<void> {
+    const { engine, ports } = this.#options;
+    return this.#turn.run(async () => {
+      const [leases = [], rounds] = [this.#leases, this.#releaseRounds];
+      this.#releaseRounds = Math.max(rounds - 1, 0);
+      const reports = leases.flatMap(({ id }): LeaseReport | [] => {
+        const grant = this.#grants.get(id);
+        return grant ? { id, version: grant.version, error: "" } : [];
+      });
+      const writers = (await engine.containersWithLabel(TASK_LABEL)).filter(({ spec }) =>
+        spec.mounts.some(({ readOnly }) => !readOnly),
+      );
+      const now = writers.length > 0 ? await ports.time() : 0;
+      let isReleased = true;
+      await Promise.all(
+        writers.map(async (container) => {
+          const own = this.#leasesOf(container);
+          if (own.length === 0 && rounds === 0) return;
+          await this.#set(container, own, now).catch((error: unknown) => {
+            if (isCreelError(error, "no_such_container")) return;
+            isReleased &&= own.length > 0;
+            for (const report of reports)
+              if (own.some(({ id }) => id === report.id)) report.error = messageOf(error);
+          });
+        }),
+      );
+      this.#reports = reports;
+      if (isReleased && leases === this.#leases) this.#releaseRounds = 0;
+    });
+  }
+
+  async #set({ id }: Container, leases: Lease[], sentAt: number): Promise<void> {
+    const times = leases.flatMap((lease) => this.#killTimeOf(lease) ?? []);
+    // it keeps what an earlier creeld has given it
+    if (times.length < leases.length && !times.includes(0)) throw invalid("a lease has not been granted yet");
+    const killAt = minOf(times);
+    const term = leases.length > 0 ? { killAt, stopAt: Math.max(killAt - LEASE_GRACE_MS, 0) } : undefined;
+    await this.#options.ports.set({ id, sentAt, term });
+  }
+
+  #killTimeOf({ id, state }: Lease): number | undefined {
+    return state === "revoked" ? 0 : this.#grants.get(id)?.killAt;
+  }
+
+  #leasesOf({ spec }: Container): Lease[] {
+    return this.#leases?.filter((lease) => isUnderLease(lease, spec.mounts)) ?? [];
+  }
+}

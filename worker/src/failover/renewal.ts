@@ -1,0 +1,29 @@
+import {
+  type GrantedLeases,
+  type LeasesServer,
+  LeasesService,
+  type RenewLeases,
+} from "@creel/shared/gen/cluster/v1/failover.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeConnector } from "@creel/shared/tls";
+
+const CALL_TIMEOUT_MS = 4_000;
+
+/** Asks the leader for this node's leases. */
+export type Renew = (request: RenewLeases) => Promise<GrantedLeases>;
+
+/** Asks all managers at once, so that a dead one costs no time. It does not depend on the session, whose heartbeat may be slow. */
+export function leaseRenewal(peers: NodeConnector, managers: () => readonly string[]): Renew {
+  return (request) =>
+    Promise.any(
+      managers().map(async (addr) => {
+        using peer = peers.open<LeasesServer>(
+          LeasesService,
+          addr,
+          { role: NodeRole.NODE_ROLE_MANAGER },
+          CALL_TIMEOUT_MS,
+        );
+        return await peer.calls.renew(request);
+      }),
+    );
+}
