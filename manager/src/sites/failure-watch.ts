@@ -1,8 +1,5 @@
-import { type Millis, messageOf, Semaphore } from "@creel/shared";
-import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { Millis } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { write } from "@creel/shared/kind";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
@@ -11,24 +8,15 @@ import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../causes/format.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
-import { nodeAddress, openNode } from "../grpc/addresses.ts";
-import { acceptsTraffic, type ChangeSet, changesOf, isDown, type StoreView } from "../store/mod.ts";
+import { type RouteReport, routeCounter } from "../proxies/counters.ts";
+import { type Sample, sampleProxies } from "../proxies/sampler.ts";
+import { acceptsTraffic, type ChangeSet, changesOf, type StoreView } from "../store/mod.ts";
 import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
 import { ErrorStreak } from "./error-streak.ts";
 import { type Interval, Traffic } from "./traffic.ts";
 
 const INTERVAL_MS = 10_000;
 const TIMEOUT_MS = 5_000;
-const AT_ONCE = 32;
-
-/** What one node's proxy tells. */
-interface Report {
-  nodeId: string;
-  /** Since its start, by the ids of routes. */
-  counts: Map<string, RouteMetrics>;
-  /** Why it does not reach a task, by the task's id. */
-  unreachable: [string, string][];
-}
 
 /** What is known of a route with one version of its service. */
 interface Watched {
@@ -43,8 +31,7 @@ type Failure = Pick<SiteFailure, "since" | "fault" | "detail">;
 /** Asks the proxies how the routes answer, and records those that fail. Without routes it does nothing. */
 export class FailureWatch implements Controller {
   readonly #peers: NodeConnector;
-  /** The counts that each node has told last. */
-  #counts = new Map<string, Report["counts"]>();
+  #samples: Sample<RouteReport>[] = [];
   #watched = new Map<string, Watched>();
 
   constructor(peers: NodeConnector) {
@@ -60,19 +47,18 @@ export class FailureWatch implements Controller {
   async run(context: ControllerContext): Promise<Millis | undefined> {
     const { clock } = context;
     const hasRoutes = watchedClaims(context.view()).length > 0;
-    const nodes = hasRoutes ? context.view().nodes().filter(hasProxy) : [];
-    const turns = new Semaphore(AT_ONCE);
-    const reports = (
-      await Promise.all(nodes.map((node) => turns.run(() => this.#ask(node, context))))
-    ).flat();
-    const writes = this.#judge(context.view(), reports, clock.now());
+    const nodes = hasRoutes ? context.view().nodes() : [];
+    const io = { ...context, peers: this.#peers };
+    this.#samples = await sampleProxies(io, routeCounter(TIMEOUT_MS), nodes, this.#samples);
+    const writes = this.#judge(context.view(), clock.now());
     if (writes.length > 0) await context.propose([write(writes)]);
     return this.#watched.size > 0 ? clock.now() + INTERVAL_MS : undefined;
   }
 
-  #judge(view: StoreView, reports: Report[], now: Millis): ObjectWrite[] {
+  #judge(view: StoreView, now: Millis): ObjectWrite[] {
     const recorded = view.of(SITE_FAILURES);
-    const unreachable = new Map(reports.flatMap((report) => report.unreachable));
+    const problems = this.#samples.flatMap(({ value }) => value?.problems ?? []);
+    const unreachable = new Map(problems.map(({ taskId, text }) => [taskId, text]));
     const before = this.#watched;
     const failing = new Set<string>();
     const writes: ObjectWrite[] = [];
@@ -88,7 +74,7 @@ export class FailureWatch implements Controller {
       const hasTasks = view.recordsOfService(service.id).some(acceptsTraffic);
       if (!hasTasks) watched.errors = new ErrorStreak(now);
       else if (watched === known)
-        watched.errors.add(watched.traffic.sample(this.#intervals(route.id, reports), now), now);
+        watched.errors.add(watched.traffic.sample(this.#intervals(route.id), now), now);
       const failure = failureOf(view, claim, watched, unreachable, now);
       if (!failure) continue;
       failing.add(route.id);
@@ -96,32 +82,15 @@ export class FailureWatch implements Controller {
       if (record?.fault !== failure.fault) writes.push(SITE_FAILURES.put({ ...own, ...failure }));
     }
     for (const { id } of recorded.list()) if (!failing.has(id)) writes.push(SITE_FAILURES.remove(id));
-    this.#counts = new Map(reports.map(({ nodeId, counts }) => [nodeId, counts]));
     return writes;
   }
 
   /** A node that did not answer the last time has nothing to compare with. */
-  #intervals(routeId: string, reports: Report[]): Interval[] {
-    return reports.flatMap(({ nodeId, counts }): Interval[] => {
-      const [last, now] = [this.#counts.get(nodeId), counts.get(routeId)];
-      return last && now ? [[now, last.get(routeId)]] : [];
+  #intervals(routeId: string): Interval[] {
+    return this.#samples.flatMap(({ value, before }): Interval[] => {
+      const now = value?.routes.get(routeId);
+      return now && before?.value ? [[now, before.value.routes.get(routeId)]] : [];
     });
-  }
-
-  async #ask(node: Node, { logger, signal }: ControllerContext): Promise<Report[]> {
-    if (signal.aborted) return [];
-    using connection = openNode<NodeProxyServer>(this.#peers, NodeProxyService, node, TIMEOUT_MS);
-    try {
-      const { metrics, problems } = await connection.calls.report({});
-      const routes: RouteMetrics[] = JSON.parse(metrics || "[]");
-      const counts = new Map(routes.map((each) => [each.Route, each]));
-      const unreachable = problems.map(({ taskId, text }): [string, string] => [taskId, text]);
-      return [{ nodeId: node.id, counts, unreachable }];
-    } catch (error) {
-      // the other nodes tell enough, and a node that stays away is a problem of its own
-      logger.debug({ node: node.id, error: messageOf(error) }, "a proxy does not report");
-      return [];
-    }
   }
 }
 
@@ -135,9 +104,6 @@ const watchedClaims = (view: StoreView): Claim[] =>
   [...claimsOf(view).served.values()].filter(
     (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && !view.of(SLEEPS).get(claim.service.id),
   );
-
-const hasProxy = (node: Node): boolean =>
-  !isDown(node) && nodeAddress(node) !== "" && Boolean(node.description?.proxyKey);
 
 /** Goes on from what an earlier leader has recorded. */
 function resumed(version: string, record: SiteFailure | undefined, now: Millis): Watched {

@@ -1,16 +1,10 @@
-import { createPromiseClient, messageOf, type PromiseClient, Semaphore, type Why } from "@creel/shared";
+import { messageOf, type Why } from "@creel/shared";
 import type { AccessLogEntry, HttpRoute, NodeExposure, ProxyStatus } from "@creel/shared/api/http-routes";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  NodeProxyClient,
-  type NodeProxyServer,
-  NodeProxyService,
-} from "@creel/shared/gen/cluster/v1/routes.ts";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
-import { connect } from "@creel/shared/tls";
 import type { HostExplainers, ManagerParts } from "../feature.ts";
-import { nodeAddress } from "../grpc/addresses.ts";
+import { accessLog, routeCounter } from "../proxies/counters.ts";
+import { type Counter, type Sample, sampleProxies } from "../proxies/sampler.ts";
 import { isDown } from "../store/mod.ts";
 import { checkDnsProvider, type FindDnsProviders } from "./acme/providers.ts";
 import { isOrderedByHttp } from "./certificates.ts";
@@ -22,10 +16,8 @@ import type { Web } from "./web.ts";
 import { type Findings, routedHost, whyRoute } from "./why.ts";
 
 const TIMEOUT_MS = 8_000;
-const AT_ONCE = 32;
 
 type Parts = ManagerParts & HostExplainers & { web: Web; findDnsProviders: FindDnsProviders };
-type Answer<T> = { node: Node; name: string; value?: T; error?: string };
 
 /** Answers users' questions about routes. */
 export class RouteQueries {
@@ -86,22 +78,20 @@ export class RouteQueries {
   }
 
   async proxies(): Promise<ProxyStatus[]> {
-    return (await this.#ask((proxy) => proxy.report({}))).map(({ node, name, value, error }) => ({
+    return (await this.#ask(routeCounter(TIMEOUT_MS))).map(({ node, name, value, error }) => ({
       NodeID: node.id,
       Hostname: name,
       Error: error,
       Problems: value?.problems.map(({ text }) => text) ?? [],
       HasBalancer: value?.hasBalancer,
-      Routes: JSON.parse(value?.metrics || "[]"),
+      Routes: [...(value?.routes.values() ?? [])],
     }));
   }
 
   /** The last requests to all nodes, the oldest first, and the names of the nodes that have not answered. */
   async log(host: string, lines: number): Promise<{ Entries: AccessLogEntry[]; Missing: string[] }> {
-    const answers = await this.#ask((proxy) => proxy.log({ host, lines }));
-    const entries = answers.flatMap(
-      ({ name, value }) => value?.lines.flatMap((line) => toEntry(line, name)) ?? [],
-    );
+    const answers = await this.#ask(accessLog({ host, lines }));
+    const entries = answers.flatMap(({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? []);
     return {
       Entries: entries.sort((a, b) => (a.Time < b.Time ? -1 : Number(a.Time > b.Time))).slice(-lines),
       Missing: answers.filter(({ error }) => error).map(({ name }) => name),
@@ -110,7 +100,7 @@ export class RouteQueries {
 
   async #problems(): Promise<Findings["problems"]> {
     const view = this.#parts.replica.view();
-    const answers = (await this.#ask((proxy) => proxy.report({}))).filter(({ node }) => !isDown(node));
+    const answers = (await this.#ask(routeCounter(TIMEOUT_MS))).filter(({ node }) => !isDown(node));
     const nameOf = (id: string) => view.node(id)?.description?.hostname ?? id;
     return answers.flatMap(({ name, value, error }) =>
       (value?.problems ?? [{ text: error!, serviceId: "" }]).map(({ text, serviceId }) => ({
@@ -121,24 +111,13 @@ export class RouteQueries {
   }
 
   /** Asks no node while there are no routes. */
-  async #ask<T>(call: (proxy: PromiseClient<NodeProxyServer>) => Promise<T>): Promise<Answer<T>[]> {
-    const turns = new Semaphore(AT_ONCE);
-    const ask = async (node: Node): Promise<Pick<Answer<T>, "value" | "error">> => {
-      const addr = nodeAddress(node);
-      if (isDown(node) || addr === "") return { error: "it is down" };
-      if (!node.description?.proxyKey) return { error: "its release has no proxy: upgrade it" };
-      using client = connect(NodeProxyClient, addr, this.#parts.identity, { nodeId: node.id });
-      try {
-        return { value: await call(createPromiseClient(client, NodeProxyService, addr, TIMEOUT_MS)) };
-      } catch (error) {
-        return { error: `it does not answer (${messageOf(error)})` };
-      }
-    };
+  async #ask<Server, T>(counter: Counter<Server, T>): Promise<(Sample<T> & { name: string })[]> {
     const view = await this.#parts.replica.linearizableView();
     const nodes = claimsOf(view).served.size === 0 ? [] : view.nodes();
-    const named = nodes.map((node) => ({ node, name: hostnameOf(node) }));
-    named.sort((a, b) => (a.name < b.name ? -1 : 1));
-    return Promise.all(named.map(async (each) => ({ ...each, ...(await turns.run(() => ask(each.node))) })));
+    const samples = await sampleProxies(this.#parts, counter, nodes);
+    return samples
+      .map((each) => ({ ...each, name: hostnameOf(each.node) }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 }
 

@@ -41,7 +41,7 @@ export const stacks = {
   loops: () => [{ name: "stack records", run: stackRecords }],
   controllers: ({ peers }) => ({
     "kept images": keptImages(peers),
-    probations: probes(({ logger }) => new RemoteNodes(peers, logger)),
+    probations: probes(({ clock, logger }) => new RemoteNodes({ peers, clock, logger })),
   }),
   serviceCauses: deploymentCauses,
   firstFindings: deploymentFindings,

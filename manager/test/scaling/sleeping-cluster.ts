@@ -16,7 +16,7 @@ import type { NodeConnector } from "@creel/shared/tls";
 import { FEATURES } from "../../src/all-features.ts";
 import { ControllerRunner } from "../../src/controllers/runner.ts";
 import { Failures } from "../../src/loops/isolation.ts";
-import { ProxyActivity } from "../../src/scaling/activity.ts";
+import { ProxyActivity } from "../../src/proxies/activity.ts";
 import { DemandWatch } from "../../src/scaling/sleep/demand-watch.ts";
 import { IdleWatch } from "../../src/scaling/sleep/idle-watch.ts";
 import { RoutingTable } from "../../src/sites/table.ts";

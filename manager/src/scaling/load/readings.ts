@@ -5,8 +5,8 @@ import type { Load, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts"
 import { hostnameOf } from "@creel/shared/node-name";
 import type { Metric, ScalingRule } from "@creel/shared/scale-labels";
 import { nodeName, taskName } from "../../causes/format.ts";
+import type { ActivityReading } from "../../proxies/activity.ts";
 import type { StoreView, TaskRecord } from "../../store/mod.ts";
-import type { ActivityReading } from "../activity.ts";
 import type { Scaled } from "../replicas.ts";
 import { type Reading, STALE_MS } from "./decide.ts";
 

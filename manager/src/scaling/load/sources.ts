@@ -2,9 +2,9 @@ import type { Millis } from "@creel/shared";
 import { type LoadValues, type NodeLoadServer, NodeLoadService } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { ControllerContext } from "../../controllers/controller.ts";
 import type { ManagerParts } from "../../feature.ts";
+import { ProxyActivity } from "../../proxies/activity.ts";
 import type { StoreView } from "../../store/mod.ts";
 import { NodeCalls } from "../../usage/node-calls.ts";
-import { ProxyActivity } from "../activity.ts";
 import { type Answers, type Measured, questionsOf } from "./readings.ts";
 
 const TIMEOUT_MS = 2_500;

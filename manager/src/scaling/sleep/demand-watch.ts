@@ -1,12 +1,17 @@
 import { Backoff, messageOf, sleep, unless } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
+import {
+  type Demand,
+  type NodeActivityServer,
+  NodeActivityService,
+} from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
+import { nodeAddress, openNode } from "../../grpc/addresses.ts";
+import { countsRequests } from "../../proxies/counters.ts";
 import { type ChangeSet, changesOf, isDown } from "../../store/mod.ts";
-import { connectionKey, connectTo, countsRequests } from "../activity.ts";
 import { wake } from "./phases.ts";
 import { sleepersOf } from "./sleepers.ts";
 
@@ -24,7 +29,7 @@ interface Listener {
 /** Wakes services for their requests. While one sleeps, each node has a question open, which it answers when a request comes. */
 export class DemandWatch implements Controller {
   readonly #peers: NodeConnector;
-  /** By {@link connectionKey}. */
+  /** By a node's id and address. */
   readonly #listeners = new Map<string, Listener>();
 
   constructor(peers: NodeConnector) {
@@ -57,7 +62,7 @@ export class DemandWatch implements Controller {
   }
 
   #listenTo(nodes: Node[], context: ControllerContext): void {
-    const wanted = new Map(nodes.map((node) => [connectionKey(node), node]));
+    const wanted = new Map(nodes.map((node) => [`${node.id} ${nodeAddress(node)}`, node]));
     for (const [key, { stop }] of this.#listeners) {
       if (wanted.has(key)) continue;
       stop.abort();
@@ -97,7 +102,7 @@ export class DemandWatch implements Controller {
     signal: AbortSignal,
     onAnswer: () => void,
   ): Promise<void> {
-    const { calls, close } = connectTo(this.#peers, node, TIMEOUT_MS);
+    const { calls, close } = openNode<NodeActivityServer>(this.#peers, NodeActivityService, node, TIMEOUT_MS);
     try {
       while (!signal.aborted) {
         listener.demand = await calls.awaitDemand({ known: listener.demand, wait: WAIT_MS }, { signal });

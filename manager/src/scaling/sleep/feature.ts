@@ -1,6 +1,6 @@
 import { WAKING } from "@creel/shared/features";
 import type { ManagerFeature } from "../../feature.ts";
-import { ProxyActivity } from "../activity.ts";
+import { ProxyActivity } from "../../proxies/activity.ts";
 import { DemandWatch } from "./demand-watch.ts";
 import { IdleWatch } from "./idle-watch.ts";
 import { expireLeases, wakeService } from "./leases.ts";

@@ -1,4 +1,4 @@
-import { isCreelError, type Logger, messageOf } from "@creel/shared";
+import { isCreelError, messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Answer,
@@ -7,13 +7,15 @@ import {
   NodeChecksService,
   type Visits,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
-import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
+import type { NodeConnection } from "@creel/shared/tls";
 import { nodeAddress, openNode } from "../../grpc/addresses.ts";
+import { VISIT_COUNTER } from "../../proxies/counters.ts";
+import { type SamplerIo, sampleProxies } from "../../proxies/sampler.ts";
 import { canAskTasks, isDown } from "../../store/mod.ts";
 
 /** A series takes a second, and its last request may time out by each of two protocols. */
 const ASK_TIMEOUT_MS = 15_000;
-const COUNT_TIMEOUT_MS = 3_000;
+const PORTS_TIMEOUT_MS = 3_000;
 
 /** What a probation asks nodes. One that does not answer has nothing to say. */
 export interface Nodes {
@@ -25,12 +27,10 @@ export interface Nodes {
 
 /** Asks the nodes over gRPC. */
 export class RemoteNodes implements Nodes {
-  readonly #peers: NodeConnector;
-  readonly #logger: Logger;
+  readonly #io: SamplerIo;
 
-  constructor(peers: NodeConnector, logger: Logger) {
-    this.#peers = peers;
-    this.#logger = logger;
+  constructor(io: SamplerIo) {
+    this.#io = io;
   }
 
   async ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]> {
@@ -38,7 +38,7 @@ export class RemoteNodes implements Nodes {
   }
 
   async countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined> {
-    return (await this.#call(node, (calls) => calls.countVisits({}, { timeoutMs: COUNT_TIMEOUT_MS })))?.tasks;
+    return node && (await sampleProxies(this.#io, VISIT_COUNTER, [node]))[0]?.value;
   }
 
   /** A node of an older release lacks this call: if it is reachable, its tasks count as running. */
@@ -50,7 +50,7 @@ export class RemoteNodes implements Nodes {
 
   async listeningPorts(node: Node | undefined, taskId: string): Promise<number[] | undefined> {
     return (
-      await this.#call(node, (calls) => calls.listeningPorts({ taskId }, { timeoutMs: COUNT_TIMEOUT_MS }))
+      await this.#call(node, (calls) => calls.listeningPorts({ taskId }, { timeoutMs: PORTS_TIMEOUT_MS }))
     )?.ports;
   }
 
@@ -60,10 +60,10 @@ export class RemoteNodes implements Nodes {
   ): Promise<T | undefined> {
     if (!node || !canAskTasks(node) || isDown(node) || nodeAddress(node) === "") return undefined;
     try {
-      using connection = openNode<NodeChecksServer>(this.#peers, NodeChecksService, node, ASK_TIMEOUT_MS);
+      using connection = openNode<NodeChecksServer>(this.#io.peers, NodeChecksService, node, ASK_TIMEOUT_MS);
       return await call(connection.calls);
     } catch (error) {
-      this.#logger.debug(
+      this.#io.logger.debug(
         { node: node.id, error: messageOf(error) },
         "could not ask a node about a task on probation",
       );
