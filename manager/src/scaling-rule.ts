@@ -11,7 +11,15 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { validRoutesOf } from "@creel/shared/route-labels";
-import { floorOf, goesOnText, ruleOf, type ScalingRule, withinRule } from "@creel/shared/scale-labels";
+import {
+  floorOf,
+  goesOnText,
+  ruleOf,
+  type ScalingRule,
+  scaleLabels,
+  withinRule,
+} from "@creel/shared/scale-labels";
+import { WITH_LABEL } from "@creel/shared/sleep-labels";
 import { dataMounts } from "./locations/mod.ts";
 
 /** How many changes a service remembers. */
@@ -62,6 +70,16 @@ export function ruleInForce(spec: ServiceSpec): ScalingRule | undefined {
     }
   }
   return known.get(spec);
+}
+
+const sleepy = new WeakMap<ServiceSpec, boolean>();
+
+/** Whether its labels let a service sleep. */
+export function scalesToZero(spec: ServiceSpec): boolean {
+  return sleepy.getOrInsertComputed(
+    spec,
+    () => WITH_LABEL in scaleLabels(spec) || ruleInForce(spec)?.idleMs !== undefined,
+  );
 }
 
 /** The number of replicas in a spec; 0 if it has another mode. */

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { checkAnchors } from "../src/tidy/anchors.ts";
 import { checkCycles } from "../src/tidy/cycles.ts";
+import { checkClosedFeatures } from "../src/tidy/features.ts";
 import type { Source } from "../src/tidy/files.ts";
 import { checkReference } from "../src/tidy/reference.ts";
 import { checkSwallowedErrors } from "../src/tidy/swallowed.ts";
@@ -8,6 +9,15 @@ import { checkSwallowedErrors } from "../src/tidy/swallowed.ts";
 const source = (path: string, text: string): Source => ({ path, text, lines: text.split("\n") });
 
 describe("tidy", () => {
+  it("keeps a closed feature's code and records in its folder", () => {
+    const count = (path: string, from: string): number =>
+      checkClosedFeatures([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;
+    assert.equal(count("sites/list.ts", "@creel/shared/kinds/sleep"), 1);
+    assert.equal(count("stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
+    assert.equal(count("sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
+    assert.equal(count("store/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
+  });
+
   it("finds links to headings that are not there, and pages that the manual does not list", () => {
     const page = source("docs/a.md", "# A\n## What `creel up` does\n## A\n```\n# comment\n```\n[x](#a-1)");
     const check = (index: string): string[] => checkAnchors([page, source("docs/README.md", index)]);

@@ -2,9 +2,8 @@ import { append, type Millis, minOf } from "@creel/shared";
 import type { AlertProblem, AlertRecord } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ALERT_SILENCES, ALERTS, EVERYTHING, toStoredProblem } from "@creel/shared/kinds/alerts";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { type Finding, toProblem } from "../causes/finding.ts";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
 
 /** What is due within this time after something else goes into the same message. */
 const TOGETHER_MS = 5_000;
@@ -35,7 +34,7 @@ export function isSilenced(view: StoreView, { Subject, silencedWith = [] }: Find
 
 /** A branch may be broken, and nobody is to be called for that. */
 function isAboutPreview(view: StoreView, { Subject: { Kind, ID } }: Finding): boolean {
-  return previewOf(view, Kind === "stack" ? ID : stackOf(view.service(ID))) !== undefined;
+  return isPreview(view, Kind === "stack" ? ID : stackOf(view.service(ID)));
 }
 
 /** Decides when alerts begin and end. It remembers only how long it has waited: a new leader waits again. */

@@ -6,9 +6,8 @@ import { nextTime } from "@creel/shared/cron";
 import type { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { concerns, operationsIn } from "../locations/mod.ts";
-import type { StoreView } from "../store/mod.ts";
+import { isPreview, type StoreView } from "../store/mod.ts";
 import type { Holding } from "./holding.ts";
 import { includedHoldings } from "./inventory.ts";
 import { ownScheduleOf } from "./labels.ts";
@@ -27,7 +26,7 @@ export function stateDigest(view: StoreView): string {
   const deployments = view
     .of(DEPLOYMENTS)
     .list()
-    .filter((each) => hasEnded(each) && !previewOf(view, each.stack));
+    .filter((each) => hasEnded(each) && !isPreview(view, each.stack));
   const facts = [
     ...deployments.map(({ id, content }) => `${id} ${content}`),
     ...includedHoldings(view).map(({ series, nodeId }) => `${series} ${nodeId}`),

@@ -1,6 +1,5 @@
 import type { Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { TaskErrorCode } from "@creel/shared/verdict";
 import { endedByItself, endedWithin, STARTUP_PERIOD } from "../loops/restart-policy.ts";
 import { slotsOf } from "../loops/slots.ts";
@@ -16,6 +15,7 @@ import {
   isUnavailable,
   isWanted,
   type StoreView,
+  sleepOf,
   type TaskRecord,
 } from "../store/mod.ts";
 
@@ -71,7 +71,7 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
   if (mode?.$case === "replicatedJob") replicas.desired = mode.value.totalCompletions;
   if (mode?.$case !== "replicated") return replicas;
   const expected = expectedReplicas(view, service);
-  const sleep = view.of(SLEEPS).get(service.id);
+  const sleep = sleepOf(view, service.id);
   // slots for which the leader has not created a task yet
   if (replicas.desired < expected) {
     const since = Math.max(

@@ -1,12 +1,12 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasChangedIn, SLEEPS } from "@creel/shared/kinds/sleep";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
 import { endedByItself, isRecycled, mayRestart } from "../loops/restart-policy.ts";
 import { unfitOf } from "../scheduler/mod.ts";
 import {
   failedTaskIdOf,
+  failedWake,
   hasFailed,
   hasUntriedVersion,
   isJob,
@@ -116,12 +116,9 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   return verdict("timed-out", timeoutCause(view, progress, waiting, now - progressedAt));
 }
 
-/** A wake that was given up after `since`, and has left no tasks to judge by. */
 function wakeCause(view: StoreView, service: Service, since: Millis): VerdictCause | undefined {
-  const sleep = view.of(SLEEPS).get(service.id);
-  if (!sleep?.failure || sleep.since < since || hasChangedIn(sleep, service)) return undefined;
-  const isGivenUp = sleep.phase === "failed" || sleep.phase === "asleep";
-  return isGivenUp ? { code: "wake-failed", text: sleep.failure.text } : undefined;
+  const text = failedWake(view, service, since);
+  return text === undefined ? undefined : { code: "wake-failed", text };
 }
 
 const awaitsPort = ({ spec }: Service): boolean =>

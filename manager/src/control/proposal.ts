@@ -4,6 +4,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Move, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import type { RaftStatus } from "node-raft-server";
 import type { StoreView } from "../store/mod.ts";
@@ -23,6 +24,12 @@ export interface RequestChecks {
   fitService?(spec: ServiceSpec, view: StoreView): Fitted;
   /** `spec` is as it will be stored. Returns warnings. */
   checkService?(spec: ServiceSpec, existing: Service | undefined, context: RequestContext): string[];
+  /** As `fitService`, for a deployment's services before they are compared with the stored ones. */
+  fitDeployment?(content: StackContent, request: Deploy, view: StoreView): StackContent;
+  /** Adds to the proposal that stores a deployment. */
+  extendDeployment?(proposal: Proposal, request: Deploy, context: RequestContext): Proposal;
+  /** Whether the stack's next deployment must not begin yet. An error makes it fail. */
+  holdDeployment?(view: StoreView, stack: string): boolean;
   checkSecretValue?(id: string, value: Uint8Array, view: StoreView): void;
   checkSecretRemoval?(id: string, view: StoreView): void;
   /** Keeps the procedure's current step from beginning, for as long as it returns what that has to wait for. */

@@ -1,7 +1,6 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { stackDomain } from "@creel/shared/stack";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
 
 /**
  * The DNS names that a service's aliases give it on a network. On another's network, a preview has them only in its stack's domain,
@@ -13,6 +12,6 @@ export function aliasNames(view: StoreView, service: Service, networkId: string,
   const stack = stackOf(service);
   if (stack === undefined) return aliases;
   const inStack = aliases.map((alias) => `${alias}.${stackDomain(stack)}`);
-  const isGuest = previewOf(view, stack) !== undefined && stackOf(view.network(networkId)) !== stack;
+  const isGuest = isPreview(view, stack) && stackOf(view.network(networkId)) !== stack;
   return isGuest ? inStack : [...aliases, ...inStack];
 }

@@ -1,20 +1,13 @@
 import { isCreelError } from "@creel/shared";
 import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import {
-  type Node,
-  NodeDescription,
-  type Service,
-  type ServiceSpec,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, NodeDescription, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
-import { scaleLabels } from "@creel/shared/scale-labels";
-import { WITH_LABEL } from "@creel/shared/sleep-labels";
 import { serviceImages } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { dataMounts, isActive, isTemplate, replacesData } from "../locations/mod.ts";
-import { replicasIn, ruleInForce } from "../scaling-rule.ts";
+import { replicasIn, ruleInForce, scalesToZero } from "../scaling-rule.ts";
 import { type ChangeSet, changesOf, isJob, nextTask, type StoreView } from "../store/mod.ts";
 
 /** Of the slots that a template gives a volume each, so many are looked at for each node. */
@@ -138,13 +131,7 @@ function arrivingVolumes(view: StoreView): Need[] {
     }));
 }
 
-const sleepy = new WeakMap<ServiceSpec, boolean>();
-
 /** By its spec alone, so that nodes get no message at each sleep and wake. */
 function maySleep({ spec }: Service): boolean {
-  return sleepy.getOrInsertComputed(
-    spec,
-    () =>
-      replicasIn(spec) > 0 && (WITH_LABEL in scaleLabels(spec) || ruleInForce(spec)?.idleMs !== undefined),
-  );
+  return replicasIn(spec) > 0 && scalesToZero(spec);
 }

@@ -12,7 +12,7 @@ import { newProcedure } from "../procedures/procedure.ts";
 import { procedureController, procedureLoop } from "../procedures/runner.ts";
 import { stacks } from "../stacks/feature.ts";
 import { checkNotMigrating, migrationOf } from "../stacks/migrations.ts";
-import { stackOf } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 import { DockerAdmin } from "./admin.ts";
 import { MIGRATION } from "./migration/steps.ts";
 import { secondWriterFindings, watchSecondWriters } from "./second-writers.ts";
@@ -54,9 +54,16 @@ const forgetReturns: Loop = (view) => ({
     .map(({ id, meta }) => write([DOCKER_ORIGINS.remove(id, meta.version)])),
 });
 
+/** Whether the stack's deployment has to wait for its data. */
+function awaitsDocker(view: StoreView, stack: string): boolean {
+  const step = migrationOf(view, stack)?.step;
+  return step !== undefined && step !== "deploy";
+}
+
 /** Living beside a dockerd, and migrating its projects. */
 export const docker = {
   requests: { migrate: { propose: migrate, needs: MIGRATING, retries: true } },
+  holdDeployment: awaitsDocker,
   loops: ({ planning, checks }) =>
     planning
       ? []

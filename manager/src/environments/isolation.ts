@@ -6,11 +6,10 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackRecord, StackSource } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf, matchesStack, ownersOf, type Use } from "@creel/shared/owners";
 import { createdOn } from "../locations/mod.ts";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
 import { sourceAfter } from "./target.ts";
 
 /** Checks a deployment or a rollback as a whole, before it changes a secret. */
@@ -73,7 +72,7 @@ function check(
   );
   for (const other of added.length > 0 ? others : []) {
     const shared = [source, other.source].flatMap((each) => each?.sharing?.names ?? []);
-    const isSibling = !previewOf(view, stack) && areSiblings(source, other.source);
+    const isSibling = !isPreview(view, stack) && areSiblings(source, other.source);
     const theirs = isSibling ? usesOfEnvironment(view, other).filter((use) => !isListed(use, shared)) : [];
     const taken = added.filter((use) => {
       if (isListed(use, shared) || isSharedByLabel(view, use, stack)) return false;

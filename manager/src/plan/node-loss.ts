@@ -1,10 +1,9 @@
 import type { Clock, Plan, Random, Unplaced } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { hostnameOf } from "@creel/shared/node-name";
 import { Locations } from "../locations/mod.ts";
 import { strandedSleepers } from "../scheduler/mod.ts";
-import { isDown, isLive, type Store, type StoreView } from "../store/mod.ts";
+import { hasSleepers, isDown, isLive, type Store, type StoreView } from "../store/mod.ts";
 import { unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
 
@@ -34,7 +33,7 @@ function busyNodes(view: StoreView): Node[] {
     .nodes()
     .filter((node) => !isDown(node))
     .map((node) => ({ node, tasks: view.recordsOnNode(node.id).filter(isLive).length }))
-    .filter(({ tasks }) => tasks > 0 || view.of(SLEEPS).size > 0)
+    .filter(({ tasks }) => tasks > 0 || hasSleepers(view))
     .sort((a, b) => b.tasks - a.tasks)
     .map(({ node }) => node);
 }

@@ -73,6 +73,8 @@ export type DataOf<Field extends DataField> = NonNullable<Procedure[Field]>;
 /** How the procedures that have `field` are run. */
 export interface ProcedureType<Field extends DataField> {
   field: Field;
+  /** Tells types with the same field apart. */
+  owns?(data: DataOf<Field>): boolean;
   steps: readonly ProcedureStep<DataOf<Field>>[];
   /** Whether its goal was reached in another way. It then succeeds without further steps. */
   isObsolete?(turn: Turn<DataOf<Field>>): boolean;

@@ -42,13 +42,13 @@ export function procedureLoop<F extends DataField>(
 }
 
 function turnsOf<F extends DataField>(
-  { field }: ProcedureType<F>,
+  { field, owns }: ProcedureType<F>,
   view: StoreView,
   now: Millis,
 ): Turn<DataOf<F>>[] {
   return runningProcedures(view).flatMap((procedure) => {
     const data = procedure[field];
-    return data ? [{ view, procedure, data, now }] : [];
+    return data && (owns?.(data) ?? true) ? [{ view, procedure, data, now }] : [];
   });
 }
 

@@ -2,10 +2,10 @@ import { RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { ManagerFeature } from "../feature.ts";
 import { procedureController, procedureLoop } from "../procedures/runner.ts";
 import { stackOf } from "../store/mod.ts";
-import { checkNotBeingRemoved, previewRemovals, removeStack } from "./requests.ts";
+import { checkNotBeingRemoved, removeStack } from "./requests.ts";
 import { REMOVAL } from "./steps.ts";
 
-/** The removal of stacks and previews. */
+/** The removal of stacks. */
 export const removals = {
   requests: { removeStack: { propose: removeStack, needs: RUNNING_PROCEDURES, retries: true } },
   checkService(spec, _existing, { view }) {
@@ -14,11 +14,6 @@ export const removals = {
   },
   // before the reaper, which deletes the tasks that tell of failed hooks
   firstLoops: ({ planning, checks }) =>
-    planning
-      ? []
-      : [
-          { name: "removals", run: procedureLoop(REMOVAL, checks) },
-          { name: "preview removals", run: previewRemovals },
-        ],
+    planning ? [] : [{ name: "removals", run: procedureLoop(REMOVAL, checks) }],
   controllers: (parts) => ({ "removals from nodes": procedureController(REMOVAL, parts) }),
 } satisfies ManagerFeature;

@@ -68,8 +68,7 @@ export function removeObjects(
   const problems = objects.map(
     (each) => `failed to remove ${each.kind} ${each.name}: ${obstacleTo(each, view, checks)}`,
   );
-  if (problems.length > 0 && data.previewCreatedAt === undefined)
-    return { ...hooks, failure: problems.join("\n") };
+  if (problems.length > 0 && !isUnattended(data)) return { ...hooks, failure: problems.join("\n") };
   return { ...hooks, warnings: [...hooks.warnings, ...problems] };
 }
 
@@ -122,7 +121,7 @@ export function awaitTasks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
     .filter((task) => occupiesNode(task) && !isDown(view.node(task.nodeId)));
   if (left.length === 0) return hooks;
   const isLate = now > procedure.stepSince + data.gracePeriod + STOPPING_MS;
-  return isLate && data.previewCreatedAt === undefined
+  return isLate && !isUnattended(data)
     ? {
         ...hooks,
         failure: `${left.length} tasks of stack ${procedure.subject} have not stopped: see creel stack ps`,
@@ -144,4 +143,9 @@ export function checkHooks({
         `volume ${name} stays: remove it with creel volume rm --node ${hostnameOf(node)} ${name}`,
     ),
   };
+}
+
+/** Whether the cluster has started the removal by itself. Nobody would repeat it, so nothing makes it fail. */
+export function isUnattended({ previewCreatedAt }: StackRemoval): boolean {
+  return previewCreatedAt !== undefined;
 }

@@ -3,13 +3,11 @@ import { CreelError } from "@creel/shared";
 import { type Procedure, type RemoveStack, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
-import { PREVIEWS } from "@creel/shared/kinds/previews";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { withStoredDeclarations } from "@creel/shared/owners";
 import { validStackName } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkTarget } from "../environments/target.ts";
-import type { Loop } from "../loops/mod.ts";
 import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
 import type { StoreView } from "../store/mod.ts";
 import { objectsOf } from "./objects.ts";
@@ -40,26 +38,8 @@ export function removeStack({ stack, volumes, target }: RemoveStack, { view }: R
   return { actions: [write(writes)], id: procedure.id, warnings: [] };
 }
 
-/** Starts a removal for each preview that is marked for one. A leader of release 0.4.0 sets and follows only that mark. */
-export const previewRemovals: Loop = (view) => {
-  const isCovered = (stack: string) =>
-    removalsOf(view, stack).some(({ removal }) => removal?.previewCreatedAt !== undefined);
-  const preview = view
-    .of(PREVIEWS)
-    .list()
-    .find(({ id, state }) => state === "removing" && !isCovered(id));
-  if (!preview) return { actions: [] };
-  const removal = StackRemoval.fromPartial({ previewCreatedAt: preview.meta.createdAt });
-  const procedure = newProcedure(view, REMOVAL, {
-    kind: "removal",
-    subject: preview.id,
-    cancellable: false,
-    removal,
-  });
-  return { actions: [write([PROCEDURES.put(procedure, ABSENT)])] };
-};
-
-function removalsOf(view: StoreView, stack: string | undefined): Procedure[] {
+/** The stack's removals under way. */
+export function removalsOf(view: StoreView, stack: string | undefined): Procedure[] {
   return runningProcedures(view).filter(({ kind, subject }) => kind === "removal" && subject === stack);
 }
 

@@ -3,7 +3,6 @@ import { messageOf } from "@creel/shared";
 import type { DoomedVolume, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { otherUsers, ownersOf, removableVolumes } from "@creel/shared/owners";
 import { doStep } from "../backups/steps.ts";
 import { createdOn, ended, isActive, operationsIn, replacesData } from "../locations/mod.ts";
@@ -17,14 +16,11 @@ const REMOVE_TIMEOUT_MS = 3_600_000;
 const REPORT_MS = 15_000;
 
 /** Cancels the moves and restores that would bring a volume back, and lets backups finish. */
-export function endOperations({
-  view,
-  procedure,
-  data: { selection },
-  now,
-}: Turn<StackRemoval>): Progress<StackRemoval> {
+export function endOperations(
+  { view, procedure, data: { selection }, now }: Turn<StackRemoval>,
+  declared: string[] = [],
+): Progress<StackRemoval> {
   const stack = procedure.subject;
-  const declared = selection?.declared ?? previewOf(view, stack)?.copiedVolumes ?? [];
   const others = otherUsers(view, stack);
   const isOwn = (name: string): boolean => {
     if (others.has(name) || selection?.kept.includes(name)) return false;

@@ -1,14 +1,21 @@
-// What a rule does without a look at the load: it keeps out of the way of updates, and lets a sleeping service wake small.
+// What a rule does without a look at the load: it keeps out of the way of updates.
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { write } from "@creel/shared/kind";
 import { currentDeployment, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { floorOf } from "@creel/shared/scale-labels";
 import { changedServices } from "../loops/changed-services.ts";
 import type { Loop } from "../loops/loop.ts";
 import { slotsOf } from "../loops/slots.ts";
-import { changesOf, errorCodeOf, isUpdating, isWanted, type StoreView, stackOf } from "../store/mod.ts";
+import {
+  changesOf,
+  errorCodeOf,
+  isUpdating,
+  isWanted,
+  type StoreView,
+  sleepChanges,
+  sleepsSoundly,
+  stackOf,
+} from "../store/mod.ts";
 import { mayScale, scaledOf, setReplicas } from "./replicas.ts";
 
 /** Whether an update or a deployment is at work on the service. Its number of replicas stays meanwhile. */
@@ -48,9 +55,9 @@ export function spareReplicas(view: StoreView, service: Service): number {
   );
 }
 
-/** Takes back the replicas that have no room when an update begins, and all but one of a service that sleeps. */
+/** Takes back the replicas that have no room when an update begins. */
 export const giveWay: Loop = (view, changed, { now }) => {
-  const concernsAll = changesOf(DEPLOYMENTS, changed).length + changesOf(SLEEPS, changed).length > 0;
+  const concernsAll = changesOf(DEPLOYMENTS, changed).length + sleepChanges(changed).length > 0;
   const services = concernsAll
     ? view.services()
     : [...changedServices(view, changed)].map((id) => view.service(id));
@@ -58,16 +65,10 @@ export const giveWay: Loop = (view, changed, { now }) => {
   for (const each of services) {
     const scaled = scaledOf(each);
     if (!scaled || scaled.replicas <= floorOf(scaled.rule) || !mayScale(view)) continue;
-    const { service, rule, replicas } = scaled;
-    const spare = isChanging(view, service) ? spareReplicas(view, service) : 0;
-    const sleep = sleepsSoundly(view, service) ? view.of(SLEEPS).get(service.id) : undefined;
-    // the sleep is written too, as a later change of the service would end it
-    if (sleep)
-      actions.push(
-        setReplicas(scaled, floorOf(rule), { cause: "sleep" }, now),
-        write([SLEEPS.put(sleep, sleep.meta.version)]),
-      );
-    else if (spare > 0) actions.push(setReplicas(scaled, replicas - spare, { cause: "no-room" }, now));
+    const { service, replicas } = scaled;
+    const spare =
+      isChanging(view, service) && !sleepsSoundly(view, service) ? spareReplicas(view, service) : 0;
+    if (spare > 0) actions.push(setReplicas(scaled, replicas - spare, { cause: "no-room" }, now));
   }
   return { actions };
 };

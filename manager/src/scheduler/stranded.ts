@@ -1,6 +1,5 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
-import { isAsleep, nextTask, type StoreView } from "../store/mod.ts";
+import { hasSleepers, isAsleep, nextTask, type StoreView } from "../store/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { filters } from "./filters.ts";
 import { NodeInfo } from "./node-info.ts";
@@ -25,7 +24,7 @@ const known = new WeakMap<StoreView, Map<string, Stranded>>();
 export function strandedSleepers(view: StoreView): Map<string, Stranded> {
   return known.getOrInsertComputed(view, () => {
     const stranded = new Map<string, Stranded>();
-    if (view.of(SLEEPS).size === 0) return stranded;
+    if (!hasSleepers(view)) return stranded;
     const infos = view.nodes().map((node) => new NodeInfo(node));
     const volumes = new VolumePlacement(view);
     for (const service of view.services().filter((each) => isAsleep(view, each))) {

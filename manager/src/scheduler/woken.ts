@@ -1,8 +1,7 @@
 import type { Millis } from "@creel/shared";
 import type { TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
-import type { StoreView, TaskRecord } from "../store/mod.ts";
+import { type StoreView, sleepOf, type TaskRecord } from "../store/mod.ts";
 import { findRejectingFilter } from "./filters.ts";
 import type { Requirements } from "./requirements.ts";
 import type { Usage } from "./usage.ts";
@@ -16,7 +15,7 @@ export function assignWoken(
   requirements: Requirements,
   { id, serviceId, madeBy }: TaskRecord,
 ): TaskAssignment | undefined {
-  const info = usage.node(view.of(SLEEPS).get(serviceId)?.nodeId ?? "");
+  const info = usage.node(sleepOf(view, serviceId)?.nodeId ?? "");
   if (!info || madeBy?.kind !== CauseKind.CAUSE_MODE || findRejectingFilter(requirements, info))
     return undefined;
   if (info.tasksOf(serviceId) > 0 || info.manyFailures(serviceId, now) > 0) return undefined;

@@ -4,13 +4,19 @@ import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_f
 import { write } from "@creel/shared/kind";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../causes/format.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { type RouteReport, routeCounter } from "../proxies/counters.ts";
 import { type Sample, sampleProxies } from "../proxies/sampler.ts";
-import { acceptsTraffic, type ChangeSet, changesOf, type StoreView } from "../store/mod.ts";
+import {
+  acceptsTraffic,
+  type ChangeSet,
+  changesOf,
+  isAwake,
+  type StoreView,
+  sleepChanges,
+} from "../store/mod.ts";
 import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
 import { ErrorStreak } from "./error-streak.ts";
 import { type Interval, Traffic } from "./traffic.ts";
@@ -40,7 +46,7 @@ export class FailureWatch implements Controller {
 
   concerns(changes: ChangeSet): boolean {
     if (this.#watched.size > 0) return false;
-    const hasWoken = changesOf(SLEEPS, changes).some(({ after }) => !after);
+    const hasWoken = sleepChanges(changes).some((each) => each.hasWoken);
     return hasWoken || changes.services.size + changesOf(MAINTENANCES, changes).length > 0;
   }
 
@@ -102,7 +108,7 @@ export function currentFailure(view: StoreView, { route, service }: Claim): Site
 
 const watchedClaims = (view: StoreView): Claim[] =>
   [...claimsOf(view).served.values()].filter(
-    (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && !view.of(SLEEPS).get(claim.service.id),
+    (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && isAwake(view, claim.service),
   );
 
 /** Goes on from what an earlier leader has recorded. */

@@ -1,13 +1,13 @@
 import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { lacksAddress } from "../causes/members.ts";
 import {
   acceptsTraffic,
   expectedReplicas,
   isWanted,
   type StoreView,
+  sleepsSoundly,
   stackOf,
   type TaskRecord,
 } from "../store/mod.ts";

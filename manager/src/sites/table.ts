@@ -11,13 +11,13 @@ import {
   NODE_PAUSES,
   proxyAddress,
 } from "@creel/shared/kinds/routes";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { holdSeconds } from "../loops/replacement.ts";
 import {
   acceptsTraffic,
   addressedTasks,
+  backendsInSleep,
   type ChangeSet,
   hasMembers,
   isReady,
@@ -130,9 +130,7 @@ function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boole
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
-  const sleep = view.of(SLEEPS).get(service.id);
-  const serving =
-    sleep && (sleep.phase !== "starting" || sleep.awaitsPreview) ? [] : addressedTasks(view, service);
+  const serving = addressedTasks(view, service);
   const { counting, keptTask, abort } = updatePlanOf(view, service);
   const active = new Set(serving);
   // of members, those without traffic must not get any
@@ -161,11 +159,7 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
     tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),
     probation: counting,
     holdSeconds: awaited ? holdSeconds(service) : 0,
-    ...(sleep && {
-      sleep: sleep.number,
-      holdSeconds: Math.ceil(sleep.wait / 1000),
-      wakeFailure: sleep.phase === "failed" ? sleep.failure?.code : undefined,
-    }),
+    ...backendsInSleep(view, service),
   };
 }
 

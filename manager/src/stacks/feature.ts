@@ -2,7 +2,6 @@ import { CANCELLING, DEPLOYING } from "@creel/shared/features";
 import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { KEEPING_VALUES } from "@creel/shared/kinds/stack-env";
 import type { ManagerFeature } from "../feature.ts";
-import { withPreview } from "../previews/requests.ts";
 import { cancelDeployments } from "./cancel.ts";
 import { cleanup } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
@@ -23,8 +22,12 @@ import { deploymentCauses } from "./why.ts";
 export const stacks = {
   requests: {
     deploy: {
-      propose: (request, context) =>
-        withRecord(withPreview(deploy(request, context), request, context), request, context.view),
+      propose(request, context) {
+        let proposal = deploy(request, context);
+        for (const each of context.checks)
+          proposal = each.extendDeployment?.(proposal, request, context) ?? proposal;
+        return withRecord(proposal, request, context.view);
+      },
       needs: DEPLOYING,
       retries: true,
     },

@@ -12,7 +12,7 @@ import { pinnedImages, serviceImages } from "@creel/shared/stack";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
-import { isMeantToSleep } from "../scaling/sleep/sleepers.ts";
+import { scalesToZero } from "../scaling-rule.ts";
 import { changesOf, isReady, type StoreView } from "../store/mod.ts";
 import { removeOldImages } from "./node-resources.ts";
 
@@ -82,7 +82,7 @@ export function keptImages(peers: NodeConnector): Controller {
 }
 
 function imagesToWake(services: (Service | undefined)[]): string[] {
-  return pinnedImages(services.map((each) => (each && isMeantToSleep(each) ? each.spec : undefined)));
+  return pinnedImages(services.map((each) => (each && scalesToZero(each.spec) ? each.spec : undefined)));
 }
 
 /** Those of the newest deployments first. */

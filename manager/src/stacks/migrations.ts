@@ -13,12 +13,6 @@ export function migrationOf(view: StoreView, stack: string): Procedure | undefin
   return runningProcedures(view).find(({ migration, subject }) => migration && subject === stack);
 }
 
-/** Whether the stack's deployment has to wait for its data. */
-export function awaitsDocker(view: StoreView, stack: string): boolean {
-  const step = migrationOf(view, stack)?.step;
-  return step !== undefined && step !== "deploy";
-}
-
 /** Refuses a deployment beside a migration. */
 export function checkNotMigrating(view: StoreView, stack: string): void {
   const { id, step } = migrationOf(view, stack) ?? {};

@@ -27,7 +27,6 @@ import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
 import { checkDeploymentIsolation } from "../environments/isolation.ts";
 import { checkTarget } from "../environments/target.ts";
-import { fitContent } from "../previews/limits.ts";
 import { checkNotBeingRemoved } from "../removals/requests.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
@@ -50,7 +49,7 @@ const CONDITIONS = ["started", "healthy", "completed"];
 type Scope = { content: StackContent } & Pick<Deployment, "untouched" | "remove" | "rollbackTo">;
 
 /** Stores a deployment, which the loop then carries through. Returns the last one instead if it does or did the same. */
-export function deploy(request: Deploy, { view }: RequestContext): Proposal {
+export function deploy(request: Deploy, { view, checks }: RequestContext): Proposal {
   const { stack, author, timeout, probation, immediate } = request;
   if (immediate) requireFeatures([CANCELLING], view.nodes());
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
@@ -63,7 +62,10 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   const { content: wanted, ...scope } = request.content
     ? scopeOfFiles(request, request.content, history, view)
     : scopeOfRollback(request, history, view);
-  const content = fitContent(wanted, request, view);
+  const content = checks.reduce(
+    (fitted, each) => each.fitDeployment?.(fitted, request, view) ?? fitted,
+    wanted,
+  );
   checkObjectOwners(stack, content, view);
   checkDeploymentIsolation(view, request, content);
   scope.untouched = [...new Set([...scope.untouched, ...unchangedLocked(request, content, history, view)])];

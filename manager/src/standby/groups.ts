@@ -6,13 +6,12 @@ import { type Feature, requireFeatures } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import type { WithMeta } from "@creel/shared/kind";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import type { Holding } from "../backups/holding.ts";
 import { allHoldings, isPerNodeHolding } from "../backups/inventory.ts";
 import { dataMounts, isCopyOf, replacementOf } from "../locations/mod.ts";
-import { isPerNode, type StoreView, stackOf } from "../store/mod.ts";
+import { isPerNode, isPreview, type StoreView, stackOf } from "../store/mod.ts";
 
 const LABEL = "creel.standby";
 const INTERVAL_MS = { min: 10_000, max: 24 * 3_600_000 };
@@ -94,7 +93,7 @@ function findSharing(view: StoreView): Sharing[] {
         }
     const services = holdings
       .flatMap((each) => each.services)
-      .filter((service) => !previewOf(view, stackOf(service)));
+      .filter((service) => !isPreview(view, stackOf(service)));
     groups.push({ holdings, services });
   }
   return groups;

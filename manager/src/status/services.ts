@@ -3,7 +3,6 @@ import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Risk } from "@creel/shared/api/status";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { type CauseSource, causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
 import { lackingImage } from "../causes/lacking-image.ts";
@@ -16,6 +15,7 @@ import {
   isUpdating,
   lacksImage,
   type StoreView,
+  sleepsSoundly,
   stackOf,
   type TaskRecord,
   updatePlanOf,

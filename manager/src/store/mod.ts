@@ -28,6 +28,7 @@ export {
   isUnavailable,
   LEFT,
 } from "./node-state.ts";
+export { isPreview } from "./preview-state.ts";
 export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./published-ports.ts";
 export {
   isGlobal,
@@ -40,10 +41,17 @@ export {
 } from "./service-state.ts";
 export {
   awaitedByJob,
+  backendsInSleep,
   expectedReplicas,
+  failedWake,
+  hasSleepers,
   isAsleep,
+  isAwake,
   isWokenByJob,
+  sleepChanges,
+  sleepOf,
   sleepsEndedBy,
+  sleepsSoundly,
   wantedReplicas,
 } from "./sleep-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";

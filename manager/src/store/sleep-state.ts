@@ -1,14 +1,67 @@
+// All that other folders know of sleeping services.
+
+import type { Millis } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ProxyBackends } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
-import { previewOf } from "@creel/shared/kinds/previews";
-import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
+import { hasChangedIn, SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { scaleLabels } from "@creel/shared/scale-labels";
 import { factsIn } from "@creel/shared/service-facts";
 import { WITH_LABEL } from "@creel/shared/sleep-labels";
+import type { ChangeSet } from "./changes.ts";
+import { changesOf } from "./kinds.ts";
+import { isPreview } from "./preview-state.ts";
 import { isUpdating, stackOf } from "./service-state.ts";
 import type { StoreView } from "./view.ts";
+
+export { sleepsSoundly };
+
+/** Whether the service neither sleeps, nor is falling asleep or waking. */
+export function isAwake(view: StoreView, { id }: Pick<Service, "id">): boolean {
+  return view.of(SLEEPS).get(id) === undefined;
+}
+
+/** Whether any service is not awake. */
+export function hasSleepers(view: StoreView): boolean {
+  return view.of(SLEEPS).size > 0;
+}
+
+/** The services whose sleep has begun, changed or ended. */
+export function sleepChanges(changes: ChangeSet): { id: string; hasWoken: boolean }[] {
+  return changesOf(SLEEPS, changes).map(({ before, after }) => ({
+    id: (after ?? before).id,
+    hasWoken: !after,
+  }));
+}
+
+/** Of a service that is not awake: the node and version of its last task, the start of its phase, and its failed wakes. */
+export function sleepOf(
+  view: StoreView,
+  id: string,
+): Pick<Sleep, "nodeId" | "specVersion" | "since" | "failure"> | undefined {
+  return view.of(SLEEPS).get(id);
+}
+
+/** Why a wake was given up after `since`. It has left no tasks that would show it. */
+export function failedWake(view: StoreView, service: Service, since: Millis): string | undefined {
+  const sleep = view.of(SLEEPS).get(service.id);
+  if (!sleep?.failure || sleep.since < since || hasChangedIn(sleep, service)) return undefined;
+  return sleep.phase === "failed" || sleep.phase === "asleep" ? sleep.failure.text : undefined;
+}
+
+/** What a sleep changes in the service's entry for the proxies. */
+export function backendsInSleep(view: StoreView, { id }: Service): Partial<ProxyBackends> {
+  const sleep = view.of(SLEEPS).get(id);
+  if (!sleep) return {};
+  return {
+    ...((sleep.phase !== "starting" || sleep.awaitsPreview) && { tasks: [] }),
+    sleep: sleep.number,
+    holdSeconds: Math.ceil(sleep.wait / 1000),
+    wakeFailure: sleep.phase === "failed" ? sleep.failure?.code : undefined,
+  };
+}
 
 /** Whether the service is to have no tasks until it is woken. Its spec keeps its number of replicas. */
 export function isAsleep(view: StoreView, { id }: Pick<Service, "id">): boolean {
@@ -48,7 +101,7 @@ export function sleepsEndedBy(view: StoreView, { steps, content }: Deployment): 
 export function isWokenByJob(view: StoreView, service: Service, job: Service): boolean {
   const stack = stackOf(job);
   if (stack === undefined || stackOf(service) !== stack) return false;
-  if (scaleLabels(service.spec)[WITH_LABEL] || previewOf(view, stack)) return true;
+  if (scaleLabels(service.spec)[WITH_LABEL] || isPreview(view, stack)) return true;
   const { runOf } = factsIn(job.spec.labels);
   return runOf !== undefined && service.spec.name === `${stack}_${runOf}`;
 }

@@ -3,9 +3,9 @@ import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { ChangeSet } from "./changes.ts";
 import { changesOf } from "./kinds.ts";
+import { isAwake, sleepChanges, sleepOf } from "./sleep-state.ts";
 import type { TaskRecord } from "./task-row.ts";
 import { acceptsTraffic, hasFailed, isWanted } from "./task-state.ts";
 import type { StoreView } from "./view.ts";
@@ -26,20 +26,19 @@ export function rolloutOf(view: StoreView, { id, spec, updateStatus }: Service):
 /** How the service's tasks are replaced, and which get traffic. */
 export function updatePlanOf(view: StoreView, service: Service): UpdatePlan {
   const plan = rolloutOf(view, service)?.plan ?? NO_PLAN;
-  const awaitsWake = view.of(SLEEPS).get(service.id) && view.recordsOfService(service.id).every(isPutAway);
+  const awaitsWake = !isAwake(view, service) && view.recordsOfService(service.id).every(isPutAway);
   return awaitsWake ? { ...plan, isHeld: true } : plan;
 }
 
 /** Whether the service has a new version but no task to replace, as it sleeps. Its first tasks count as an update. */
 export function hasUntriedVersion(view: StoreView, service: Service): boolean {
-  return (view.of(SLEEPS).get(service.id) ?? service).specVersion !== service.specVersion;
+  return (sleepOf(view, service.id) ?? service).specVersion !== service.specVersion;
 }
 
 /** The ids of the services whose plans may have changed. */
 export function replannedServices(changes: ChangeSet): string[] {
-  return [...changesOf(ROLLOUTS, changes), ...changesOf(SLEEPS, changes)].map(
-    ({ before, after }) => (after ?? before).id,
-  );
+  const rollouts = changesOf(ROLLOUTS, changes).map(({ before, after }) => after ?? before);
+  return [...rollouts, ...sleepChanges(changes)].map(({ id }) => id);
 }
 
 /** Whether the task was stopped for a sleep, or before it. */

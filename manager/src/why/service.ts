@@ -1,7 +1,6 @@
 import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
@@ -22,6 +21,7 @@ import {
   listenersOn,
   portName,
   type StoreView,
+  sleepsSoundly,
   type TaskRecord,
 } from "../store/mod.ts";
 

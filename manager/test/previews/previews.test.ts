@@ -14,6 +14,7 @@ import { Decider } from "../../src/alerts/decide.ts";
 import { includedHoldings } from "../../src/backups/inventory.ts";
 import type { Finding } from "../../src/causes/finding.ts";
 import { aliasNames } from "../../src/dispatcher/aliases.ts";
+import { PREVIEW_REMOVAL } from "../../src/previews/removal.ts";
 import { removeFromNodes } from "../procedures/support.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 
@@ -102,7 +103,7 @@ describe("previews", () => {
     assert.throws(() => deploy("p-1", {}), /is being removed/);
     assert.throws(() => cluster.request("createService", { spec: specOf("p-1") }), /is being removed/);
     cluster.apply(write([PREVIEWS.put({ ...record, nodes: {} })]));
-    await removeFromNodes(cluster);
+    await removeFromNodes(cluster, PREVIEW_REMOVAL);
     assert.equal(cluster.view.of(PREVIEWS).size, 0);
     assert.equal(reservingPrefix(cluster.view, "p-2"), "p");
     assert.deepEqual(
@@ -121,7 +122,7 @@ describe("previews", () => {
     cluster.run(HOUR, 600_000);
     assert.throws(() => open("p-1"), /is being removed/);
     for (const { id } of cluster.view.nodes()) cluster.request("removeNode", { id, force: false });
-    await removeFromNodes(cluster);
+    await removeFromNodes(cluster, PREVIEW_REMOVAL);
     assert.throws(() => deploy("p-1", { mustExist: true }), /was removed while/);
     assert.equal(open("p-1").id, "p-1");
   });

@@ -22,7 +22,7 @@ export function report(cluster: Cluster, nodeId: string, volumes: Record<string,
 }
 
 /** Gives the removals' controller one turn, as a new leader would. The nodes remove the volumes that they are asked to. */
-export async function removeFromNodes(cluster: Cluster): Promise<void> {
+export async function removeFromNodes(cluster: Cluster, type = REMOVAL): Promise<void> {
   const open = (_service: unknown, _addr: string, { nodeId }: { nodeId: string }) => ({
     [Symbol.dispose]() {},
     calls: {
@@ -37,7 +37,7 @@ export async function removeFromNodes(cluster: Cluster): Promise<void> {
     },
   });
   const term = new AbortController();
-  await procedureController(REMOVAL, { peers: { open } } as unknown as StepIo).run({
+  await procedureController(type, { peers: { open } } as unknown as StepIo).run({
     view: () => cluster.view,
     propose: async (actions) => void cluster.apply(...actions),
     signal: term.signal,

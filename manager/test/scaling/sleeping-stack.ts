@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { hasEnded } from "@creel/shared/kinds/deployment";
+import { SleepingCluster } from "../sleep/sleeping-cluster.ts";
 import { service } from "../stacks/cluster.ts";
-import { SleepingCluster } from "./sleeping-cluster.ts";
 
 export type Options = NonNullable<Parameters<typeof service>[2]>;
 export type Labels = Record<string, string>;

@@ -21,3 +21,24 @@ export function checkFeatures(files: Source[]): string[] {
         .map((target) => `${MANAGER}${path}: the core imports ${target}; use a hook of ${MANAGER}feature.ts`),
     );
 }
+
+/** Features that no other folder imports, each with the files that may read its stored kinds. The first one is the way for all others. */
+const CLOSED: Record<string, string[]> = {
+  sleep: ["store/sleep-state.ts", "clock/rewind.ts"],
+  previews: ["store/preview-state.ts"],
+};
+
+/** Checks that these features stay in their folders. */
+export function checkClosedFeatures(files: Source[]): string[] {
+  return Object.entries(CLOSED).flatMap(([name, readers]) => {
+    const allowed = [`${name}/`, ...readers, ...WIRING].map((path) => MANAGER + path);
+    const use = new RegExp(`from "(@creel/shared/kinds/${name}"|[./]+/${name}/)`);
+    return files
+      .filter(({ path }) => path.startsWith(MANAGER) && !allowed.some((each) => path.startsWith(each)))
+      .filter(({ text }) => use.test(text))
+      .map(
+        ({ path }) =>
+          `${path}: imports the feature ${name} or its records; use ${MANAGER}${readers[0]} or a hook`,
+      );
+  });
+}

@@ -4,7 +4,7 @@ import { checkAnchors } from "./anchors.ts";
 import { checkCycles } from "./cycles.ts";
 import { checkPathsInDocs } from "./doc-paths.ts";
 import { checkDocs } from "./docs.ts";
-import { checkFeatures } from "./features.ts";
+import { checkClosedFeatures, checkFeatures } from "./features.ts";
 import { pages, sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
 import { checkPurity } from "./purity.ts";
@@ -19,6 +19,7 @@ const complaints = [
   checkImports,
   checkCycles,
   checkFeatures,
+  checkClosedFeatures,
   checkSizes,
   checkPurity,
   checkRemovals,

@@ -6,9 +6,8 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type BackupConfig, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { hostnameOf } from "@creel/shared/node-name";
-import { isReady, type StoreView, stackOf } from "../../store/mod.ts";
+import { isPreview, isReady, type StoreView, stackOf } from "../../store/mod.ts";
 import { doesMoments } from "../moments.ts";
 import { twinAmong, writerOf } from "../recovery.ts";
 import { stateDigest } from "../schedule.ts";
@@ -117,7 +116,7 @@ function imagesOf(view: StoreView): string[] {
     .list()
     .flatMap(({ content }) => contentOf(view, content).services.map(({ spec }) => spec));
   const specs = [...view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec]), ...deployed];
-  const lasting = specs.filter((spec) => !previewOf(view, stackOf({ spec })));
+  const lasting = specs.filter((spec) => !isPreview(view, stackOf({ spec })));
   return [...new Set(lasting.flatMap((spec) => spec?.task?.container?.image ?? []))].sort();
 }
 

@@ -1,17 +1,18 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import {
   awaitedByJob,
   changesOf,
+  hasSleepers,
   isJob,
   isLive,
   isOfCurrentRun,
   isPerNode,
   isWanted,
   type StoreView,
+  sleepChanges,
   type TaskRecord,
 } from "../../store/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
@@ -28,8 +29,8 @@ export const jobs: Loop = (view, changed, context) => {
   const concernsAll =
     changed.full ||
     changed.nodes.size > 0 ||
-    changesOf(SLEEPS, changed).length > 0 ||
-    (view.of(SLEEPS).size > 0 && changesOf(DEPLOYMENTS, changed).length > 0);
+    sleepChanges(changed).length > 0 ||
+    (hasSleepers(view) && changesOf(DEPLOYMENTS, changed).length > 0);
   const services = concernsAll
     ? view.services()
     : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);

@@ -2,12 +2,11 @@ import { isDeepStrictEqual } from "node:util";
 import { isCreelError, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoadValues } from "@creel/shared/gen/cluster/v1/load.ts";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { namesLoad, type ScalingRule } from "@creel/shared/scale-labels";
 import { LOAD_NAMES } from "@creel/shared/usage-series";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { byAge } from "../../loops/slots.ts";
-import { type ChangeSet, changesOf, type StoreView, servingTasks } from "../../store/mod.ts";
+import { type ChangeSet, isAwake, type StoreView, servingTasks, sleepChanges } from "../../store/mod.ts";
 import { type Scaled, scaledOf, scaledServices } from "../replicas.ts";
 import { advance, type Course, NEW_COURSE, standingOf } from "./course.ts";
 import { isUrgent } from "./decide.ts";
@@ -37,7 +36,7 @@ export class LoadScaler implements Controller {
     if (!awaited) return false;
     if (services.values().some(({ after }) => scaledOf(after))) return true;
     if (awaited.size === 0) return false;
-    if (changesOf(SLEEPS, changes).length > 0) return true;
+    if (sleepChanges(changes).length > 0) return true;
     return nodes.size > 0 || tasks.values().some(({ after }) => after && awaited.has(after.serviceId));
   }
 
@@ -75,7 +74,7 @@ export class LoadScaler implements Controller {
     for (const asked of measured) {
       const { id } = asked.service;
       const scaled = scaledOf(view.service(id));
-      if (!scaled || !isAwake(view, scaled) || !isDeepStrictEqual(scaled.rule, asked.rule)) continue;
+      if (!scaled || !isServing(view, scaled) || !isDeepStrictEqual(scaled.rule, asked.rule)) continue;
       const known = earlier.get(id);
       const before = known && isDeepStrictEqual(known.rule, scaled.rule) ? known.course : NEW_COURSE;
       const outcome = outcomeOf(view, asked, answers, this.#before);
@@ -91,14 +90,14 @@ export class LoadScaler implements Controller {
 }
 
 /** Neither stopped, nor on its way into or out of a sleep, which a change of the service would end. */
-function isAwake(view: StoreView, { service, replicas }: Scaled): boolean {
-  return replicas > 0 && !view.of(SLEEPS).get(service.id);
+function isServing(view: StoreView, { service, replicas }: Scaled): boolean {
+  return replicas > 0 && isAwake(view, service);
 }
 
 /** Requests that wait for a service without a ready task are no reason for more tasks that may not get ready either. */
 function measuredServices(view: StoreView): Measured[] {
   return scaledServices(view).flatMap((scaled) => {
-    if (!namesLoad(scaled.rule) || !isAwake(view, scaled)) return [];
+    if (!namesLoad(scaled.rule) || !isServing(view, scaled)) return [];
     const tasks = servingTasks(view, scaled.service).toSorted(byAge);
     return tasks.length > 0 ? [{ ...scaled, tasks }] : [];
   });

@@ -6,11 +6,9 @@ import { write } from "@creel/shared/kind";
 import { contentValue, deploymentsOf, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { planOf, type Step } from "@creel/shared/long-work";
 import { PROGRESS_TIMEOUT_MS } from "../../causes/deadline.ts";
-import { awaitsCopy } from "../../previews/copy.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
 import { ongoingCrash } from "../excuses.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
-import { awaitsDocker } from "../migrations.ts";
 import { abortRollouts } from "../rollout/end.ts";
 import { watchSites } from "../rollout/sites.ts";
 import { type Round, serviceIn } from "../round.ts";
@@ -57,7 +55,7 @@ export function advance(round: Round): void {
     if (state === "queued") {
       if (
         !round.planning &&
-        [awaitsCopy, awaitsDocker].some((awaits) => awaits(round.view, round.deployment.stack))
+        round.requests.checks.some((each) => each.holdDeployment?.(round.view, round.deployment.stack))
       )
         return;
       if (!begin(round)) return;

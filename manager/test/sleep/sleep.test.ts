@@ -11,13 +11,13 @@ import { verdictOf } from "../../src/causes/verdict.ts";
 import { changesNeeds, Needs } from "../../src/dispatcher/needs.ts";
 import { DryRun } from "../../src/plan/dry-run.ts";
 import { ChangePlan } from "../../src/plan/plan.ts";
-import { sleepCauses } from "../../src/scaling/sleep/why.ts";
+import { sleepCauses } from "../../src/sleep/why.ts";
 import { servingTasks } from "../../src/store/mod.ts";
+import { deploy, deployed, follower, IDLE_MS, labelled, site, sleeping } from "../scaling/sleeping-stack.ts";
 import { service } from "../stacks/cluster.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { aReference, aSecret, putSecret } from "../support/specs.ts";
 import { SleepingCluster } from "./sleeping-cluster.ts";
-import { deploy, deployed, follower, IDLE_MS, labelled, site, sleeping } from "./sleeping-stack.ts";
 
 function update(
   sim: SleepingCluster,

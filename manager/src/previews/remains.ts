@@ -17,10 +17,10 @@ import { envOf, STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { ownershipId } from "@creel/shared/owners";
 import { openNode } from "../grpc/addresses.ts";
 import { Locations, putVolume } from "../locations/mod.ts";
-import { imagesOf } from "../previews/expiry.ts";
 import type { Progress, StepIo, Turn } from "../procedures/procedure.ts";
 import { isDown, isReady, type StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
+import { imagesOf } from "./expiry.ts";
 
 const TIMEOUT_MS = 10 * 60_000;
 const MAX_OBSTACLE = 300;

@@ -4,8 +4,8 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Sleep, type WakeFailure } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { ABSENT } from "@creel/shared/kind";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
-import { Progress } from "../../causes/progress.ts";
-import { acceptsTraffic, isLive, type StoreView } from "../../store/mod.ts";
+import { Progress } from "../causes/progress.ts";
+import { acceptsTraffic, isLive, type StoreView } from "../store/mod.ts";
 import { isSite, type Sleeper } from "./sleepers.ts";
 
 /** After a failed wake, none is tried for so long. */

@@ -4,10 +4,18 @@ import { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import { write } from "@creel/shared/kind";
 import { DEFAULT_LIFETIME_MS, PREVIEWS } from "@creel/shared/kinds/previews";
 import { WAKE_LEASES } from "@creel/shared/kinds/sleep";
-import { unlessLeased } from "../../src/scaling/sleep/leases.ts";
+import { unlessLeased } from "../../src/sleep/leases.ts";
+import {
+  deployed,
+  follower,
+  IDLE_MS,
+  type Labels,
+  labelled,
+  site,
+  sleeping,
+} from "../scaling/sleeping-stack.ts";
 import { service } from "../stacks/cluster.ts";
 import type { SleepingCluster } from "./sleeping-cluster.ts";
-import { deployed, follower, IDLE_MS, type Labels, labelled, site, sleeping } from "./sleeping-stack.ts";
 
 /** Repeats something for several idle times, during which no task may stop. */
 async function keepUsing(sim: SleepingCluster, use: () => unknown): Promise<void> {

@@ -4,8 +4,8 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { WakeLease } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { WAKE_LEASES } from "@creel/shared/kinds/sleep";
-import type { Proposal, RequestContext } from "../../control/proposal.ts";
-import type { Loop } from "../../loops/mod.ts";
+import type { Proposal, RequestContext } from "../control/proposal.ts";
+import type { Loop } from "../loops/mod.ts";
 import { sleepersOf } from "./sleepers.ts";
 
 /** A lease lasts for the service's idle time, but at least so long. */

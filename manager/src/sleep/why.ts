@@ -1,12 +1,12 @@
 import { maxOf, type WhyCause } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
-import { type Facts, type Finding, serviceSubject } from "../../causes/finding.ts";
-import { newCause } from "../../causes/format.ts";
-import { strandedSleepers } from "../../scheduler/mod.ts";
-import { nodeDownId } from "../../status/nodes.ts";
-import { ALERT_DELAY_MS, type Judgement } from "../../status/services.ts";
-import { isDown, isReady, type StoreView } from "../../store/mod.ts";
+import { type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
+import { newCause } from "../causes/format.ts";
+import { strandedSleepers } from "../scheduler/mod.ts";
+import { nodeDownId } from "../status/nodes.ts";
+import { ALERT_DELAY_MS, type Judgement } from "../status/services.ts";
+import { isDown, isReady, type StoreView } from "../store/mod.ts";
 import { awaitedBy } from "./phases.ts";
 import { sleepersOf, sleeplessText } from "./sleepers.ts";
 

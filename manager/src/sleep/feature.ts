@@ -1,10 +1,11 @@
 import { WAKING } from "@creel/shared/features";
-import type { ManagerFeature } from "../../feature.ts";
-import { ProxyActivity } from "../../proxies/activity.ts";
+import type { ManagerFeature } from "../feature.ts";
+import { ProxyActivity } from "../proxies/activity.ts";
 import { DemandWatch } from "./demand-watch.ts";
 import { IdleWatch } from "./idle-watch.ts";
 import { expireLeases, wakeService } from "./leases.ts";
 import { sleeps } from "./loop.ts";
+import { shrinkSleepers } from "./shrink.ts";
 import { checkSleep } from "./sleepers.ts";
 import { judgeSleeper, sleepCauses } from "./why.ts";
 
@@ -13,6 +14,7 @@ export const sleep = {
   requests: { wakeService: { propose: wakeService, needs: WAKING } },
   checkService: (spec, existing, { view }) => checkSleep(spec, existing, view),
   loops: (options) => [
+    { name: "sleeping replicas", run: shrinkSleepers },
     { name: "sleeps", run: sleeps(options) },
     ...(options.planning ? [] : [{ name: "wake leases", run: expireLeases() }]),
   ],

@@ -2,12 +2,11 @@
 import { invalid, isCreelError, messageOf } from "@creel/shared";
 import { nodesWithout, SLEEPING } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { previewOf } from "@creel/shared/kinds/previews";
 import { nameCandidates, validRoutesOf } from "@creel/shared/route-labels";
 import { scaleLabels } from "@creel/shared/scale-labels";
 import { sleepOptionsOf, WAIT_LABEL, WITH_LABEL } from "@creel/shared/sleep-labels";
-import { ruleInForce } from "../../scaling-rule.ts";
-import { type StoreView, stackOf } from "../../store/mod.ts";
+import { ruleInForce } from "../scaling-rule.ts";
+import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
 
 /** When a service sleeps, as its labels say. */
 interface Policy {
@@ -63,11 +62,6 @@ function policyOf(spec: ServiceSpec): Policy | undefined {
   });
 }
 
-/** Whether its labels let a service sleep. */
-export function isMeantToSleep({ spec }: Service): boolean {
-  return policyOf(spec) !== undefined;
-}
-
 /** The service that a name in the label means. It is of the same stack, so that nobody starts another's. */
 function dependentOf(view: StoreView, spec: ServiceSpec, name: string): Service | undefined {
   return nameCandidates(spec, name)
@@ -104,7 +98,7 @@ function collect(view: StoreView): Map<string, Sleeper> {
   };
   for (const service of view.services()) visit(service);
   for (const [stack, all] of Map.groupBy(sleepers.values(), ({ service }) => stackOf(service))) {
-    if (!previewOf(view, stack)) continue;
+    if (!isPreview(view, stack)) continue;
     for (const site of all.filter(isSite)) site.companions = all.filter((other) => other !== site);
   }
   return sleepers.size > 0 && nodesWithout(SLEEPING, view.nodes()).length > 0 ? new Map() : sleepers;

@@ -8,10 +8,10 @@ import {
 import { write } from "@creel/shared/kind";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import type { NodeConnector } from "@creel/shared/tls";
-import type { Controller, ControllerContext } from "../../controllers/controller.ts";
-import { nodeAddress, openNode } from "../../grpc/addresses.ts";
-import { countsRequests } from "../../proxies/counters.ts";
-import { type ChangeSet, changesOf, isDown } from "../../store/mod.ts";
+import type { Controller, ControllerContext } from "../controllers/controller.ts";
+import { nodeAddress, openNode } from "../grpc/addresses.ts";
+import { countsRequests } from "../proxies/counters.ts";
+import { type ChangeSet, changesOf, isDown } from "../store/mod.ts";
 import { wake } from "./phases.ts";
 import { sleepersOf } from "./sleepers.ts";
 

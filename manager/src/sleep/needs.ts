@@ -7,10 +7,10 @@ import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isRollingOut } from "@creel/shared/kinds/rollout";
 import { hasChangedIn, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { Progress } from "../../causes/progress.ts";
-import { mountsFolder } from "../../locations/folder-homes.ts";
-import { dataVolumes, isActive } from "../../locations/mod.ts";
-import { lacksFirstTask } from "../../loops/jobs/run.ts";
+import { Progress } from "../causes/progress.ts";
+import { mountsFolder } from "../locations/folder-homes.ts";
+import { dataVolumes, isActive } from "../locations/mod.ts";
+import { lacksFirstTask } from "../loops/jobs/run.ts";
 import {
   isDown,
   isJob,
@@ -22,7 +22,7 @@ import {
   sleepsEndedBy,
   stackOf,
   wantedReplicas,
-} from "../../store/mod.ts";
+} from "../store/mod.ts";
 import { isStopped } from "./phases.ts";
 import { isSite, type Sleeper } from "./sleepers.ts";
 

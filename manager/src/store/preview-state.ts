@@ -1,0 +1,8 @@
+// All that other folders know of previews.
+import { previewOf } from "@creel/shared/kinds/previews";
+import type { StoreView } from "./view.ts";
+
+/** Whether the stack expires with its data. It gets no alerts, backups or standby copies. */
+export function isPreview(view: StoreView, stack: string | undefined): boolean {
+  return previewOf(view, stack) !== undefined;
+}
