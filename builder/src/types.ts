@@ -165,8 +165,8 @@ export interface Build {
   exportFiles(result: BuildResult, to: FilesExport, progress?: (bytes: number) => void): Promise<void>;
   /** Ends all that still runs and deletes received files. Finished steps stay in the cache. */
   end(): void;
-  /** Ends the build, and waits at most so long until its files are deleted. Never fails. */
-  endAndWait(timeoutMs: number): Promise<void>;
+  /** After `end`, waits at most so long until its files are deleted. Never fails. */
+  waitUntilDeleted(timeoutMs: number): Promise<void>;
 }
 
 /** Builds images. The APIs only translate to it. */

@@ -3,7 +3,7 @@ import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Environment } from "./environment.ts";
 import type { SimulatedServer } from "./rpc.ts";
 
-/** For so long the engine remembers that a node has left its pings unanswered. */
+/** For so long the engine remembers that a node has left its pings unanswered: `LATELY` in creel-net. */
 const LATELY_MS = 4_000;
 const MTU = 1450;
 /** How long a node tries a path that does not answer. */

@@ -114,14 +114,16 @@ async function serveBuild(
     const image = target === "image" ? await build.exportImage(result, names) : "";
     if (target === "local" || target === "tar")
       await build.exportFiles(result, { format: target, session: options.request.session, exporter: "" });
-    await build.endAndWait(DELETION_MS.succeeded);
+    build.end();
+    await build.waitUntilDeleted(DELETION_MS.succeeded);
     await response.end(options.quiet ? [{ stream: `${image}\n` }] : output.succeeded(image, names));
   } catch (error) {
     const failure = running.signal.aborted
       ? new CreelError("build_failed", { message: "Build cancelled" })
       : error;
     hasFailed = true;
-    await build?.endAndWait(DELETION_MS.failed);
+    build?.end();
+    await build?.waitUntilDeleted(DELETION_MS.failed);
     if (!response.started && quiet.lines.length === 0) throw failure;
     await response.end([...quiet.lines, ...output.failed(failure)]);
   } finally {

@@ -20,7 +20,7 @@ export function fakeBuilder(
           return `sha256:${"ab".repeat(32)}`;
         },
         exportFiles: async () => {},
-        endAndWait: async () => {},
+        waitUntilDeleted: async () => {},
         end() {
           record.ended = true;
         },

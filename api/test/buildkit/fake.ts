@@ -39,7 +39,7 @@ export class FakeBuilder implements Builder {
         this.files.push({ result, ...to });
       },
       end: () => {},
-      endAndWait: async () => {},
+      waitUntilDeleted: async () => {},
     };
   }
 }

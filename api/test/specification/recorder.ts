@@ -109,7 +109,7 @@ export class Recorder {
       },
       exportFiles: async () => {},
       end: () => {},
-      endAndWait: async () => {},
+      waitUntilDeleted: async () => {},
     }),
   } as unknown as Builder;
 }

@@ -91,8 +91,7 @@ class EngineBuild implements Build {
     this.#end.abort();
   }
 
-  async endAndWait(timeoutMs: number): Promise<void> {
-    this.end();
+  async waitUntilDeleted(timeoutMs: number): Promise<void> {
     if (this.#lost) return;
     // the engine goes on deleting, also one of an older release, which lacks this call
     await this.#ports.engine.builds.waitUntilDeleted({ id: this.#id }, { timeoutMs }).catch(() => {});

@@ -19,7 +19,6 @@ import {
   claimsOf,
   HTTP_PORT,
   HTTPS_PORT,
-  publishedText,
   publisherOf,
   publishes,
   routesOfService,
@@ -122,8 +121,7 @@ function portWarnings(id: string, spec: ServiceSpec, view: StoreView): string[] 
   return [HTTP_PORT, HTTPS_PORT].flatMap((port) => {
     const other = publisherOf(view, port);
     const publisher = publishes(spec, port) ? spec : other?.id === id ? undefined : other?.spec;
-    if (publisher) return [publishedText(port, publisher.name)];
-    const text = takenText(view, port);
+    const text = takenText(view, port, publisher?.name);
     if (text) return [text];
     return holdersOf(view, port).map(
       ({ hostname, program }) =>

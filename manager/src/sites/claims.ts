@@ -88,7 +88,3 @@ export function routeChanges(before: StoreView, after: StoreView): Plan["routes"
     return [{ id, change, serviceName: (is ?? was)!.service.spec.name }];
   });
 }
-
-export function publishedText(port: number, service: string): string {
-  return `no routes are served on port ${port}, as service ${service} publishes it`;
-}

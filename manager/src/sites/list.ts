@@ -13,15 +13,7 @@ import {
 } from "../store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { certificateOf, orderedAs, wantsAcme } from "./certificates.ts";
-import {
-  type Claim,
-  claimsOf,
-  HTTP_PORT,
-  HTTPS_PORT,
-  maintenanceOf,
-  publishedText,
-  publisherOf,
-} from "./claims.ts";
+import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, maintenanceOf, publisherOf } from "./claims.ts";
 import { currentFailure } from "./failure-watch.ts";
 import { hostMaintenancesOf } from "./maintenance.ts";
 import { takenText } from "./port-holders.ts";
@@ -38,10 +30,9 @@ const time = (ms: number) => new Date(ms).toISOString();
 export function listRoutes(view: StoreView): HttpRoute[] {
   const { served, shadowed } = claimsOf(view);
   if (served.size === 0) return [];
-  const [http, https] = [HTTP_PORT, HTTPS_PORT].map((port) => {
-    const publisher = publisherOf(view, port);
-    return publisher ? publishedText(port, publisher.spec.name) : takenText(view, port);
-  });
+  const [http, https] = [HTTP_PORT, HTTPS_PORT].map((port) =>
+    takenText(view, port, publisherOf(view, port)?.spec.name),
+  );
   const errorOf = ({ route, service }: Claim) =>
     secretsOf(view, service.spec, route).error ||
     (service.spec && calleeProblems(view, service.spec, route)[0]?.error) ||

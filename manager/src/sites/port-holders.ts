@@ -11,8 +11,11 @@ export function holdersOf(view: StoreView, port: number): PortHolder[] {
   return listenersOn(view, config).filter(({ program }) => program !== PROXY);
 }
 
-/** Why no node serves routes on the port; empty if one may. An unknown program may be the proxy. */
-export function takenText(view: StoreView, port: number): string {
+/** Why no node serves routes on the port; empty if one may. `publisher`: the service that publishes it. */
+export function takenText(view: StoreView, port: number, publisher: string | undefined): string {
+  if (publisher !== undefined)
+    return `no routes are served on port ${port}, as service ${publisher} publishes it`;
+  // an unknown program may be the proxy
   const holders = holdersOf(view, port).filter(({ program }) => program !== "");
   if (holders.length === 0 || holders.length < view.nodes().filter((node) => !isDown(node)).length) return "";
   const named = holders.slice(0, MAX_NAMED).map(({ hostname, program }) => `${program} on ${hostname}`);

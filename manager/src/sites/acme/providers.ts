@@ -2,6 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
 import { promisify } from "node:util";
 import { invalid } from "@creel/shared";
 import { findProgram } from "@creel/shared/local-files";
@@ -30,13 +31,22 @@ export interface DnsProviders {
 /** Undefined without lego. A list that cannot be found out is empty. */
 export type FindDnsProviders = () => Promise<DnsProviders | undefined>;
 
+/** The last result, which holds until lego is replaced. */
+let cached: { version: string; providers: DnsProviders } | undefined;
+
 export const legoProviders: FindDnsProviders = async () => {
   const program = findProgram("lego");
   if (program === undefined) return undefined;
+  const version = `${program} ${(await stat(program)).ctimeMs}`;
+  if (cached?.version !== version) cached = { version, providers: await providersOf(program) };
+  return cached.providers;
+};
+
+async function providersOf(program: string): Promise<DnsProviders> {
   const { stdout } = await promisify(execFile)(program, ["dnshelp"], { timeout: TIMEOUT_MS });
   const [, codes] = /^(?:All DNS codes|Supported DNS providers):\n(.*)/m.exec(stdout) ?? [];
   return { listed: codes?.match(/[\w-]+/g) ?? [], built: await packagesIn(program) };
-};
+}
 
 /** A program of Go has the names of its functions, also if it is stripped. */
 async function packagesIn(program: string): Promise<string[]> {
