@@ -5,6 +5,7 @@ import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { benchmarkChart } from "./src/generate/benchmark-chart.ts";
 import { openApiDocument } from "./src/generate/openapi.ts";
 import { commandsPage } from "./src/generate/reference/commands.ts";
 import { composePage } from "./src/generate/reference/compose.ts";
@@ -22,6 +23,8 @@ const fresh = mkdtempSync(join(tmpdir(), "creel-gen-"));
 
 /** By the path of each file: writes it to `path`, which is below `fresh`. */
 const GENERATORS: Record<string, (path: string) => Promise<void> | void> = {
+  "docs/benchmarks.svg": (path) =>
+    writeFileSync(path, benchmarkChart(readFileSync(join(root, "docs/PROMISES.md"), "utf8"))),
   "docs/errors.md": (path) => writeFileSync(path, errorsPage()),
   "docs/limits.md": (path) => writeFileSync(path, limitsPage()),
   "docs/reference/commands.md": async (path) => writeFileSync(path, await commandsPage()),

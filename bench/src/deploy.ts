@@ -109,10 +109,11 @@ export const deploy: Bench = {
   },
 };
 
-async function untilServed(address: string, text: string): Promise<void> {
+/** Waits until a site responds with this text. */
+export async function untilServed(address: string, text: string, port = 8080): Promise<void> {
   for (const end = Date.now() + TIMEOUT_MS; Date.now() < end; await delay(POLL_MS)) {
     const request = { signal: AbortSignal.timeout(500), headers: { connection: "close" } };
-    const answer = await fetch(`http://${address}:8080/`, request)
+    const answer = await fetch(`http://${address}:${port}/`, request)
       .then((response) => response.text())
       .catch(() => "");
     if (answer === text) return;

@@ -21,6 +21,8 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   pull: async () => (await import("./pull/bench.ts")).pull,
   build: async () => (await import("./build/bench.ts")).build,
   deploy: async () => (await import("./deploy.ts")).deploy,
+  remote: async () => (await import("./remote.ts")).remote,
+  footprint: async () => (await import("./footprint.ts")).footprint,
   share: async () => (await import("./share.ts")).share,
   move: async () => (await import("./move.ts")).move,
   standby: async () => (await import("./standby.ts")).standby,

@@ -45,6 +45,23 @@ export function memoryOf(pid: number): { rss: number; pss: number } {
   return { rss: field("Rss") * 1.024, pss: field("Pss") * 1.024 };
 }
 
+/**
+ * The resident memory of processes in MB, with each program's file counted once. PSS would split the file of `node` between creeld
+ * and the benchmark itself.
+ */
+export function footprintOf(processes: Process[]): number {
+  const programs = new Map<string, number>();
+  let kilobytes = 0;
+  for (const { pid, command } of processes) {
+    const status = read(pid, "status");
+    const field = (name: string) => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, "m").exec(status)?.[1] ?? 0);
+    const [program = ""] = command.split(" ");
+    programs.set(program, Math.max(programs.get(program) ?? 0, field("RssFile")));
+    kilobytes += field("RssAnon") + field("RssShmem");
+  }
+  return (programs.values().reduce((sum, each) => sum + each, kilobytes) * 1.024) / 1000;
+}
+
 /** The peak resident memory of a process since the last reset, in MB. */
 export function peakOf(pid: number): number {
   return (Number(/^VmHWM:\s+(\d+) kB/m.exec(read(pid, "status"))?.[1] ?? 0) * 1.024) / 1000;

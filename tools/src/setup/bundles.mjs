@@ -52,7 +52,7 @@ async function bundle(name, inputs, output, options) {
   utimesSync(join(root, output), new Date(), new Date());
 }
 
-/** From a bundle, creeld starts faster and takes a fifth less memory (docs/performance.md). */
+/** From a bundle, creeld starts faster and takes a fifth less memory (bench/PROFILES.md). */
 export async function bundleDaemon() {
   const inputs = sourcesOf([
     "shared",
