@@ -13,7 +13,6 @@ import {
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import type { Span } from "@creel/shared/log-spans";
-import { planOf } from "@creel/shared/long-work";
 import { shownRepository } from "@creel/shared/repository";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
@@ -135,7 +134,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     From: nodeName(view, operation.fromNodeId),
     To: nodeName(view, operation.toNodeId),
     State: phase === Phase.PHASE_WAITING ? "waiting" : isActive(operation) ? "running" : last,
-    Message: message || (planOf(stepsLeft(operation), operation)[0] ?? ""),
+    Message: message || (stepsLeft(operation)[0]?.text ?? ""),
     ...(kind === "move" && phase === Phase.PHASE_STOPPING && message !== "" && { WaitsForMember: true }),
     CreatedAt: timeText(meta?.createdAt ?? 0),
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),

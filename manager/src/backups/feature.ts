@@ -1,8 +1,9 @@
 import type { ManagerFeature } from "../feature.ts";
+import { workflowLoop } from "../runner/loop.ts";
 import { VolumeAdmin } from "./admin.ts";
 import { StreamController } from "./continuous/controller.ts";
 import { checkBackupLabels } from "./labels.ts";
-import { volumeHolds } from "./operations/phases.ts";
+import { VOLUME_OPERATIONS } from "./operations/phases.ts";
 import { VolumeController } from "./operations/volumes.ts";
 import { backupFindings, dataWithoutBackups, servicesOnHold } from "./status.ts";
 import { volumeCauses } from "./why.ts";
@@ -15,7 +16,7 @@ export const backups = {
     checkBackupLabels(spec, existing?.spec);
     return [];
   },
-  loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: volumeHolds }]),
+  loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
   controllers: ({ peers }) => ({
     "volume operations": new VolumeController(peers),
     "log streams": new StreamController(peers),

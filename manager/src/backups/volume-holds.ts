@@ -1,6 +1,6 @@
 // The steps of a move or a restore that concern tasks.
+
 import type { Millis } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation, OperationVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
@@ -24,6 +24,7 @@ import {
 import { newCause, setDesiredState } from "../loops/actions.ts";
 import { memberWait, memberWaits } from "../loops/member-turns.ts";
 import { endedByItself } from "../loops/restart-policy.ts";
+import type { StepProgress } from "../runner/workflow.ts";
 import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { downNodeOf, giveUpAt } from "./down-nodes.ts";
@@ -41,17 +42,18 @@ const MAX_FAILURES = 3;
 /** After a node is back, its tasks may still say that they wait for it. */
 const RETURN_MS = 10_000;
 
-/** What to do for an operation in this round. */
-export interface Next {
-  actions?: Action[];
-  /** The step is done, and changes this of the operation. */
-  done?: Partial<Operation>;
-  failure?: string;
-  wakeAt?: Millis;
+/** What a step of an operation works with. */
+export interface OperationTurn {
+  view: StoreView;
+  operation: Operation;
+  now: Millis;
 }
 
+/** `data`: what a step that is done changes of the operation. */
+export type OperationProgress = StepProgress & { data?: Partial<Operation> };
+
 /** Stops the tasks that use the volumes. */
-export function stop(view: StoreView, operation: Operation, now: Millis): Next {
+export function stop({ view, operation, now }: OperationTurn): OperationProgress {
   const { kind, fromNodeId, toNodeId, phaseSince } = operation;
   const down = downNodeOf(view, operation);
   if (down) return awaitNode(view, operation, down, now);
@@ -80,11 +82,11 @@ export function stop(view: StoreView, operation: Operation, now: Millis): Next {
   const changed = { ...operation, message, phaseSince: now, stoppedAt: now };
   const noted =
     message === operation.message ? [] : [write([OPERATIONS.put(changed, operation.meta?.version)])];
-  if (held || noted.length > 0) return { actions: noted };
+  if (held || noted.length > 0) return { waiting: "", actions: noted };
   const cause = newCause(CauseKind.CAUSE_VOLUME, { detail: replacementText(view, operation) });
   const wanted = [...new Set(tasks.filter(isWanted).map(({ id }) => id))];
   const actions = setDesiredState(wanted, TaskState.TASK_STATE_SHUTDOWN, cause);
-  if (wanted.length === 0 && tasks.every(({ nodeId }) => isDown(view.node(nodeId)))) return { done: {} };
+  if (wanted.length === 0 && tasks.every(({ nodeId }) => isDown(view.node(nodeId)))) return {};
   if (now < phaseSince + PHASE_TIMEOUT_MS) return { actions, wakeAt: phaseSince + PHASE_TIMEOUT_MS };
   return { failure: "its tasks have not stopped within 15 minutes; the data is where it was" };
 }
@@ -95,7 +97,7 @@ function awaitNode(
   nodeId: string,
   now: Millis,
   failure = `${nodeName(view, nodeId)} is down; the data is where it was`,
-): Next {
+): OperationProgress {
   const wakeAt = giveUpAt(view, operation, nodeId);
   return now < wakeAt ? { wakeAt } : { failure };
 }
@@ -107,7 +109,7 @@ function heldText(view: StoreView, member: TaskRecord): string {
 }
 
 /** Records the new place of the volumes. */
-export function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
+export function switchOver({ view, operation, now }: OperationTurn): OperationProgress {
   const node = view.node(operation.toNodeId);
   const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
   const isSwitched = ({ name, toCreatedAt }: OperationVolume) =>
@@ -116,7 +118,7 @@ export function switchOver(view: StoreView, operation: Operation, now: Millis): 
   const rest = volumes.filter((volume) => !isSwitched(volume));
   const ofFolders = node && rest.length === 0 ? switchFolders(view, operation, node) : [];
   if (ofFolders.length > 0) return { actions: ofFolders };
-  if (rest.length === 0) return { done: {} };
+  if (rest.length === 0) return {};
   const isReported = ({ name, toCreatedAt }: OperationVolume) =>
     node && (createdOn(node, name) === toCreatedAt || hasUnreportedVolumes(node));
   // the volumes of one operation stay together
@@ -143,7 +145,7 @@ export function switchOver(view: StoreView, operation: Operation, now: Millis): 
 }
 
 /** Sees the tasks start on the new node. */
-export function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
+export function awaitStart({ view, operation, now }: OperationTurn): OperationProgress {
   const { toNodeId, phaseSince } = operation;
   if (isDown(view.node(toNodeId)))
     return awaitNode(view, operation, toNodeId, now, notStartedText(view, operation, "that node is down"));
@@ -168,7 +170,7 @@ export function awaitStart(view: StoreView, operation: Operation, now: Millis): 
   if (verdicts.some(({ isReady }) => !isReady)) return { wakeAt: now + TICK_MS };
   const live = tasks.filter(isLive);
   const stoppedFor = live.reduce((ms, task) => Math.max(ms, task.runningSince - operation.stoppedAt), 0);
-  return { done: { stoppedFor } };
+  return { data: { stoppedFor } };
 }
 
 /** The tasks that use the operation's volumes on their new node, or wait for a node. */

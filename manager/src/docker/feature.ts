@@ -9,7 +9,7 @@ import { type Proposal, type RequestContext, withWrites } from "../control/propo
 import type { ManagerFeature } from "../feature.ts";
 import type { Loop } from "../loops/loop.ts";
 import { newProcedure } from "../procedures/procedure.ts";
-import { procedureController, procedureLoop } from "../procedures/runner.ts";
+import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { stacks } from "../stacks/feature.ts";
 import { checkNotMigrating, migrationOf } from "../stacks/migrations.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";

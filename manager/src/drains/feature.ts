@@ -1,6 +1,6 @@
 import { RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { ManagerFeature } from "../feature.ts";
-import { procedureController, procedureLoop } from "../procedures/runner.ts";
+import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { drainNode } from "./requests.ts";
 import { DRAIN } from "./steps.ts";
 

@@ -1,6 +1,6 @@
 import { PREVIEWING } from "@creel/shared/kinds/previews";
 import type { ManagerFeature } from "../feature.ts";
-import { procedureController, procedureLoop } from "../procedures/runner.ts";
+import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { awaitsCopy } from "./copy.ts";
 import { previewExpiry } from "./expiry.ts";
 import { checkIsolation } from "./isolation.ts";

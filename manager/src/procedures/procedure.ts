@@ -1,11 +1,11 @@
 // A procedure is a stored list of steps that the leader runs. It survives its client and a change of leader.
+
 import { CreelError, type Millis } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
-import type { RequestChecks } from "../control/proposal.ts";
 import type { ManagerParts } from "../feature.ts";
+import type { Step, StepProgress } from "../runner/workflow.ts";
 import type { StoreView } from "../store/mod.ts";
 
 const MAX_RUNNING = 1_000;
@@ -18,16 +18,10 @@ export interface Turn<Data> {
   now: Millis;
 }
 
-/** The result of one turn. Without `waiting`, `failure` and `actions`, the step is done. */
-export interface Progress<Data> {
-  /** What the step waits for. It gets another turn. */
-  waiting?: string;
+/** The result of one turn, with what a procedure can record. */
+export interface Progress<Data> extends StepProgress {
   /** It waits for nodes that are down, which may take days. */
   stalled?: boolean;
-  /** Ends the procedure. */
-  failure?: string;
-  /** The store may refuse them, so the step gets another turn to see their effect. */
-  actions?: Action[];
   /** Stored together with the procedure, or not at all. */
   writes?: ObjectWrite[];
   data?: Partial<Data>;
@@ -42,7 +36,7 @@ export type StepIo = Pick<ManagerParts, "peers" | "control" | "clock"> & {
   signal: AbortSignal;
 };
 
-/** One step. It must be safe to repeat: a new leader resumes with it. */
+/** One step of a procedure. */
 export type ProcedureStep<Data> = {
   /** It is stored, and other features hold the step by it. */
   name: string;
@@ -50,20 +44,7 @@ export type ProcedureStep<Data> = {
   applies?(data: Data): boolean;
   /** From this step on, the procedure cannot be cancelled. */
   irreversible?: true;
-} & (
-  | {
-      /** Runs in each round of the loops. */ advance(
-        turn: Turn<Data>,
-        checks: readonly RequestChecks[],
-      ): Progress<Data>;
-    }
-  | {
-      /** Runs in a controller, with growing pauses. */ perform(
-        turn: Turn<Data>,
-        io: StepIo,
-      ): Promise<Progress<Data>>;
-    }
-);
+} & Step<Turn<Data>, Progress<Data>, StepIo>;
 
 /** The fields of a procedure that hold the data of its kind. */
 export type DataField = "removal" | "drain" | "migration";

@@ -21,6 +21,8 @@ export interface Round {
   requests: RequestContext;
   /** In a plan nothing fails for tasks that do not run, so that it shows the whole change. */
   planning: boolean;
+  /** Whether an earlier deployment of the stack has not ended. */
+  isBehind: boolean;
   /** Whether a later deployment of the stack waits. */
   isAwaited: boolean;
   actions: Action[];

@@ -81,7 +81,8 @@ async function failOver(
     snapshot: { method: "standby" },
   });
   // one round for the volumes, and one for each folder
-  for (const _ of names) dryRun.apply(switchOver(dryRun.view, restore, now).actions ?? []);
+  for (const _ of names)
+    dryRun.apply(switchOver({ view: dryRun.view, operation: restore, now }).actions ?? []);
   await dryRun.settle();
   return undefined;
 }

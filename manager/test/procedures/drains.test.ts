@@ -5,7 +5,7 @@ import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { RequestChecks } from "../../src/control/proposal.ts";
 import { DRAIN } from "../../src/drains/steps.ts";
 import { loopContext } from "../../src/loops/mod.ts";
-import { procedureLoop } from "../../src/procedures/runner.ts";
+import { procedureLoop } from "../../src/procedures/workflow.ts";
 import { isDrained, noChange } from "../../src/store/mod.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 import { procedureOf } from "./support.ts";

@@ -4,7 +4,7 @@ import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import type { ControllerContext } from "../../src/controllers/controller.ts";
 import type { StepIo } from "../../src/procedures/procedure.ts";
-import { procedureController } from "../../src/procedures/runner.ts";
+import { procedureController } from "../../src/procedures/workflow.ts";
 import { REMOVAL } from "../../src/removals/steps.ts";
 import type { Cluster } from "../stacks/cluster.ts";
 
@@ -40,6 +40,7 @@ export async function removeFromNodes(cluster: Cluster, type = REMOVAL): Promise
   await procedureController(type, { peers: { open } } as unknown as StepIo).run({
     view: () => cluster.view,
     propose: async (actions) => void cluster.apply(...actions),
+    wake() {},
     signal: term.signal,
     clock: { now: () => cluster.now, after: () => ({ cancel() {} }) } as unknown as Clock,
   } as ControllerContext);

@@ -1,49 +1,42 @@
 // The steps of each kind of operation, in their order, and what takes an operation from one to the next.
-import { append, type Millis, messageOf } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { type Millis, messageOf } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import type { Step } from "@creel/shared/long-work";
-import { ended, replacesData } from "../../locations/mod.ts";
-import type { Loop } from "../../loops/loop.ts";
-import type { StoreView } from "../../store/mod.ts";
-import { awaitStart, type Next, stop, switchOver } from "../volume-holds.ts";
+import { ended, isActive, replacesData } from "../../locations/mod.ts";
+import { isDone, type Step, type Workflow } from "../../runner/workflow.ts";
+import { awaitStart, type OperationProgress, type OperationTurn, stop, switchOver } from "../volume-holds.ts";
 import { runAndRecord } from "./backups.ts";
 import { fill, install, pass, release } from "./replacements.ts";
 import type { Work } from "./work.ts";
 
-/** The controller's resolves with what it changes of the operation; the last step ends the operation itself. */
-type ControllerStep = Step<Operation, [Work], Promise<Partial<Operation>> | Promise<void>>;
-/** Only a round of the loops knows that the scheduler has no assignment under way. */
-type LoopStep = Step<Operation, [StoreView, Operation, Millis], Next>;
-type PhaseStep = { phase: Phase } & ((ControllerStep & { by: "controller" }) | (LoopStep & { by: "loop" }));
+type PhaseStep = { phase: Phase; text: string } & Step<OperationTurn, OperationProgress, Work>;
 
-const byController = (phase: Phase, text: string, run: ControllerStep["run"]): PhaseStep => ({
-  phase,
-  by: "controller",
-  describe: () => [text],
-  run,
-});
-const byLoop = (phase: Phase, text: string, run: LoopStep["run"]): PhaseStep => ({
-  phase,
-  by: "loop",
-  describe: () => [text],
-  run,
-});
+/** For a step that the nodes do. It resolves with what it changes of the operation; the last one ends the operation itself. */
+const onNodes =
+  (run: (work: Work) => Promise<Partial<Operation>> | Promise<void>) =>
+  async (_: OperationTurn, work: Work): Promise<OperationProgress> => ({ data: (await run(work)) || {} });
 
 /** It lasts until the controller admits the operation. */
-const WAIT = byLoop(Phase.PHASE_WAITING, "waiting for earlier operations", () => ({}));
-const BACKUP = [WAIT, byController(Phase.PHASE_RUNNING, "begun", runAndRecord)];
-const MOVE = [
+const WAIT: PhaseStep = {
+  phase: Phase.PHASE_WAITING,
+  text: "waiting for earlier operations",
+  advance: () => ({ waiting: "" }),
+};
+const BACKUP: PhaseStep[] = [
   WAIT,
-  byController(Phase.PHASE_RUNNING, "begun", fill),
-  byLoop(Phase.PHASE_STOPPING, "stopping the tasks", stop),
-  byController(Phase.PHASE_FINISHING, "copying the rest", (work) => pass(work, true)),
-  byController(Phase.PHASE_INSTALLING, "switching over", install),
-  byLoop(Phase.PHASE_SWITCHING, "switching over", switchOver),
-  byLoop(Phase.PHASE_STARTING, "starting the tasks", awaitStart),
-  byController(Phase.PHASE_RELEASING, "cleaning up", release),
+  { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(runAndRecord) },
+];
+/** Tasks are stopped in a round of the loops, since only then the scheduler has no assignment under way. */
+const MOVE: PhaseStep[] = [
+  WAIT,
+  { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(fill) },
+  { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", advance: stop },
+  { phase: Phase.PHASE_FINISHING, text: "copying the rest", perform: onNodes((work) => pass(work, true)) },
+  { phase: Phase.PHASE_INSTALLING, text: "switching over", perform: onNodes(install) },
+  { phase: Phase.PHASE_SWITCHING, text: "switching over", advance: switchOver },
+  { phase: Phase.PHASE_STARTING, text: "starting the tasks", advance: awaitStart },
+  { phase: Phase.PHASE_RELEASING, text: "cleaning up", perform: onNodes(release) },
 ];
 const RESTORE = MOVE.filter(({ phase }) => phase !== Phase.PHASE_FINISHING);
 
@@ -54,41 +47,48 @@ export function stepsLeft({ kind, phase }: Operation): PhaseStep[] {
   );
 }
 
-function advanced(operation: Operation, change: Partial<Operation>, now: Millis): Operation {
+/** The operation after a step that is done or has failed. */
+function advanced(operation: Operation, { failure, data }: OperationProgress, now: Millis): Operation {
+  if (failure !== undefined) return ended(operation, false, failure, now);
   const phase = stepsLeft(operation)[1]?.phase ?? Phase.PHASE_SUCCEEDED;
-  return { ...operation, ...change, phase, phaseSince: now, message: "" };
+  return { ...operation, ...data, phase, phaseSince: now, message: "" };
 }
 
-/** Runs the current step for the controller. A failure ends a move or a restore, which lets the tasks start again. */
-export async function runStep(work: Work): Promise<void> {
-  const [step, next] = stepsLeft(work.operation);
-  const { clock } = work.context;
-  try {
-    const change = (step?.by === "controller" && (await step.run(work))) || {};
-    if (next) await work.update((operation) => advanced(operation, change, clock.now()));
-  } catch (error) {
-    if (!replacesData(work.operation)) throw error;
-    const { fromNodeId, toNodeId } = work.operation;
-    const isUnsure = work.phase === Phase.PHASE_INSTALLING && fromNodeId === toNodeId;
-    const state = isUnsure
-      ? "the volume has either all of its former content, or all of the backup"
-      : "the data is where it was";
-    await work.update((operation) => ended(operation, false, `${messageOf(error)}; ${state}`, clock.now()));
-  }
-}
-
-/** Runs the current steps that concern tasks. */
-export const volumeHolds: Loop = (view, _changed, { now }) => {
-  const actions: Action[] = [];
-  let wakeAt: Millis | undefined;
-  for (const operation of view.of(OPERATIONS).list()) {
-    const [step] = stepsLeft(operation);
-    if (step?.by !== "loop") continue;
-    const { done, failure, ...next } = step.run(view, operation, now);
-    append(actions, next.actions ?? []);
-    const changed = failure ? ended(operation, false, failure, now) : done && advanced(operation, done, now);
-    if (changed) actions.push(write([OPERATIONS.put(changed, operation.meta?.version)]));
-    if (next.wakeAt !== undefined) wakeAt = Math.min(wakeAt ?? next.wakeAt, next.wakeAt);
-  }
-  return wakeAt === undefined ? { actions } : { actions, wakeAt };
+/** Operations on volumes. A cancellation ends the record itself, upon which the performer aborts its step. */
+export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
+  turns: (view, { now }) =>
+    view
+      .of(OPERATIONS)
+      .list()
+      .filter(isActive)
+      .map((operation) => ({ view, operation, now })),
+  stepsOf: ({ operation }) => stepsLeft(operation).slice(0, 1),
+  record({ operation, now }, progress) {
+    if (progress.failure === undefined && !isDone(progress)) return { actions: [] };
+    return {
+      actions: [write([OPERATIONS.put(advanced(operation, progress, now), operation.meta?.version)])],
+    };
+  },
 };
+
+/** The operation's current step, if the nodes do it. A failure ends a move or a restore, which lets the tasks start again. */
+export function stepOnNodes(operation: Operation): ((work: Work) => Promise<void>) | undefined {
+  const [step, next] = stepsLeft(operation);
+  if (!step || !("perform" in step)) return undefined;
+  return async (work) => {
+    const { clock } = work.context;
+    const record = (progress: OperationProgress): Promise<void> =>
+      work.update((latest) => advanced(latest, progress, clock.now()));
+    try {
+      const progress = await step.perform({ view: work.view, operation, now: clock.now() }, work);
+      if (next) await record(progress);
+    } catch (error) {
+      if (!replacesData(operation)) throw error;
+      const isUnsure = step.phase === Phase.PHASE_INSTALLING && operation.fromNodeId === operation.toNodeId;
+      const state = isUnsure
+        ? "the volume has either all of its former content, or all of the backup"
+        : "the data is where it was";
+      await record({ failure: `${messageOf(error)}; ${state}` });
+    }
+  };
+}

@@ -1,4 +1,4 @@
-import { type Millis, messageOf } from "@creel/shared";
+import type { Millis } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
@@ -7,6 +7,7 @@ import type { NodeConnector } from "@creel/shared/tls";
 import { UNDO_MS } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { concerns, isActive, operationsIn, replacesData } from "../../locations/mod.ts";
+import { type DueStep, Performer } from "../../runner/performer.ts";
 import { type ChangeSet, changesOf, isReady } from "../../store/mod.ts";
 import type { Holding } from "../holding.ts";
 import { includedHoldings } from "../inventory.ts";
@@ -15,7 +16,7 @@ import { isRehearsal } from "../recovery.ts";
 import { draft, numbered, operationsOn, supported, verificationsOf } from "../requests.ts";
 import { extraTime } from "../schedule.ts";
 import { configIn, dueTimes } from "../settings.ts";
-import { runStep, stepsLeft } from "./phases.ts";
+import { stepOnNodes } from "./phases.ts";
 import { tidy } from "./replacements.ts";
 import { Work } from "./work.ts";
 
@@ -24,21 +25,17 @@ const MAX_REPLACEMENTS = 4;
 /** Operations that have ended are kept for an hour, and the last ones for longer. */
 const KEPT_MS = 3_600_000;
 const KEPT_OPERATIONS = 100;
-const RETRY_MS = 10_000;
 /** For the folders of new tasks, whose services may have schedules of their own. */
 const LOOK_MS = 5 * 60_000;
 
 /** Starts the regular backups, and carries the operations on volumes through. */
 export class VolumeController implements Controller {
-  readonly #peers: NodeConnector;
-  readonly #working = new Map<string, Work>();
-  /** When work that could not store its result is tried again. */
-  readonly #retryAt = new Map<string, Millis>();
+  readonly #performer: Performer;
   #awaitsNodes = false;
   #isSetUp = false;
 
   constructor(peers: NodeConnector) {
-    this.#peers = peers;
+    this.#performer = new Performer((context) => dueSteps(context, peers));
   }
 
   concerns(changes: ChangeSet): boolean {
@@ -54,45 +51,35 @@ export class VolumeController implements Controller {
   async run(context: ControllerContext): Promise<Millis | undefined> {
     this.#isSetUp = configIn(context.view()) !== undefined;
     const due = await startRegular(context);
-    await admit(context, this.#working);
+    await admit(context, this.#performer);
     await forgetOld(context);
-    const now = context.clock.now();
-    for (const [id, at] of this.#retryAt) if (at <= now) this.#retryAt.delete(id);
-    const operations = operationsIn(context.view());
-    for (const operation of operations) this.#attend(context, operation);
-    this.#awaitsNodes = operations.some(({ cleanupNodeIds }) => cleanupNodeIds.length > 0);
-    return [...due, ...this.#retryAt.values()].sort((a, b) => a - b)[0];
+    this.#performer.reconcile(context);
+    this.#awaitsNodes = operationsIn(context.view()).some(({ cleanupNodeIds }) => cleanupNodeIds.length > 0);
+    return due.sort((a, b) => a - b)[0];
   }
+}
 
-  #attend(context: ControllerContext, operation: Operation): void {
-    const { id } = operation;
-    const current = this.#working.get(id);
-    if (current && current.phase !== operation.phase) current.abort();
-    const job = current || this.#retryAt.has(id) ? undefined : jobFor(context, operation);
-    if (!job) return;
-    const work = new Work(context, this.#peers, operation);
-    this.#working.set(id, work);
-    void job(work)
-      .catch((error: unknown) => {
-        if (work.signal.aborted) return;
-        context.logger.warn(
-          { operation: id, error: messageOf(error) },
-          "could not go on with an operation; trying again",
-        );
-        this.#retryAt.set(id, context.clock.now() + RETRY_MS);
-      })
-      .finally(() => {
-        this.#working.delete(id);
-        context.wake();
+function dueSteps(context: ControllerContext, peers: NodeConnector): DueStep[] {
+  return operationsIn(context.view()).flatMap((operation) => {
+    const job = jobFor(context, operation);
+    if (!job) return [];
+    const attempt = async (signal: AbortSignal): Promise<void> => {
+      const work = new Work(context, peers, operation, signal);
+      await job(work).catch((error: unknown) => {
+        if (!work.signal.aborted) throw error;
       });
-  }
+    };
+    // each node's cleanup is a step of its own
+    const step = isActive(operation) ? operation.phase : `cleanup ${operation.cleanupNodeIds}`;
+    return { id: operation.id, step, attempt };
+  });
 }
 
 function jobFor(
   { view }: ControllerContext,
   operation: Operation,
 ): ((work: Work) => Promise<void>) | undefined {
-  if (isActive(operation)) return stepsLeft(operation)[0]?.by === "controller" ? runStep : undefined;
+  if (isActive(operation)) return stepOnNodes(operation);
   const nodeId = operation.cleanupNodeIds.find((id) => isReady(view().node(id)));
   return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
 }
@@ -139,10 +126,10 @@ async function startRegular(context: ControllerContext): Promise<Millis[]> {
 }
 
 /** Lets the waiting operations begin that no other one is in the way of. */
-async function admit(context: ControllerContext, working: ReadonlyMap<string, Work>): Promise<void> {
+async function admit(context: ControllerContext, performer: Performer): Promise<void> {
   const all = operationsIn(context.view());
   const busy = all.filter(
-    (each) => (isActive(each) && each.phase > Phase.PHASE_WAITING) || working.has(each.id),
+    (each) => (isActive(each) && each.phase > Phase.PHASE_WAITING) || performer.isBusy(each.id),
   );
   const waiting = all.filter(({ phase }) => phase === Phase.PHASE_WAITING);
   const admitted: Operation[] = [];

@@ -72,10 +72,15 @@ export class Work {
   readonly #abort = new AbortController();
   #reportedAt = 0;
 
-  constructor(context: ControllerContext, peers: NodeConnector, { id, phase }: Operation) {
+  constructor(
+    context: ControllerContext,
+    peers: NodeConnector,
+    { id, phase }: Operation,
+    signal: AbortSignal,
+  ) {
     this.context = context;
     this.phase = phase;
-    this.signal = AbortSignal.any([context.signal, this.#abort.signal]);
+    this.signal = AbortSignal.any([signal, this.#abort.signal]);
     this.peers = peers;
     this.#id = id;
   }
@@ -87,13 +92,10 @@ export class Work {
   /** As it is now; throws once it has left the phase. */
   get operation(): Operation {
     const operation = this.view.of(OPERATIONS).get(this.#id);
-    if (operation?.phase !== this.phase) this.abort();
+    if (operation?.phase !== this.phase)
+      this.#abort.abort(new CreelError("stopped", { what: "the operation" }));
     this.signal.throwIfAborted();
     return operation!;
-  }
-
-  abort(): void {
-    this.#abort.abort(new CreelError("stopped", { what: "the operation" }));
   }
 
   /** Stores a change of the operation, and other writes with it. */

@@ -1,15 +1,17 @@
 import { isDeepStrictEqual } from "node:util";
-import { append, type Millis } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Millis } from "@creel/shared";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { LoopOptions } from "../../feature.ts";
-import type { Loop } from "../../loops/mod.ts";
+import type { Loop, LoopContext, LoopResult } from "../../loops/loop.ts";
+import { workflowLoop } from "../../runner/loop.ts";
+import { isDone, type StepProgress } from "../../runner/workflow.ts";
+import type { StoreView } from "../../store/mod.ts";
 import { forgetManualChanges } from "../manual-changes.ts";
 import { removeEndedRollouts } from "../rollout/end.ts";
 import { removeEndedWatches } from "../rollout/sites.ts";
 import { type Round, requestContext } from "../round.ts";
-import { advance, noteWait } from "./phases.ts";
+import { cancel, end, finish, refuse, STEPS } from "./phases.ts";
 import { removeKilledJobs } from "./queue.ts";
 import { restoreDisplaced } from "./removals.ts";
 
@@ -18,48 +20,53 @@ const MAX_WARNINGS = 100;
 /** Carries the deployments of each stack through, one after the other. */
 export function deployments({ planning, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
-  return (view, _changed, context) => {
-    leadsSince ??= context.now;
+  const turns = (view: StoreView, context: LoopContext): Round[] => {
+    const { now } = context;
+    leadsSince ??= now;
+    const common = { view, now, leadsSince, planning, requests: requestContext(view, context, checks) };
     const open = view
       .of(DEPLOYMENTS)
       .list()
       .filter((each) => !hasEnded(each))
       .sort((a, b) => a.number - b.number);
-    const requests = requestContext(view, context, checks);
-    const ended = removeEndedRollouts(view, context.now);
-    const actions: Action[] = [
-      ...ended.actions,
-      ...removeEndedWatches(view),
-      ...restoreDisplaced(requests),
-      ...removeKilledJobs(view),
-      ...forgetManualChanges(view),
-    ];
-    let wakeAt = planning ? Number.POSITIVE_INFINITY : ended.wakeAt;
     const queues = Map.groupBy(open, ({ stack }) => stack);
-    for (const stored of open) {
+    return open.map((stored) => {
       const [first, ...later] = queues.get(stored.stack) ?? [];
-      const round: Round = {
-        view,
-        now: context.now,
-        leadsSince,
+      return {
+        ...common,
         deployment: structuredClone(stored),
         content: contentOf(view, stored.content),
-        requests,
-        planning,
+        isBehind: stored !== first,
         isAwaited: later.some(({ cancellation }) => !cancellation),
         actions: [],
         warnings: [],
-        wakeAt,
+        wakeAt: Infinity,
       };
-      const { deployment } = round;
-      if (stored === first || stored.cancellation) advance(round);
-      else noteWait(round, stored.changes);
-      deployment.warnings = [...new Set([...deployment.warnings, ...round.warnings])].slice(0, MAX_WARNINGS);
-      append(actions, round.actions);
-      if (!isDeepStrictEqual(deployment, stored))
-        actions.push(write([DEPLOYMENTS.put(deployment, stored.meta.version)]));
-      wakeAt = round.wakeAt;
-    }
+    });
+  };
+  const run = workflowLoop({ turns, stepsOf: () => STEPS, cancel, onError: refuse, record }, checks);
+  return (view, changed, context) => {
+    const ended = removeEndedRollouts(view, context.now);
+    const leftovers = [
+      ...ended.actions,
+      ...removeEndedWatches(view),
+      ...restoreDisplaced(requestContext(view, context, checks)),
+      ...removeKilledJobs(view),
+      ...forgetManualChanges(view),
+    ];
+    const running = run(view, changed, context);
+    const actions = [...leftovers, ...running.actions];
+    const wakeAt = Math.min(running.wakeAt ?? Infinity, planning ? Infinity : ended.wakeAt);
     return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
   };
+}
+
+function record(round: Round, progress: StepProgress): LoopResult {
+  if (progress.failure !== undefined) end(round, [progress.failure]);
+  else if (isDone(progress)) finish(round);
+  const { view, deployment, actions, warnings, wakeAt } = round;
+  deployment.warnings = [...new Set([...deployment.warnings, ...warnings])].slice(0, MAX_WARNINGS);
+  if (!isDeepStrictEqual(deployment, view.of(DEPLOYMENTS).get(deployment.id)))
+    actions.push(write([DEPLOYMENTS.put(deployment, deployment.meta?.version)]));
+  return { actions, wakeAt };
 }

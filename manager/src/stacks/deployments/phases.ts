@@ -1,11 +1,11 @@
-// The steps of a deployment, in their order, and what takes a deployment through them.
+// The steps of a deployment, in their order, and the ways in which it ends.
 
-import { append, CreelError, maxOf, messageOf } from "@creel/shared";
+import { append, type CreelError, maxOf, messageOf } from "@creel/shared";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentValue, deploymentsOf, STACK_VALUES } from "@creel/shared/kinds/deployment";
-import { planOf, type Step } from "@creel/shared/long-work";
 import { PROGRESS_TIMEOUT_MS } from "../../causes/deadline.ts";
+import type { Step, StepProgress } from "../../runner/workflow.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
 import { ongoingCrash } from "../excuses.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
@@ -21,15 +21,12 @@ import { interrupt, mustStop, rollOut } from "./steps.ts";
 import { undo } from "./undo.ts";
 import { awaitWakes } from "./wakes.ts";
 
-/** Each runs in every round of the loop in which those before it are over, and returns whether it is. */
-const STEPS: Step<Comparison, [Round], boolean, StackChange>[] = [
-  { describe: objectChanges, run: (round) => prepare(round) && awaitWakes(round) && watchSites(round) },
-  { describe: serviceChanges, run: rollOut },
-  {
-    describe: removals,
-    run: (round) => mustStop(round) || errorsOf(round).length > 0 || removeObsolete(round),
-  },
-];
+/** A deployment's record does not name its step: each round begins with the first, and each returns whether it is over. */
+export const STEPS: Step<Round>[] = [awaitTurn, prepare, awaitWakes, watchSites, rollOut, prune].map(
+  (isOver) => ({
+    advance: (round) => (isOver(round) ? {} : { waiting: "" }),
+  }),
+);
 
 /** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
 export function workOf(
@@ -37,41 +34,49 @@ export function workOf(
   readValue: Comparison["readValue"],
 ): Comparison & { changes: StackChange[] } {
   const comparison: Comparison = { ...subject, readValue, values: new Map(), steps: [], warnings: [] };
-  return { changes: planOf(STEPS, comparison), ...comparison };
+  const changes = [objectChanges, serviceChanges, removals].flatMap((compare) => compare(comparison));
+  return { changes, ...comparison };
 }
 
-/** Takes a deployment as far as this round can. */
-export function advance(round: Round): void {
+function awaitTurn(round: Round): boolean {
+  const { view, deployment, planning, requests } = round;
+  if (round.isBehind) {
+    noteWait(round, deployment.changes);
+    return false;
+  }
+  if (deployment.state !== "queued") return true;
+  const isHeld = !planning && requests.checks.some((each) => each.holdDeployment?.(view, deployment.stack));
+  return !isHeld && begin(round);
+}
+
+function prune(round: Round): boolean {
+  return mustStop(round) || errorsOf(round).length > 0 || removeObsolete(round);
+}
+
+/** Rolls a deployment back if it is cancelled. */
+export function cancel(round: Round): StepProgress | undefined {
   const { cancellation, state, immediate } = round.deployment;
-  if (cancellation) {
-    if (state !== "queued") {
-      interrupt(round);
-      if (!immediate) undo(round);
-    }
-    end(round, [cancellation]);
-    return;
-  }
-  try {
-    if (state === "queued") {
-      if (
-        !round.planning &&
-        round.requests.checks.some((each) => each.holdDeployment?.(round.view, round.deployment.stack))
-      )
-        return;
-      if (!begin(round)) return;
-    }
-    if (!STEPS.every((step) => step.run(round))) return;
-  } catch (error) {
-    if (!(error instanceof CreelError)) throw error;
-    round.deployment.refused = true;
-    abortRollouts(round);
+  if (!cancellation) return undefined;
+  if (state !== "queued") {
+    interrupt(round);
     if (!immediate) undo(round);
-    end(round, [messageOf(error)]);
-    return;
   }
+  return { failure: cancellation };
+}
+
+/** Rolls a deployment back after the managers have refused one of its changes. */
+export function refuse(round: Round, error: CreelError): StepProgress {
+  round.deployment.refused = true;
+  abortRollouts(round);
+  if (!round.deployment.immediate) undo(round);
+  return { failure: messageOf(error) };
+}
+
+/** Ends a deployment whose steps are over. */
+export function finish(round: Round): void {
   const errors = errorsOf(round);
   append(round.warnings, keptWarnings(round));
-  if (mustStop(round) && !immediate) undo(round);
+  if (mustStop(round) && !round.deployment.immediate) undo(round);
   else {
     spreadValues(round);
     if (errors.length > 0) warnOfKeptUpdates(round);
@@ -94,7 +99,7 @@ function warnOfKeptUpdates({ deployment, warnings }: Round): void {
 }
 
 /** Stores what a queued deployment waits for. */
-export function noteWait({ view, deployment, planning }: Round, changes: StackChange[]): void {
+function noteWait({ view, deployment, planning }: Round, changes: StackChange[]): void {
   const wait = planning ? undefined : waitOf(view, deployment, changes);
   if (wait || deployment.wait) deployment.wait = wait;
 }
@@ -148,7 +153,8 @@ function errorsOf(round: Round): string[] {
     );
 }
 
-function end({ deployment, now }: Round, errors: string[]): void {
+/** Marks a deployment as completed, or with errors as failed. */
+export function end({ deployment, now }: Round, errors: string[]): void {
   for (const step of deployment.steps)
     if (step.state === "waiting" || step.state === "due") step.state = "skipped";
   const state = errors.length > 0 ? "failed" : "completed";

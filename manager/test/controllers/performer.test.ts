@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import type { ControllerContext } from "../../src/controllers/controller.ts";
+import { Performer } from "../../src/runner/performer.ts";
+
+function start() {
+  const state = { step: "copy" };
+  const attempts: (PromiseWithResolvers<void> & { step: string; signal: AbortSignal })[] = [];
+  const timers: (() => void)[] = [];
+  const attempt = (signal: AbortSignal): Promise<void> => {
+    const result = Promise.withResolvers<void>();
+    attempts.push({ ...result, ...state, signal });
+    return result.promise;
+  };
+  const performer = new Performer(() => [{ id: "1", step: state.step, attempt }]);
+  const context = {
+    signal: new AbortController().signal,
+    clock: { after: (_: number, run: () => void) => timers.push(run) && { cancel() {} } },
+    logger: { warn() {} },
+    wake: () => queueMicrotask(() => performer.reconcile(context)),
+  } as unknown as ControllerContext;
+  performer.reconcile(context);
+  return { state, attempts, timers, performer, context };
+}
+
+const settle = (): Promise<unknown> => new Promise(setImmediate);
+
+describe("the performer of steps", () => {
+  it("aborts a step that is no longer due, and begins the next only when it has stopped", async () => {
+    const { state, attempts, performer, context } = start();
+    state.step = "clean up";
+    performer.reconcile(context);
+    await settle();
+    assert.deepEqual(
+      attempts.map(({ signal }) => signal.aborted),
+      [true],
+    );
+    assert.ok(performer.isBusy("1"));
+    attempts[0]?.reject(new Error("aborted"));
+    await settle();
+    assert.deepEqual(
+      attempts.map(({ step }) => step),
+      ["copy", "clean up"],
+    );
+  });
+
+  it("repeats a failed step after a pause, in which it is not busy", async () => {
+    const { attempts, timers, performer } = start();
+    attempts[0]?.reject(new Error("no connection"));
+    await settle();
+    assert.deepEqual([attempts.length, performer.isBusy("1")], [1, false]);
+    timers[0]?.();
+    await settle();
+    assert.deepEqual([attempts.length, performer.isBusy("1")], [2, true]);
+  });
+});
