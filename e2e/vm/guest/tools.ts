@@ -18,7 +18,8 @@ export const FILES = "/opt/creel/guest";
 /** The configuration file of creeld. */
 export const CONFIG = "/etc/creel/daemon.json";
 const SOCKET = "/run/creel/creel.sock";
-const TIMEOUT_MS = 300_000;
+/** On a busy host, installing the package takes more than five minutes. */
+const TIMEOUT_MS = 1_200_000;
 const env = {
   ...process.env,
   DOCKER_HOST: `unix://${SOCKET}`,
