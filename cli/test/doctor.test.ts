@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { checkCgroups, readCgroups } from "../src/commands/doctor/cgroups.ts";
 import { checkDaemonClock } from "../src/commands/doctor/clock.ts";
+import { checkCluster } from "../src/commands/doctor/cluster.ts";
 import { checkDaemon } from "../src/commands/doctor/daemon.ts";
 import { checkDisk } from "../src/commands/doctor/disk.ts";
 import { report } from "../src/commands/doctor/doctor.ts";
@@ -16,6 +17,16 @@ describe("doctor", () => {
     modules: new Set(),
     filesystems: new Set(),
     ...more,
+  });
+  it("tells cloned nodes apart, and gives the rule for dropped pings", () => {
+    const node = { Hostname: "web", Version: "", Addr: "", DataPath: "", SeenFrom: "", BehindNAT: false };
+    const path = { To: "b", Connects: true, Overlay: { MTU: 1450, Passed: 0, PingsDropped: true } };
+    const found = checkCluster([
+      { ...node, ID: "a", Paths: [path] },
+      { ...node, ID: "b", Paths: [] },
+    ]);
+    assert.equal(of(found, "web").status, "poor");
+    assert.match(of(found, "web (a) → web (b)").means, /`iptables -I INPUT -i ci\+ -p icmp -j ACCEPT`/);
   });
   it("checks a kernel by its configuration and its modules", () => {
     const options = new Map([

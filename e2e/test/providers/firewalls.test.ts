@@ -232,11 +232,9 @@ describe("servers whose firewalls admit only SSH [long]", function () {
     try {
       await follow("cluster create prod root@node1 root@node2", ["iptables", "ufw"]);
       await follow("node add root@node3 root@node4", ["firewalld", "iptables", "nftables", "ufw"]);
-      const doctorSays = (pattern: RegExp): Promise<void> =>
-        eventually("doctor", async () => assert.match(await creel(lab).ok("doctor", "--cluster"), pattern));
-      await doctorSays(/all is well/);
-      hosts.sh("node1", "iptables -D INPUT -i ci+ -p icmp -j ACCEPT");
-      await doctorSays(/`iptables -I INPUT -i ci\+ -p icmp -j ACCEPT`/);
+      await eventually("doctor passes", async () =>
+        assert.match(await creel(lab).ok("doctor", "--cluster"), /all is well/),
+      );
     } finally {
       await firewalld.stop();
     }
