@@ -45,6 +45,23 @@ describe("the mirror of a volume, between backups", () => {
     );
   });
 
+  it("patches a large file that keeps changing, with its size, mode and time", async () => {
+    const file = join(source, "still/large");
+    fs.writeFileSync(file, Buffer.alloc(12 << 20, 1));
+    const mirror = await backUp(new Mirror({ dir }, source));
+    const copy = join(mirror.path, "still/large");
+    const { ino } = fs.statSync(copy);
+    const change = (text: string) => fs.writeFileSync(file, text, { flag: "r+" });
+    fs.truncateSync(file, 9 << 20);
+    await mirror.fill(contextAt());
+    change("last");
+    fs.chmodSync(file, 0o600);
+    await mirror.finish(contextAt());
+    const { size, mode, mtimeMs } = fs.statSync(file);
+    assert.partialDeepStrictEqual({ ...fs.statSync(copy) }, { ino, size, mode, mtimeMs });
+    assert.ok(fs.readFileSync(copy).equals(fs.readFileSync(file)));
+  });
+
   it("gets changes whose times are before the last backup, as when the clock was wrong", async () => {
     const mirror = await backUp(new Mirror({ dir }, source), contextAt(3_600_000));
     fs.writeFileSync(join(source, "busy"), "second");

@@ -51,7 +51,7 @@ describe(`the mirror of a volume (seed ${SEED})`, () => {
       () => fs.mkdirSync(anyPath(), { recursive: true }),
       () => write(anyPath(), 8),
       () => write(anyPath(), 8),
-      () => write(anyPath(), random(4) === 0 ? 5 << 20 : 8),
+      () => write(anyPath(), random(4) === 0 ? 9 << 20 : 8),
       () => fs.renameSync(anyPath(), anyPath()),
       () => fs.renameSync(anyPath(), anyPath()),
       () => fs.linkSync(anyPath(), anyPath()),
