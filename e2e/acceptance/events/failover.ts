@@ -1,6 +1,5 @@
 // Nodes die at night, and nobody types a command.
 
-import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { nodeState } from "../../src/faults.ts";
 import { until } from "../../src/wait.ts";
@@ -30,17 +29,13 @@ export async function loseEachNode(world: World, death: Death): Promise<void> {
   world.followsDns = false;
 }
 
-/** PostgreSQL with a continuous backup fails over from its WAL alone. */
 async function setLabels(world: World, isOn: boolean): Promise<void> {
   const { app, lab } = world;
   const volumes = await lab.rest(world.node()).get<{ Services: string[] }[]>("/creel/volumes");
   for (const service of new Set(
     volumes.flatMap(({ Services }) => Services).filter((name) => name.startsWith(`${app.name}_`)),
   )) {
-    const hasWal = app.databases.some(
-      (each) => each.hasContinuousBackup && `${app.name}_${each.service}` === service,
-    );
-    const labels = Object.entries({ "creel.failover": "5m", ...(!hasWal && { "creel.standby": "20s" }) });
+    const labels = Object.entries({ "creel.failover": "5m", "creel.standby": "20s" });
     await world.ok([
       "service",
       "update",
@@ -97,11 +92,8 @@ async function promiseFor(world: World, node: string): Promise<Plan> {
   await world.served();
   const read = async (): Promise<Plan> => {
     const [plan] = await world.lab.rest(world.node()).get<Plan[]>(`/creel/plan/failures?node=${node}`);
-    assert.ok(
-      plan?.Services.every(({ Outcome }) => Outcome !== "down"),
-      JSON.stringify(plan),
-    );
-    return plan ?? assert.fail();
+    if (plan?.Services.every(({ Outcome }) => Outcome !== "down")) return plan;
+    throw new Error(JSON.stringify(plan));
   };
   return await until(`the plan survives ${node}`, read, 2 * world.deadlineMs, 2_000);
 }

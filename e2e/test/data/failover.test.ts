@@ -5,9 +5,12 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { dataRoot, serversOn, shutDown } from "../../acceptance/machines.ts";
 import { creel } from "../../src/cli.ts";
+import { FolderRepository } from "../../src/database/backups.ts";
+import { Shop } from "../../src/database/continuous.ts";
+import { officialImage } from "../../src/database/official-image.ts";
 import { nodeState, pidOf, runningTasks } from "../../src/faults.ts";
 import { startLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { until } from "../../src/wait.ts";
 
@@ -121,5 +124,45 @@ describe("automatic failover", function () {
       async () => (await runningTasks(lab, other))[0]?.ID === before?.ID,
       WAIT_MS,
     );
+  });
+});
+
+describe("automatic failover of PostgreSQL from its WAL [long]", function () {
+  this.timeout(1_200_000);
+
+  it("loses no commit when its node is cut off, and ends the connections to the old server", async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const { lab, remove } = await startLab({ nodes: 3, managers: 3 });
+    cleanup.defer(remove);
+    takeOffline(lab);
+    const shop = new Shop(lab);
+    await Promise.all([loadEverywhere(lab, [await officialImage()]), new FolderRepository(lab).init()]);
+    await shop.up({
+      labels: {
+        "creel.backup.continuous": "postgres",
+        "creel.backup.synchronous": "true",
+        "creel.failover": "1m",
+      },
+    });
+    const { Node: home } = await until(
+      "it is ready for a failover",
+      async () =>
+        (await lab.rest("node1").get<{ State: string; Node: string }[]>("/creel/failover")).find(
+          ({ State }) => State === "ready",
+        ),
+      WAIT_MS,
+      1_000,
+    );
+    shop.via = home === "node1" ? "node2" : "node1";
+    await shop.run("pgbench", "-i", "-q");
+    const stop = shop.keepBusy();
+    cleanup.defer(stop);
+    await shop.moreCommits(20);
+    lab.cut(home);
+    await nodeState(lab, shop.via, home, "down", WAIT_MS);
+    await shop.moreCommits(20);
+    await stop();
+    assert.ok(!serversOn(lab, "shop_data", /postgres/).includes(home));
+    shop.assertRows(await shop.rows(), Date.now(), true);
   });
 });

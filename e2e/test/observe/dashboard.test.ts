@@ -107,6 +107,7 @@ describe("creel dashboard", () => {
       ["tasks?q=web.2", "shop_web.2"],
       ["nodes", "leader"],
       ["nodes/node1", /node1 is ready; /],
+      ["nodes/node1", /the managers lose their quorum/],
       ["events", "shop_web was created"],
     ];
     for (const [i, [address, text]] of views.entries()) {

@@ -68,6 +68,8 @@ function impairments(view: StoreView): Map<string, string> {
   for (const { id, confirmed, symptoms } of view.of(NODE_TROUBLES).list())
     if (confirmed && symptoms.some(({ kind }) => kind === SymptomKind.SYMPTOM_PROXY_PORT_OUT))
       found.set(id, "its proxy cannot reach other nodes");
+    else if (confirmed && symptoms.some(({ kind }) => kind === SymptomKind.SYMPTOM_PROXY_PORT_IN))
+      found.set(id, "its proxy does not respond to other nodes");
   for (const { id, ports } of view.of(CLOSED_PORTS).list())
     if (ports.includes(port)) found.set(id, `a firewall closes its port ${port}`);
   for (const { nodeId, program } of holdersOf(view, port))

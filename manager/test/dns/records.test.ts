@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { Availability, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DrainNode } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ClosedPorts } from "@creel/shared/gen/cluster/v1/site_ports.ts";
@@ -6,6 +7,7 @@ import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { followedHost } from "../../src/dns/hosts.ts";
 import { RateLimited } from "../../src/dns/providers/provider.ts";
@@ -89,6 +91,18 @@ describe("published DNS records", () => {
     assert.deepEqual(await cluster.after(2), [B, C]);
     close("b", "c");
     assert.deepEqual(await cluster.after(2), [A, B, C]);
+  });
+
+  it("omit a node whose proxy is dead", async () => {
+    cluster.service(
+      "w",
+      service("web", "web:1", { labels: { "creel.http.hosts": SHOP, "creel.http.port": "80" } }).spec,
+    );
+    const symptoms = [{ kind: SymptomKind.SYMPTOM_PROXY_PORT_IN, peerIds: ["b", "c"] }];
+    cluster.apply(
+      write([NODE_TROUBLES.put({ id: "a", meta: undefined, since: 0, confirmed: true, symptoms })]),
+    );
+    assert.deepEqual(await cluster.after(2), [B, C]);
   });
 
   it("keep nodes that a new leader has not heard from yet", async () => {
