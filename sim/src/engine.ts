@@ -194,7 +194,7 @@ export class SimulatedEngine {
     if (!term) return;
     this.#time.after(term.killAt - this.#time.now, () => {
       if (this.#leases.get(id) !== request || state.status !== "running") return;
-      state.interrupted = true;
+      Object.assign(state, { interrupted: true, error: "its failover lease expired" });
       this.exit(id, 137);
     });
   }

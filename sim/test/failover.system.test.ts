@@ -112,6 +112,7 @@ describe("automatic failover", () => {
       String((await problems("failover-blocked"))[0]?.Causes),
       /would lose more than creel.failover allows/,
     );
+    assert.equal((await problems("failover-blocked"))[0]?.CausedBy, undefined, "it has an alert of its own");
     await relabel({ "creel.standby": "20s", "creel.failover": "1h" });
     assert.ok(hasMoved());
   });
@@ -146,6 +147,8 @@ describe("automatic failover", () => {
       for (const machine of others()) machine.start();
       await world.advance(60_000);
       assert.equal(place(), home.name);
+      const why = await done(leader().why("service", leader().view().serviceByName("db")!.id));
+      assert.equal(/failover lease expired/.test(JSON.stringify(why)), hasLabel);
     });
 
   it("is foreseen by the plan, as are a missing label, capacity and quorum", async () => {

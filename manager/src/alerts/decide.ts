@@ -52,7 +52,7 @@ export class Decider {
         finding.Severity !== "pending" &&
         !finding.CausedBy &&
         !isAboutPreview(view, finding) &&
-        records.get(finding.ID)?.endedAt !== 0 &&
+        isNews(finding, records.get(finding.ID)) &&
         !isSilenced(view, finding, now),
     );
     const ending = records.list().filter(({ id, endedAt }) => endedAt === 0 && !present.has(id));
@@ -84,6 +84,11 @@ export class Decider {
     const told = begun.map((finding) => withConsequences(finding, findings, MAX_EXPLAINED));
     return { begun: told, ended: ended.map(({ problem }) => problem), writes, dueAt };
   }
+}
+
+/** A node that was only partly reachable gets a second alert when it dies. */
+function isNews({ Kind }: Finding, record: AlertRecord | undefined): boolean {
+  return record?.endedAt !== 0 || (Kind === "node-down" && record.problem.kind !== Kind);
 }
 
 function calmOf({ returns }: AlertRecord): Millis {

@@ -28,7 +28,7 @@ export function creationText(view: StoreView, cause: Cause): string {
       return "the service spec requires it";
     case CauseKind.CAUSE_RESTART:
       return cause.count === 0
-        ? `replaced a task of an earlier spec: ${failureOrCompletion(cause.detail)}`
+        ? `replaced an earlier task${cause.detail && `: ${failureText(cause.detail)}`}`
         : `restarted ${plural(cause.count, "time")}: ${failureOrCompletion(cause.detail)}`;
     default:
       return changeText(view, cause);

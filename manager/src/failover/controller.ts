@@ -1,4 +1,13 @@
-import { backoff, elapsed, type Millis, messageOf, newId, retryOutOfSequence, unless } from "@creel/shared";
+import {
+  backoff,
+  elapsed,
+  invalid,
+  type Millis,
+  messageOf,
+  newId,
+  retryOutOfSequence,
+  unless,
+} from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -8,6 +17,7 @@ import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import { leaseTermMs } from "@creel/shared/leases";
 import { hostnameOf } from "@creel/shared/node-name";
 import { VolumeAdmin } from "../backups/admin.ts";
+import { holdingText } from "../backups/holding.ts";
 import { numbered } from "../backups/requests.ts";
 import { checkRestore } from "../backups/restore.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
@@ -16,10 +26,13 @@ import { ended, isActive } from "../locations/mod.ts";
 import { type ChangeSet, changesOf, isDown, isReady, isShuttingDown, type StoreView } from "../store/mod.ts";
 import { Grants } from "./grants.ts";
 import { isFailoverOn, isLeaseOf, maxLossOf, type Protected, protectedIn } from "./policy.ts";
+import { bestSource } from "./readiness.ts";
 import { changed, recordWrites, restoreUnder } from "./records.ts";
 import { checkLoss, requestFor } from "./restore.ts";
 
 const TICK_MS = 1_000;
+/** How long a dead node usually counts as down before its lease has expired. One that still renewed it has written for longer. */
+const DOWN_TO_EXPIRY_MS = 30_000;
 const RETRY_MS = { first: 5_000, max: 60_000 };
 
 /** Keeps a lease for each protected group of volumes, and restores the group elsewhere once its lease has expired. */
@@ -89,7 +102,9 @@ export class FailoverController implements Controller {
     if (lease.state === "held") {
       if (isShuttingDown(node) && now < downAt + leaseTermMs(true)) return undefined;
       // without creeld, containers may have gone on writing for the whole long term
-      const lostAt = lease.extended && !isShuttingDown(node) ? now : downAt;
+      const lostAt = isShuttingDown(node)
+        ? downAt
+        : Math.max(downAt, lease.extended ? now : now - DOWN_TO_EXPIRY_MS);
       return changed(lease, { state: "revoked", lostAt, stoppedAt: now });
     }
     if (lease.state === "revoked" && !restore?.cancelled) this.#attemptIfDue(context, lease);
@@ -121,12 +136,15 @@ export class FailoverController implements Controller {
       activeGroups(view()).find((group) => isLeaseOf(lease, group) && isDown(view().node(lease.nodeId)));
     const before = lostGroup();
     if (!before) return;
+    const bare = before.holdings.find((each) => !bestSource(view(), each, clock.now()));
+    if (bare)
+      throw invalid(`${holdingText(bare.name)} has no backup, and no standby copy on a node that is up`);
     const plan = await new VolumeAdmin(this.#parts).planRestore(requestFor(before));
     await retryOutOfSequence(async () => {
       const group = lostGroup();
       if (!group) return;
       const [operation, now] = [plan(view()), clock.now()];
-      checkLoss(group, lease, operation, now);
+      checkLoss(view(), group, lease, operation, now);
       if (operation.snapshot) checkRestore(view(), operation, operation.snapshot, now);
       const {
         ids: [operationId = ""],

@@ -6,7 +6,7 @@ import { writable } from "../control/writes.ts";
 import type { ManagerFeature } from "../feature.ts";
 import { FailoverController } from "./controller.ts";
 import { checkLabel, protectedIn } from "./policy.ts";
-import { failoverFindings, failoverRisks, statusOf } from "./report.ts";
+import { failoverCauses, failoverFindings, failoverRisks, statusOf } from "./report.ts";
 import { spareImages } from "./spare-images.ts";
 /** Automatic failover of services with volumes. */
 export const failover = {
@@ -21,6 +21,7 @@ export const failover = {
     "spare images": spareImages(parts.peers),
   }),
   findings: ({ view, now }) => failoverFindings(view, now),
+  serviceCauses: failoverCauses,
   risks: failoverRisks,
   serve: ({ replica, clock, control }) => ({
     async list(): Promise<FailoverStatus[]> {

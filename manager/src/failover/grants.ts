@@ -1,4 +1,4 @@
-import { elapsed, messageOf } from "@creel/shared";
+import { elapsed, type Millis, messageOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import {
   type GrantedLeases,
@@ -7,7 +7,7 @@ import {
   LeasesService,
   type RenewLeases,
 } from "@creel/shared/gen/cluster/v1/failover.ts";
-import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { leaseTermMs } from "@creel/shared/leases";
 import type { ControllerContext } from "../controllers/controller.ts";
@@ -19,6 +19,8 @@ import { changed } from "./records.ts";
 
 /** For the kill to take effect, and for clocks that run at different rates. */
 const MARGIN_MS = 5_000;
+/** A busy node may lose its session for a moment, and still renew its leases. */
+const DOWN_GRACE_MS = 30_000;
 const MAX_ERROR_LENGTH = 300;
 
 /** Renews the nodes' leases during one term of leadership, and knows when each has surely expired. */
@@ -57,7 +59,9 @@ export class Grants {
   async #renew(nodeId: string, { extend, reports }: RenewLeases): Promise<GrantedLeases> {
     const { view, propose, signal, clock, logger } = this.#context;
     const open = (): Lease[] =>
-      isDown(view().node(nodeId)) ? [] : leasesOn(view(), nodeId).filter(({ state }) => state !== "revoked");
+      isGivenUp(view().node(nodeId), clock.now())
+        ? []
+        : leasesOn(view(), nodeId).filter(({ state }) => state !== "revoked");
     // Also for one that is extended already: its new version voids the reports that are still on their way.
     if (extend) await propose([write(open().map((lease) => changed(lease, { extended: true })))]);
     await this.#parts.replica.linearizableView();
@@ -74,6 +78,10 @@ export class Grants {
       );
     return { versions: Object.fromEntries(granted.map(({ id, meta }) => [id, meta?.version ?? 0])) };
   }
+}
+
+function isGivenUp(node: Node | undefined, now: Millis): boolean {
+  return isDown(node) && Math.abs(now - (node?.status?.since ?? 0)) > DOWN_GRACE_MS;
 }
 
 function reported(lease: Lease, reports: RenewLeases["reports"]): ObjectWrite | undefined {

@@ -2,13 +2,14 @@
 
 import type { Millis } from "@creel/shared";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { hostnameOf } from "@creel/shared/node-name";
 import { restartConditionOf } from "@creel/shared/stack";
 import { streamOf } from "../backups/continuous/status.ts";
 import { type Holding, holdingText } from "../backups/holding.ts";
 import { continuousOf } from "../backups/labels.ts";
 import { standbyOf } from "../locations/mod.ts";
 import { currentCopy, groupsIn } from "../standby/groups.ts";
-import { isJob, isReady, type StoreView } from "../store/mod.ts";
+import { acceptsTasks, isJob, isReady, type StoreView } from "../store/mod.ts";
 import { hasEnoughManagers, isFailoverOn, isOftenEnough, leaseOf, type Protected } from "./policy.ts";
 
 /** docs/continuous-backup.md */
@@ -62,6 +63,11 @@ export function blockerOf(view: StoreView, group: Protected, now: Millis): Block
   const standby = groupsIn(view).find((each) => each.holdings.includes(holdings[0]));
   for (const holding of holdings) {
     const source = bestSource(view, holding, now);
+    if (source?.kind !== "wal" && continuousOf(holding.services, holding.name)?.synchronous)
+      return {
+        cause: `the WAL of ${holdingText(holding.name)} cannot be restored`,
+        fix: "check its WAL stream: creel backup status",
+      };
     if (source && source.kind !== "backup" && source.lossMs <= maxLossMs) continue;
     const cause = `${holdingText(holding.name)} has no ${source ? "copy that is kept new enough" : "copy on another node"}`;
     if (standby && !isOftenEnough(standby.intervalMs, maxLossMs))
@@ -75,6 +81,12 @@ export function blockerOf(view: StoreView, group: Protected, now: Millis): Block
         : `add the label creel.standby to ${service.spec.name}`,
     };
   }
+  const spare = view.node(standbyOf(view, holdings[0])?.nodeId ?? "");
+  if (spare && isReady(spare) && !acceptsTasks(spare))
+    return {
+      cause: `its standby copy is on ${hostnameOf(spare)}, which takes no tasks`,
+      fix: "activate that node, or drain it and wait for a new copy",
+    };
   const lease = leaseOf(view, group);
   if (lease?.state !== "held")
     return { cause: "its tasks have no lease yet", fix: lease?.problem || "wait a few seconds" };

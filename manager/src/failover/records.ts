@@ -7,7 +7,7 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
-import { allHoldings } from "../backups/inventory.ts";
+import { allHoldings, recordedHoldings } from "../backups/inventory.ts";
 import { isFenced } from "../dispatcher/leases.ts";
 import { isActive, operationsIn } from "../locations/mod.ts";
 import { isFinished, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
@@ -91,11 +91,15 @@ function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
   );
 }
 
-/** When the data comes back to the old node, what was there gets another name. */
+/** When the data comes back to the old node, what was there gets another name. If the operator adopts that instead, the failover is undone. */
 function followKept(view: StoreView, failover: Failover): ObjectWrite | undefined {
   const arrivals = operationsIn(view)
     .filter(({ id, toNodeId }) => Number(id) > Number(failover.id) && toNodeId === failover.fromNodeId)
     .flatMap(({ volumes }) => volumes);
+  const isAdopted = ({ name }: { name: string }): boolean =>
+    !arrivals.some((each) => each.name === name) &&
+    recordedHoldings(view, name).some(({ nodeId }) => nodeId === failover.fromNodeId);
+  if (failover.volumes.every(isAdopted)) return FAILOVERS.remove(failover.id);
   const volumes = failover.volumes.map((volume) => {
     const kept = arrivals.find((each) => each.name === volume.kept && each.kept !== "")?.kept;
     return kept ? { ...volume, kept } : volume;

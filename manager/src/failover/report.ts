@@ -1,14 +1,16 @@
 // What users are told about failovers.
 
-import { type Millis, minOf } from "@creel/shared";
+import { type Millis, minOf, type WhyCause } from "@creel/shared";
 import type { FailoverState, FailoverStatus } from "@creel/shared/api/failover";
 import type { Risk } from "@creel/shared/api/status";
 import type { Failover } from "@creel/shared/gen/cluster/v1/failover.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
 import { secondText } from "../backups/continuous/points.ts";
 import { holdingText } from "../backups/holding.ts";
 import { type Finding, serviceSubject } from "../causes/finding.ts";
+import { newCause } from "../causes/format.ts";
 import { replacementOf, replacementText } from "../locations/mod.ts";
 import { isDown, isReady, isRebooting, isShuttingDown, type StoreView, stackOf } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
@@ -111,4 +113,18 @@ export function failoverRisks(view: StoreView): Risk[] {
       Advice: blocker.fix,
     };
   });
+}
+
+/** For `creel why`, so that nobody restores by hand what is about to fail over. */
+export function failoverCauses(view: StoreView, service: Service): WhyCause[] {
+  return protectedIn(view)
+    .filter(
+      ({ nodeId, holdings }) =>
+        isDown(view.node(nodeId)) && holdings.some(({ services }) => services.includes(service)),
+    )
+    .map((group) => statusOf(view, group, view.time))
+    .filter(({ State }) => State !== "restoring")
+    .map(({ State, Message }) =>
+      newCause("volume-lost", view.time, `its automatic failover is ${State}: ${Message}`),
+    );
 }

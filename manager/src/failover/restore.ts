@@ -4,12 +4,15 @@ import { invalid, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { secondText } from "../backups/continuous/points.ts";
-import { holdingText } from "../backups/holding.ts";
+import { hasBase, isCurrent } from "../backups/continuous/streams.ts";
+import { type Holding, holdingText } from "../backups/holding.ts";
 import { continuousOf } from "../backups/labels.ts";
+import type { StoreView } from "../store/mod.ts";
 import type { Protected } from "./policy.ts";
 
-/** If newer data exists but cannot be read, it is waited for this long. */
+/** If newer WAL exists but cannot be read, it is waited for this long. */
 const AWAIT_NEWER_MS = 120_000;
 
 /** What to ask the restore planner for. */
@@ -19,12 +22,14 @@ export function requestFor({ holdings: [{ name, series, hostname }] }: Protected
 
 /** Throws unless the restore has all the volumes, and loses no more than allowed. */
 export function checkLoss(
+  view: StoreView,
   { holdings, maxLossMs }: Protected,
   { lostAt, stoppedAt }: Lease,
   { volumes }: Operation,
   now: Millis,
 ): void {
-  for (const { name, services } of holdings) {
+  for (const holding of holdings) {
+    const { name, services } = holding;
     const points = volumes.find((each) => each.name === name)?.points;
     if (!points) throw invalid(`${holdingText(name)} has no copy`);
     const { reached, shortfall } = points;
@@ -32,9 +37,26 @@ export function checkLoss(
       throw invalid(
         `the newest copy of ${holdingText(name)} is from ${secondText(reached)}, which would lose more than creel.failover allows`,
       );
+    if (continuousOf(services, name)?.synchronous && !hasUsableWal(view, holding))
+      throw invalid(`${holdingText(name)} has synchronous commits, but its WAL cannot be restored`);
     if (reached - now > maxLossMs)
       throw invalid(`the age of the copy of ${holdingText(name)} is unknown, because a clock is wrong`);
-    if (shortfall && (now < stoppedAt + AWAIT_NEWER_MS || continuousOf(services, name)?.synchronous))
+    if (
+      shortfall &&
+      ((now < stoppedAt + AWAIT_NEWER_MS && hasUsableWal(view, holding)) ||
+        continuousOf(services, name)?.synchronous)
+    )
       throw invalid(`${holdingText(name)} has newer data than can be restored: ${shortfall}`);
   }
+}
+
+/** Waiting is pointless for WAL that has no base backup, or whose end was on the lost node. */
+function hasUsableWal(view: StoreView, holding: Holding): boolean {
+  const stream = view.of(LOG_STREAMS).get(holding.series);
+  return (
+    stream !== undefined &&
+    isCurrent(view, stream, holding) &&
+    hasBase(view, stream) &&
+    stream.receiverId !== holding.nodeId
+  );
 }

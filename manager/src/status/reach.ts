@@ -16,8 +16,14 @@ const MOST_LOST_DELAY_MS = 3_000;
 /** A service's problem follows from a node's if it has begun this long before that was found, or after it. */
 const EARLIER_MS = 30_000;
 const LATER_MS = 120_000;
-/** These do not come from a dependency that is out of reach. */
-const OWN_KINDS: ReadonlySet<ProblemKind> = new Set(["update-failed", "route-failed", "certificate-failed"]);
+/** These do not come from a dependency that is out of reach, or need an alert of their own. */
+const OWN_KINDS: ReadonlySet<ProblemKind> = new Set([
+  "update-failed",
+  "route-failed",
+  "certificate-failed",
+  "failed-over",
+  "failover-blocked",
+]);
 
 /** The findings with each consequence tied to its cause, so that one fault makes one alert. */
 export function withCommonCauses(view: StoreView, leaderId: string, found: Finding[]): Finding[] {

@@ -19,6 +19,8 @@ import type { Engine } from "../dependencies.ts";
 import type { Renew } from "./renewal.ts";
 
 const RENEW_MS = 3_000;
+/** Renewals under way at once. */
+const MAX_ROUNDS = 6;
 const RETRY_MS = 500;
 /** A task does not start on a lease that is about to expire. */
 const START_RESERVE_MS = 15_000;
@@ -53,6 +55,8 @@ export class LeaseKeeper {
   /** While positive, containers may have a lease that has been removed. */
   #releaseRounds = 0;
   #isRenewing = false;
+  #rounds = 0;
+  #failures = 0;
   #extension: Promise<void> | undefined;
 
   constructor(options: Options) {
@@ -105,18 +109,31 @@ export class LeaseKeeper {
     return this.#extension;
   }
 
+  /** Rounds overlap, so that one that waits for a dead leader does not delay the request to its successor. */
   async #keepRenewing(): Promise<void> {
-    const { clock, logger, signal } = this.#options;
+    const { clock, signal } = this.#options;
     this.#isRenewing = true;
     while (!signal.aborted && (this.#leases?.length || this.#releaseRounds > 0)) {
-      const isRenewed = !this.#leases?.length || (await this.#renew(false));
-      if (signal.aborted) break;
-      await this.#apply().catch((error: unknown) =>
-        logger.debug({ error: messageOf(error) }, "cannot pass the leases to the engine"),
-      );
-      await sleep(clock, isRenewed ? RENEW_MS : RETRY_MS, signal);
+      if (this.#rounds < MAX_ROUNDS) void this.#round();
+      await sleep(clock, RENEW_MS, signal);
     }
     this.#isRenewing = false;
+  }
+
+  async #round(): Promise<void> {
+    const { logger, signal } = this.#options;
+    this.#rounds++;
+    try {
+      const hasFailed = this.#leases?.length && !(await this.#renew(false));
+      this.#failures = hasFailed ? this.#failures + 1 : 0;
+      if (this.#failures === MAX_ROUNDS)
+        logger.warn("the leader does not renew this node's failover leases; their tasks will stop");
+      if (!signal.aborted) await this.#apply();
+    } catch (error) {
+      logger.debug({ error: messageOf(error) }, "cannot pass the leases to the engine");
+    } finally {
+      this.#rounds--;
+    }
   }
 
   /** The term counts from before the request, so that it ends earlier here than the leader assumes. */
@@ -129,7 +146,8 @@ export class LeaseKeeper {
       this.#grants = new Map(
         [...this.#grants].filter(([id]) => this.#leases?.some((lease) => lease.id === id)),
       );
-      for (const [id, version] of Object.entries(versions)) this.#grants.set(id, { version, killAt });
+      for (const [id, version] of Object.entries(versions))
+        if (killAt >= (this.#grants.get(id)?.killAt ?? 0)) this.#grants.set(id, { version, killAt });
       return true;
     } catch (error) {
       logger.debug({ error: messageOf(error) }, "cannot renew the failover leases");

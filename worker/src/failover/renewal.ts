@@ -7,7 +7,8 @@ import {
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 
-const CALL_TIMEOUT_MS = 4_000;
+/** An overloaded leader's late grant is still worth having. */
+const CALL_TIMEOUT_MS = 15_000;
 
 /** Asks the leader for this node's leases. */
 export type Renew = (request: RenewLeases) => Promise<GrantedLeases>;

@@ -32,7 +32,11 @@ export function interrupted({ spec }: Task, cause = ""): End {
   const text = cause || "its node shut down or lost power";
   return spec.restart?.condition === "none"
     ? failed("failed", { code: TaskError.TASK_ERROR_EXITED, text })
-    : { state: TaskState.TASK_STATE_SHUTDOWN, message: text };
+    : {
+        state: TaskState.TASK_STATE_SHUTDOWN,
+        message: text,
+        ...(cause && { trouble: { code: TaskError.TASK_ERROR_EXITED, text } }),
+      };
 }
 
 /** The end of a task that is stopped before this step. */

@@ -17,6 +17,14 @@ export function adopt(command: Command, bind: Bind): void {
         context.print(
           `Services use volume ${name} of ${Description.Hostname}; if it has none, an empty one is created`,
         );
+        const volumes = await context.client.call("GET /creel/volumes");
+        const here = volumes.filter(({ NodeID, Services }) => NodeID === ID && Services.length > 0);
+        const users = here.find(({ Name }) => Name === name)?.Services ?? [];
+        for (const { Name, Node, Services } of volumes)
+          if (Services.some((each) => users.includes(each)) && !here.some((each) => each.Name === Name))
+            context.warn(
+              `the same service uses ${Name} on ${Node}: a task that needs both waits until they are on one node`,
+            );
       }),
     );
   examples(command, "creel volume adopt db-data node2");

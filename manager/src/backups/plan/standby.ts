@@ -39,10 +39,11 @@ export function standbyFor(
   // the others would have to leave their node, and lose their newer data
   if (all.some(({ state }) => state === "present")) return undefined;
   const holdings = all.filter((each) => !request.Only || each.name === name);
-  const mayBeNewer = ({ series, included }: Holding): boolean =>
-    included &&
-    (view.of(LOG_STREAMS).get(series) !== undefined ||
-      (view.of(BACKUP_RECORDS).get(series)?.last?.time ?? 0) > copy.time);
+  const mayBeNewer = ({ series, included }: Holding): boolean => {
+    const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
+    // WAL is of no use before the first backup
+    return last ? last.time > copy.time || view.of(LOG_STREAMS).get(series) !== undefined : false;
+  };
   return { copy, holdings, contested: holdings.filter(mayBeNewer).map((each) => each.name) };
 }
 

@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { write } from "@creel/shared/kind";
+import { Decider } from "../../src/alerts/decide.ts";
+import type { Finding } from "../../src/causes/finding.ts";
+import { Cluster } from "../stacks/cluster.ts";
+
+describe("the alert of a partly reachable node", () => {
+  it("is followed by one more when the node dies, however often it flaps", () => {
+    const [cluster, decider] = [new Cluster(), new Decider()];
+    const alerts = (Kind: Finding["Kind"]) => {
+      const Subject = { Kind: "node", ID: "a", Name: "a" } as const;
+      const finding: Finding = {
+        ID: "node/a",
+        Kind,
+        Severity: "critical",
+        Subject,
+        Summary: Kind,
+        since: 0,
+        alertDelay: 0,
+        causes: () => [],
+      };
+      const { begun, writes } = decider.decide(cluster.view, [finding], 1);
+      cluster.apply(write(writes));
+      return begun.length;
+    };
+    assert.deepEqual(
+      (["node-unreachable", "node-down", "node-unreachable", "node-down"] as const).map(alerts),
+      [1, 1, 0, 0],
+    );
+  });
+});
