@@ -1,8 +1,6 @@
 //! Lets the answers of an HTTP/2 connection share a TLS record and a system call: by itself, h2 flushes after each body.
 
 use crate::lock;
-use crate::mend::Mender;
-use crate::mend_http2::{self, Frames};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -12,13 +10,13 @@ use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
 /// The most that a TLS record holds.
 const BUFFER_BYTES: usize = 16 << 10;
 
-/// A stream that ignores flushes, and mends the paths that it reads.
-pub struct Batched<S>(Arc<Mutex<BufWriter<S>>>, Mender<Frames>);
+/// A stream that ignores flushes.
+pub struct Batched<S>(Arc<Mutex<BufWriter<S>>>);
 
 /// Returns the stream, and a function that flushes it. That has to be called each time that its user has been polled.
 pub fn batched<S: AsyncWrite + Unpin>(stream: S) -> (Batched<S>, impl Fn(&mut Context)) {
     let shared = Arc::new(Mutex::new(BufWriter::with_capacity(BUFFER_BYTES, stream)));
-    let stream = Batched(shared.clone(), mend_http2::mender());
+    let stream = Batched(shared.clone());
     // The next read or write meets an error too.
     let flush = move |context: &mut Context| drop(Pin::new(&mut *lock(&shared)).poll_flush(context));
     (stream, flush)
@@ -26,8 +24,7 @@ pub fn batched<S: AsyncWrite + Unpin>(stream: S) -> (Batched<S>, impl Fn(&mut Co
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Batched<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context, into: &mut ReadBuf) -> Poll<io::Result<()>> {
-        let Self(stream, mender) = self.get_mut();
-        mender.poll_read(&mut *lock(stream), context, into)
+        Pin::new(&mut *lock(&self.0)).poll_read(context, into)
     }
 }
 

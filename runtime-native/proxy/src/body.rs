@@ -4,6 +4,7 @@ use crate::activity::OpenRequest;
 use crate::compress::Compressor;
 use crate::config::Route;
 use crate::connections::Exchange;
+use crate::inflow::Inflow;
 use crate::upstream::{Lease, Sender};
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -24,7 +25,7 @@ type Polled = Poll<Option<Result<Frame<Bytes>, Error>>>;
 
 /// The body of a request, as it comes from the client.
 pub enum RequestBody {
-    Http1(Incoming),
+    Http1(Incoming, Arc<Inflow>),
     /// With the bytes that are still to come, if the client has said so.
     Http2(h2::RecvStream, Option<u64>),
 }
@@ -33,19 +34,16 @@ impl RequestBody {
     /// Whether it may be larger than a form.
     pub fn is_upload(&self) -> bool {
         let length = match self {
-            Self::Http1(body) => body.size_hint().exact(),
+            Self::Http1(body, _) => body.size_hint().exact(),
             Self::Http2(stream, left) => left.or(stream.is_end_stream().then_some(0)),
         };
         length.is_none_or(|bytes| bytes > 64 << 10)
     }
 
     /// Fields after the body are dropped, as they would get past the checks of the header.
-    fn poll_data(&mut self, context: &mut Context) -> Poll<Result<Option<Bytes>, Error>> {
+    pub fn poll_data(&mut self, context: &mut Context) -> Poll<Result<Option<Bytes>, Error>> {
         let data = match self {
-            Self::Http1(body) => {
-                let frame = ready!(Pin::new(body).poll_frame(context)).transpose()?;
-                frame.and_then(|frame| frame.into_data().ok())
-            }
+            Self::Http1(body, inflow) => ready!(inflow.poll_data(body, context))?,
             Self::Http2(stream, left) => {
                 let data = ready!(stream.poll_data(context)).transpose()?;
                 let length = data.as_ref().map_or(0, Bytes::len);
@@ -60,14 +58,14 @@ impl RequestBody {
 
     fn is_end_stream(&self) -> bool {
         match self {
-            Self::Http1(body) => body.is_end_stream(),
+            Self::Http1(body, _) => body.is_end_stream(),
             Self::Http2(stream, _) => stream.is_end_stream(),
         }
     }
 
     pub fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Http1(body) => body.size_hint(),
+            Self::Http1(body, _) => body.size_hint(),
             Self::Http2(_, left) => left.map(SizeHint::with_exact).unwrap_or_default(),
         }
     }

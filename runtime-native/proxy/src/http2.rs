@@ -83,7 +83,7 @@ where
         flush,
         retired,
         || false,
-        |_| is_to_close.store(true, Relaxed),
+        || is_to_close.store(true, Relaxed),
     )
     .await;
 }

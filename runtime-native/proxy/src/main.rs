@@ -16,14 +16,11 @@ mod control;
 mod early;
 mod fallback;
 mod forward;
-mod framing;
 mod headers;
 mod hints;
-mod hpack;
 mod http1;
 mod http2;
-mod mend;
-mod mend_http2;
+mod inflow;
 mod metrics;
 mod multiplexed;
 mod paths;
@@ -44,6 +41,7 @@ mod table;
 mod task_tls;
 mod tls;
 mod upstream;
+mod urls;
 mod workers;
 
 use crate::proxy::Proxy;
@@ -96,6 +94,7 @@ fn options() -> Result<Options, lexopt::Error> {
 }
 
 fn run(options: Options) -> Result<(), Box<dyn Error>> {
+    urls::install();
     let sockets = Sockets::open(&options.ports, options.predecessor.as_deref());
     let control = UnixListener::bind(&options.control)
         .map_err(|error| format!("cannot listen on {}: {error}", options.control.display()))?;

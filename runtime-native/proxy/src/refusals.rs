@@ -29,27 +29,25 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// What is wrong with the first line, for the case that hyper refuses the request. `data`: as it has come, and what follows.
-    pub fn of_line(line: &[u8], data: &[u8]) -> Option<Self> {
-        if line.len() >= MAX_HEADER_BYTES {
-            Some(Self::LongUrl)
-        } else if is_request_line(line) {
-            None
-        } else if proxy_protocol::is_header(data) {
-            Some(Self::UntrustedProxy)
-        } else if data.starts_with(TLS) {
-            Some(Self::HttpsForHttp)
+    /// For a request whose first line hyper has rejected.
+    pub fn of_first_line(request: &[u8]) -> Self {
+        let line = first_line(request);
+        if line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0") {
+            Self::BrokenHeader
+        } else if proxy_protocol::is_header(request) {
+            Self::UntrustedProxy
+        } else if request.starts_with(TLS) {
+            Self::HttpsForHttp
         } else {
-            Some(Self::BrokenLine)
+            Self::BrokenLine
         }
     }
 
-    /// For an answer that hyper has made itself, which has no body.
-    pub fn of_bare_answer(head: &[u8]) -> Self {
-        match head.split(|byte| *byte == b' ').nth(1) {
-            Some(b"414") => Self::LongUrl,
-            Some(b"431") => Self::LargeHeader,
-            _ => Self::BrokenHeader,
+    /// For a request whose header is too large for hyper.
+    pub fn of_size(request: &[u8]) -> Self {
+        match first_line(request).len() >= MAX_HEADER_BYTES {
+            true => Self::LongUrl,
+            false => Self::LargeHeader,
         }
     }
 
@@ -120,6 +118,6 @@ impl Refusal {
     }
 }
 
-pub fn is_request_line(line: &[u8]) -> bool {
-    line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0")
+fn first_line(request: &[u8]) -> &[u8] {
+    request.split(u8::is_ascii_control).next().unwrap_or_default()
 }

@@ -11,7 +11,6 @@ use crate::fallback;
 use crate::forward::{Forwarding, forward};
 use crate::headers::{self, Origin};
 use crate::hints::Hints;
-use crate::mend_http2::LONG_URL;
 use crate::paths::{self, Found};
 use crate::proxy::Proxy;
 use crate::readiness;
@@ -19,6 +18,7 @@ use crate::refusals::Refusal;
 use crate::rules::{MAINTENANCE, Visit};
 use crate::sockets::Role;
 use crate::table::{Route, Table};
+use crate::urls;
 use hyper::header::{CONNECTION, HOST, HeaderValue, PROXY_AUTHORIZATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::upgrade::OnUpgrade;
@@ -121,6 +121,13 @@ async fn from_client(
             answers::bad_request("This proxy serves its own sites, and opens no tunnels by CONNECT.\n");
         return answers::with(answer, CONNECTION, "close");
     }
+    if let Some(refusal) = urls::refusal(&head.uri) {
+        let answer = answers::text(refusal.status(), refusal.text());
+        return match head.version {
+            Version::HTTP_2 => answer,
+            _ => answers::with(answer, CONNECTION, "close"),
+        };
+    }
     let authority = headers::authority(&head);
     let Some((host, authority)) = authority.as_ref().and_then(headers::host_name).zip(authority) else {
         return answers::bad_request("The request needs exactly one valid host.\n");
@@ -222,9 +229,6 @@ fn find_route(table: &Table, head: &Parts, host: &str) -> Result<Arc<Route>, Box
     if !headers::has_plain_framing(&head.headers) {
         let answer = answers::bad_request("The length of the request's body is not clear.\n");
         return Err(Box::new(answers::with(answer, CONNECTION, "close")));
-    }
-    if head.version == Version::HTTP_2 && path == LONG_URL {
-        return refuse(Refusal::LongUrl.status(), Refusal::LongUrl.text());
     }
     if head.version == Version::HTTP_2 && headers::is_too_large(head) {
         return refuse(Refusal::LargeHeader.status(), Refusal::LargeHeader.text());

@@ -134,7 +134,7 @@ pub async fn watch<F: Future>(
     flush: impl Fn(&mut Context) + Sync,
     retired: impl Future<Output = ()>,
     has_begun: impl Fn() -> bool,
-    shut_down: impl Fn(Pin<&mut F>),
+    shut_down: impl Fn(),
 ) {
     let serve = |served: Pin<&mut F>, context: &mut Context| {
         let polled = served.poll(context).map(drop);
@@ -150,7 +150,7 @@ pub async fn watch<F: Future>(
             () = poll_fn(|context| serve(served.as_mut(), context)) => return,
             () = &mut retired, if !is_closing => {
                 is_closing = true;
-                shut_down(served.as_mut());
+                shut_down();
             }
             () = &mut next_look => {
                 // The kernel's buffers take a slow client minutes to read, in which the proxy has nothing to write.
@@ -180,7 +180,7 @@ pub async fn watch<F: Future>(
             }
         }
     }
-    shut_down(served.as_mut());
+    shut_down();
     // a request may have come at the last moment
     while timeout(CLOSE_TIMEOUT, poll_fn(|context| serve(served.as_mut(), context)))
         .await

@@ -86,7 +86,7 @@ interface Crate {
   version: string;
   license: string;
   authors: string[];
-  /** Null for Creel's own. */
+  /** Null for Creel's own, and for patched copies. */
   source: string | null;
   manifest_path: string;
 }
@@ -104,7 +104,8 @@ function crates(workspace: string, roots: string[], target: string): Component[]
     cargo("metadata", "--format-version=1", `--filter-platform=${target}`),
   ).packages;
   return all
-    .filter(({ name, version, source }) => source !== null && linked.has(`${name} v${version}`))
+    .filter(({ source, manifest_path }) => source !== null || manifest_path.includes(`/${workspace}/vendor/`))
+    .filter(({ name, version }) => linked.has(`${name} v${version}`))
     .map(({ name, version, license, authors, manifest_path }) => ({
       ...{ origin: "cargo", name, version, authors },
       // The older way to write a choice.

@@ -19,9 +19,9 @@ export function listFiles(...patterns: string[]): string[] {
     .filter((path) => path !== "" && existsSync(join(root, path)));
 }
 
-/** All TypeScript and Rust sources except generated ones. */
+/** All TypeScript and Rust sources except generated and vendored ones. */
 export function sources(): Source[] {
-  return listFiles("*.ts", "*.tsx", "*.rs", "*.mjs").map(read);
+  return listFiles("*.ts", "*.tsx", "*.rs", "*.mjs", ":!runtime-native/vendor").map(read);
 }
 
 /** All pages in Markdown. */
