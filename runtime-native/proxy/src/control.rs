@@ -1,8 +1,9 @@
 //! The socket on which creeld gives its orders: lines of JSON, each answered by a line with the same `id`. Lines without one are news.
 
-use crate::proxy::Proxy;
-use crate::sockets::HANDOVER;
-use crate::{lock, server};
+use crate::lock;
+use crate::server::accept;
+use crate::state::proxy::Proxy;
+use crate::system::sockets::HANDOVER;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -121,7 +122,7 @@ fn carry_out(proxy: &'static Proxy, call: Call) -> Value {
     match call {
         Call::Apply { full, set, remove } => {
             let errors = proxy.apply(full, set, &remove);
-            ACCEPTING.call_once(|| server::start(proxy));
+            ACCEPTING.call_once(|| accept::start(proxy));
             json!(errors)
         }
         Call::Dump {} => proxy.dump(),

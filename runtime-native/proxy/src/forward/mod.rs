@@ -1,0 +1,6 @@
+//! Gets a request to a task.
+
+pub mod balancer;
+pub mod fallback;
+pub mod send;
+pub mod session;

@@ -1,0 +1,13 @@
+//! The parts of a request, independent of routes and tasks.
+
+pub mod assets;
+pub mod headers;
+pub mod hints;
+pub mod inflow;
+pub mod limits;
+pub mod origin;
+pub mod paths;
+pub mod proxy_protocol;
+pub mod refusals;
+pub mod upload;
+pub mod urls;

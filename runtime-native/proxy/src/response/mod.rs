@@ -1,0 +1,6 @@
+//! Responses: their bodies, their compression, and the proxy's own.
+
+pub mod answers;
+pub mod compress;
+pub mod compressor;
+pub mod download;

@@ -1,0 +1,7 @@
+//! Finds a request's route and applies its rules.
+
+mod calls;
+mod redirects;
+pub mod request;
+mod rules;
+mod visit;

@@ -1,0 +1,11 @@
+//! What all connections of the process share.
+
+pub mod access_log;
+pub mod auth;
+pub mod proxy;
+pub mod readiness;
+pub mod route;
+pub mod service;
+pub mod sleep;
+pub mod standing;
+pub mod table;
