@@ -40,15 +40,14 @@ pub fn authority(request: &Parts) -> Option<HeaderValue> {
 /// The name in lower case, without port and final dot. None if it could not be part of a URL.
 pub fn host_name(authority: &HeaderValue) -> Option<String> {
     let text = authority.to_str().ok()?;
-    if let Some((address, _)) = text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        return address
-            .parse()
-            .ok()
-            .map(|address: Ipv6Addr| format!("[{address}]"));
+    let is_port = |port: &str| port.len() <= 5 && port.bytes().all(|byte| byte.is_ascii_digit());
+    if let Some((address, rest)) = text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        let address: Ipv6Addr = address.parse().ok()?;
+        return (rest.is_empty() || rest.strip_prefix(':').is_some_and(is_port))
+            .then(|| format!("[{address}]"));
     }
     let (name, port) = text.split_once(':').unwrap_or((text, ""));
-    let is_valid = port.len() <= 5
-        && port.bytes().all(|byte| byte.is_ascii_digit())
+    let is_valid = is_port(port)
         && name.len() <= 254
         && name
             .bytes()
@@ -214,4 +213,20 @@ pub fn take_peer_fields(headers: &mut HeaderMap) -> Option<(HeaderValue, HeaderV
         headers.remove(HOPS)?,
     );
     Some((route, task, hops.to_str().ok()?.parse::<u8>().ok()?.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_port_may_follow_an_ipv6_address() {
+        let name = |host| host_name(&HeaderValue::from_static(host));
+        for host in ["[::1]", "[0::1]:8080"] {
+            assert_eq!(name(host).unwrap(), "[::1]");
+        }
+        for host in ["[::1]@other.example", "[::1]:80/a", "[::1]80"] {
+            assert_eq!(name(host), None);
+        }
+    }
 }

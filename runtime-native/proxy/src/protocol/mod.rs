@@ -1,6 +1,8 @@
 //! The parts of a request, independent of routes and tasks.
 
 pub mod assets;
+#[cfg(test)]
+mod fuzz;
 pub mod headers;
 pub mod hints;
 pub mod inflow;

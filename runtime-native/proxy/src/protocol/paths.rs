@@ -25,7 +25,7 @@ pub fn find<'a>(routes: impl Iterator<Item = (&'a str, bool)> + Clone, path: &st
         .clone()
         .position(|(prefix, _)| rest(prefix, path).is_some());
     let mut longer = routes.take(exact.unwrap_or(usize::MAX));
-    if longer.any(|(prefix, protected)| protected && rest(&prefix.to_ascii_lowercase(), &loose).is_some()) {
+    if longer.any(|(prefix, protected)| protected && may_begin_with(&loose, prefix)) {
         return Found::Ambiguous;
     }
     exact.map_or(Found::None, Found::Route)
@@ -43,18 +43,39 @@ pub fn has_dot_segment(path: &str) -> bool {
 }
 
 /// The path as the most lenient server reads it; none if it has a segment `.` or `..`.
+///
+/// Servers disagree on whether `%2F` or `\` ends a parameter. So a segment that some drop as part of one is marked with a leading `;`.
 fn loosely(path: &str) -> Option<String> {
-    let decoded = percent_decode_str(path).decode_utf8_lossy();
     let mut loose = String::with_capacity(path.len());
-    for segment in decoded.split(['/', '\\']) {
-        match segment.split([';', '\0']).next().unwrap_or_default() {
-            "." | ".." => return None,
-            "" => {}
-            name => loose.extend(["/", name]),
+    for raw in path.split('/') {
+        let mut separator = "/";
+        for segment in percent_decode_str(raw).decode_utf8_lossy().split(['/', '\\']) {
+            match segment.split([';', '\0']).next().unwrap_or_default() {
+                "." | ".." => return None,
+                "" => {}
+                name => loose.extend([separator, name]),
+            }
+            if segment.contains(';') {
+                separator = "/;";
+            }
         }
     }
-    loose.make_ascii_lowercase();
     Some(loose)
+}
+
+/// Whether a result of [`loosely`] begins with the prefix, with or without each of its marked segments.
+fn may_begin_with(loose: &str, prefix: &str) -> bool {
+    let wanted: Vec<_> = prefix.split_terminator('/').skip(1).collect();
+    // For each n, whether a reading of the segments so far is the first n wanted ones.
+    let mut matches = vec![false; wanted.len() + 1];
+    matches[0] = true;
+    for segment in loose.split('/').skip(1) {
+        for (n, name) in wanted.iter().enumerate().rev() {
+            matches[n + 1] |= matches[n] && segment.trim_start_matches(';').eq_ignore_ascii_case(name);
+            matches[n] &= segment.starts_with(';');
+        }
+    }
+    matches[wanted.len()]
 }
 
 #[cfg(test)]
@@ -71,6 +92,8 @@ mod tests {
             ("/api/", 1),
             ("/apix", 2),
             ("/API", 2),
+            ("/;id=a%2Fb", 2),
+            ("/x;a%2Fb/admin", 2),
             ("/", 2),
         ] {
             assert_eq!(find(ROUTES.into_iter(), path), Found::Route(index), "{path}");
@@ -87,6 +110,9 @@ mod tests {
             "/ADMIN/",
             "/admin;a/b",
             "/admin%2Fb",
+            "/;%2Fx/admin",
+            "/;a\\x/admin",
+            "/;a%2Fadmin",
             "/admin\\b",
         ];
         for path in spellings

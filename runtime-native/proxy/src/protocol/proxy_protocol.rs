@@ -61,6 +61,9 @@ pub(super) async fn from_binary(stream: &mut (impl AsyncRead + Unpin)) -> io::Re
     let mut addresses = vec![0; u16::from_be_bytes([high, low]).into()];
     stream.read_exact(&mut addresses).await?;
     let client = match (command, family >> 4) {
+        // too short for two addresses and two ports
+        (PROXIED, 1) if addresses.len() < 12 => None,
+        (PROXIED, 2) if addresses.len() < 36 => None,
         (PROXIED, 1) => addresses.first_chunk::<4>().map(|source| IpAddr::from(*source)),
         (PROXIED, 2) => addresses.first_chunk::<16>().map(|source| IpAddr::from(*source)),
         (PROXIED | LOCAL, _) => return Ok(None),
@@ -123,6 +126,7 @@ mod tests {
             b"PROXY TCP4 somebody 10.0.0.1 1 80\r\n".to_vec(),
             [TEXT, &[b'a'; 200]].concat(),
             [BINARY, &[0x21, 0x11, 0, 1, 192]].concat(),
+            [BINARY, &[0x21, 0x11, 0, 4, 192, 0, 2, 7]].concat(),
             [BINARY, &[0x31, 0x11, 0, 0]].concat(),
         ] {
             assert!(read(header).await.is_err());
