@@ -12,6 +12,9 @@ const JUMP_GREATER_EQUAL: u16 = 0x35;
 const AND: u16 = 0x54;
 const RETURN: u16 = 0x06;
 
+/// The most values that are tested together, so that conditional jumps reach the end of the list.
+const MAX_LIST: usize = 250;
+
 pub(super) const OFFSET_NUMBER: u32 = 0;
 pub(super) const OFFSET_ARCH: u32 = 4;
 
@@ -138,11 +141,70 @@ impl Search {
 
 fn decide(decision: &Decision) -> Code {
     let mut code = Vec::new();
-    for (args, action) in &decision.conditions {
-        code.extend(condition(args, *action));
+    // Only neighbours are merged, because the first condition that applies decides.
+    let lists = decision
+        .conditions
+        .chunk_by(|a, b| list_key(a).is_some() && list_key(a) == list_key(b));
+    for list in lists.flat_map(|list| list.chunks(MAX_LIST)) {
+        code.extend(match list_key(&list[0]) {
+            Some((index, high, action)) => {
+                let lows = list.iter().map(|(args, _)| args[0].value() as u32);
+                one_of(index, high, lows.collect(), action)
+            }
+            None => condition(&list[0].0, list[0].1),
+        });
     }
     code.push(ret(decision.otherwise));
     code
+}
+
+/// For a condition that is a single test for equality: the argument, the high word of the value, and the action.
+fn list_key((args, action): &(Vec<LinuxSeccompArg>, u32)) -> Option<(usize, u32, u32)> {
+    let [arg] = &args[..] else { return None };
+    (arg.op() == LinuxSeccompOperator::ScmpCmpEq).then(|| (arg.index(), (arg.value() >> 32) as u32, *action))
+}
+
+/// Returns the action if the argument has this high word and one of the low words, otherwise continues after it. A run of
+/// consecutive values takes two instructions.
+fn one_of(index: usize, value_high: u32, mut lows: Vec<u32>, action: u32) -> Code {
+    lows.sort_unstable();
+    lows.dedup();
+    let mut backwards = vec![ret(action)];
+    for run in lows.chunk_by(|a, b| a + 1 == *b).rev() {
+        let to_return = backwards.len() - 1;
+        let to_next = usize::from(to_return == 0);
+        match *run {
+            [first, .., last] => backwards.extend([
+                jump(JUMP_GREATER, last, to_next, to_return),
+                jump(JUMP_GREATER_EQUAL, first, 0, to_return + 2),
+            ]),
+            _ => backwards.push(jump(JUMP_EQUAL, run[0], to_return, to_next)),
+        }
+    }
+    let (low, high) = word_offsets(index);
+    backwards.push(load(low));
+    backwards.extend([jump(JUMP_EQUAL, value_high, 0, backwards.len()), load(high)]);
+    backwards.reverse();
+    backwards
+}
+
+/// The kernel passes an argument as two 32-bit words: the offsets of the low and the high one.
+fn word_offsets(index: usize) -> (u32, u32) {
+    let offset = 16 + 8 * index as u32;
+    if cfg!(target_endian = "big") {
+        (offset + 4, offset)
+    } else {
+        (offset, offset + 4)
+    }
+}
+
+fn jump(code: u16, operand: u32, jump_true: usize, jump_false: usize) -> Instruction {
+    Instruction {
+        code,
+        jump_true: jump_true as u8,
+        jump_false: jump_false as u8,
+        operand,
+    }
 }
 
 /// Returns the action if all comparisons are true, otherwise continues after it.
@@ -156,22 +218,10 @@ fn condition(args: &[LinuxSeccompArg], action: u32) -> Code {
     code
 }
 
-/// Continues if the comparison is true, otherwise skips `rest` more instructions. The kernel passes arguments as two
-/// 32-bit words.
+/// Continues if the comparison is true, otherwise skips `rest` more instructions.
 fn compare(arg: &LinuxSeccompArg, rest: usize) -> Code {
-    let offset = 16 + 8 * arg.index() as u32;
-    let (low, high) = if cfg!(target_endian = "big") {
-        (offset + 4, offset)
-    } else {
-        (offset, offset + 4)
-    };
+    let (low, high) = word_offsets(arg.index());
     let split = |value: u64| (value as u32, (value >> 32) as u32);
-    let jump = |code, operand, jump_true: usize, jump_false: usize| Instruction {
-        code,
-        jump_true: jump_true as u8,
-        jump_false: jump_false as u8,
-        operand,
-    };
     let and = |mask| Instruction {
         code: AND,
         jump_true: 0,
@@ -228,12 +278,7 @@ fn ordered(
     wanted: bool,
     rest: usize,
 ) -> Code {
-    let jump = |code, operand, (jump_true, jump_false): (usize, usize)| Instruction {
-        code,
-        jump_true: jump_true as u8,
-        jump_false: jump_false as u8,
-        operand,
-    };
+    let jump = |code, operand, (jump_true, jump_false)| jump(code, operand, jump_true, jump_false);
     let pick = |greater: usize, not: usize| if wanted { (greater, not) } else { (not, greater) };
     let (above, below) = pick(3, 3 + rest);
     vec![

@@ -85,7 +85,6 @@ fn the_default_policy_depends_on_architecture_and_capabilities() {
             "family {family}"
         );
     }
-    assert!(plain.program.len() < 1500, "{} instructions", plain.program.len());
 }
 
 #[test]
@@ -223,6 +222,48 @@ fn a_wrong_profile_is_refused_with_a_reason() {
 #[test]
 fn the_default_policy_is_a_short_program() {
     let length = filter(DEFAULT_PROFILE, &[]).program.len();
-    // About half of it is the list of socket families, once for each architecture.
-    assert!(length < 900, "{length} instructions");
+    println!("{length} instructions");
+    assert!(length < 500, "{length} instructions");
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn the_first_list_that_has_a_value_decides() {
+    use serde_json::json;
+    creel_fuzz::run(&[], |rng| {
+        let (mut tests, mut rules) = (Vec::new(), Vec::new());
+        for _ in 0..=rng.below(3) {
+            let (index, errno) = (rng.below(2), 2 + rng.below(2) as u32);
+            let base = *rng.pick(&[0, u64::from(u32::MAX) - 5, 1 << 32]);
+            let (count, spread) = if rng.once_in(20) {
+                (400, 100_000)
+            } else {
+                (1 + rng.below(12), 16)
+            };
+            let values: Vec<_> = (0..count).map(|_| base + rng.below(spread) as u64).collect();
+            let args: Vec<_> = values
+                .iter()
+                .map(|value| json!({"index": index, "value": value, "op": "SCMP_CMP_EQ"}))
+                .collect();
+            rules.push(
+                json!({"names": ["read"], "action": "SCMP_ACT_ERRNO", "errnoRet": errno, "args": args}),
+            );
+            tests.extend(values.into_iter().map(|value| (index, value, ERRNO | errno)));
+        }
+        let profile = json!({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": rules});
+        let filter = filter(&profile.to_string(), &[]);
+        for _ in 0..100 {
+            let args = [(); 6].map(|()| {
+                rng.pick(&tests)
+                    .1
+                    .wrapping_add_signed(*rng.pick(&[-1, 0, 1, 1 << 32]))
+            });
+            let first = tests.iter().find(|(index, value, _)| args[*index] == *value);
+            assert_eq!(
+                run(&filter, X86_64, 0, args),
+                first.map_or(ALLOW, |it| it.2),
+                "{args:?}"
+            );
+        }
+    });
 }
