@@ -1,21 +1,26 @@
 //! Calls methods of systemd's manager over its private socket, and waits for jobs.
+//!
+//! zbus encodes and parses the messages. Its own connection is not used: it is asynchronous and brings a runtime, and takes 19 instead of
+//! 12 CPU seconds of the first build.
 
 use std::io::{self, Read, Write};
+use std::num::NonZeroU32;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
 use serde::Serialize;
-use zvariant::{DynamicType, OwnedObjectPath};
+use zbus::message::{Message, PrimaryHeader, Type};
+use zbus::{DynamicType, OwnedObjectPath};
 
-use super::message::{self, FAILURE, Message, REPLY, SIGNAL, malformed};
-
+const PATH: &str = "/org/freedesktop/systemd1";
+const MANAGER: &str = "org.freedesktop.systemd1.Manager";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A direct connection to systemd, without a message bus.
 pub struct Connection {
     stream: UnixStream,
-    serial: u32,
+    next_serial: NonZeroU32,
     signals: Vec<Message>,
 }
 
@@ -37,7 +42,10 @@ impl Connection {
             stream.read_exact(&mut byte)?;
             answer.push(byte[0]);
             if answer.len() > 512 {
-                return Err(malformed());
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "not a message of D-Bus",
+                ));
             }
         }
         if !answer.starts_with(b"OK ") {
@@ -46,25 +54,23 @@ impl Connection {
         }
         Ok(Self {
             stream,
-            serial: 0,
+            next_serial: NonZeroU32::MIN,
             signals: Vec::new(),
         })
     }
 
     /// Calls a method of the manager with a tuple of arguments, and returns its reply. An error is systemd's.
     pub fn call(&mut self, method: &str, body: &(impl Serialize + DynamicType)) -> io::Result<Message> {
-        self.serial += 1;
-        self.stream
-            .write_all(&message::call(self.serial, method, body)?)?;
+        let serial = self.next_serial;
+        self.next_serial = serial.saturating_add(1);
+        self.stream.write_all(method_call(serial, method, body)?.data())?;
         loop {
-            let message = Message::read(&mut self.stream)?;
-            match message.kind {
-                REPLY if message.reply_to == self.serial => return Ok(message),
-                FAILURE if message.reply_to == self.serial => {
-                    let (text,): (String,) = message.arguments().unwrap_or_default();
-                    return Err(io::Error::other(format!("{}: {text}", message.error)));
-                }
-                SIGNAL => self.signals.push(message),
+            let message = self.read()?;
+            let is_reply = message.header().reply_serial() == Some(serial);
+            match message.message_type() {
+                Type::MethodReturn if is_reply => return Ok(message),
+                Type::Error if is_reply => return Err(io::Error::other(zbus::Error::from(message))),
+                Type::Signal => self.signals.push(message),
                 _ => {}
             }
         }
@@ -72,16 +78,26 @@ impl Connection {
 
     /// Calls a method that starts a job, and waits until the job is done.
     pub fn job(&mut self, method: &str, body: &(impl Serialize + DynamicType)) -> io::Result<()> {
-        let (job,): (OwnedObjectPath,) = self.call(method, body)?.arguments()?;
+        let job: OwnedObjectPath = self
+            .call(method, body)?
+            .body()
+            .deserialize()
+            .map_err(io::Error::other)?;
         loop {
             let message = match self.signals.pop() {
                 Some(message) => message,
-                None => Message::read(&mut self.stream)?,
+                None => self.read()?,
             };
-            if message.kind != SIGNAL || message.member != "JobRemoved" {
+            if message.message_type() != Type::Signal
+                || message
+                    .header()
+                    .member()
+                    .is_none_or(|name| name.as_str() != "JobRemoved")
+            {
                 continue;
             }
-            let (_, ended, unit, result): (u32, OwnedObjectPath, String, String) = message.arguments()?;
+            let (_, ended, unit, result): (u32, OwnedObjectPath, String, String) =
+                message.body().deserialize().map_err(io::Error::other)?;
             if ended == job {
                 return match result.as_str() {
                     "done" => Ok(()),
@@ -90,6 +106,29 @@ impl Connection {
             }
         }
     }
+
+    fn read(&mut self) -> io::Result<Message> {
+        const FIXED_HEADER: usize = 16;
+        let mut bytes = vec![0; FIXED_HEADER];
+        self.stream.read_exact(&mut bytes)?;
+        let (_, length) = PrimaryHeader::parse_with_len(&bytes).map_err(io::Error::other)?;
+        bytes.resize(length, 0);
+        self.stream.read_exact(&mut bytes[FIXED_HEADER..])?;
+        Message::from_parts(bytes, &mut Vec::new()).map_err(io::Error::other)
+    }
+}
+
+fn method_call(
+    serial: NonZeroU32,
+    method: &str,
+    body: &(impl Serialize + DynamicType),
+) -> io::Result<Message> {
+    Message::method_call(PATH, method)
+        .interface(MANAGER)
+        .destination("org.freedesktop.systemd1")
+        .serial(serial)
+        .build(body)
+        .map_err(io::Error::other)
 }
 
 #[cfg(test)]
@@ -97,8 +136,18 @@ mod tests {
     use std::io::Read;
     use std::os::unix::net::UnixListener;
 
-    use super::super::message::tests::message;
+    use zbus::Variant;
+    use zbus::message::Builder;
+
     use super::*;
+
+    fn encode(message: Builder, body: &(impl Serialize + DynamicType)) -> Vec<u8> {
+        message.build(body).unwrap().data().to_vec()
+    }
+
+    fn first_call() -> Message {
+        method_call(NonZeroU32::MIN, "M", &()).unwrap()
+    }
 
     /// A manager that reads a call and sends a given answer, for each answer. Like systemd, it does not look at data
     /// behind the last line of the authentication before more arrives.
@@ -108,11 +157,11 @@ mod tests {
         let listener = UnixListener::bind(&path).unwrap();
         std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
-            let (mut option_error, mut buffer) = (Vec::new(), [0; 4096]);
-            while !option_error.ends_with(b"BEGIN\r\n") {
+            let (mut received, mut buffer) = (Vec::new(), [0; 4096]);
+            while !received.ends_with(b"BEGIN\r\n") {
                 let size = stream.read(&mut buffer).unwrap();
-                option_error.extend_from_slice(&buffer[..size]);
-                if option_error.ends_with(b"\r\n") {
+                received.extend_from_slice(&buffer[..size]);
+                if received.ends_with(b"\r\n") {
                     stream.write_all(b"OK 0123\r\n").unwrap();
                     std::thread::sleep(Duration::from_millis(50));
                 }
@@ -130,10 +179,40 @@ mod tests {
     }
 
     #[test]
+    fn a_call_is_laid_out_as_the_specification_has_it() {
+        let properties = vec![("Delegate", Variant::Bool(true))];
+        let bytes = method_call(NonZeroU32::MIN, "M", &("x", properties))
+            .unwrap()
+            .data()
+            .to_vec();
+        assert_eq!(&bytes[..4], b"l\x01\x00\x01");
+        let body = u32::from_le_bytes(bytes[4..8].try_into().unwrap()) as usize;
+        let expected = [
+            b"\x01\0\0\0x\0\0\0".as_slice(),
+            // The first element of the array is aligned to eight bytes, which its length does not include.
+            b"\x14\0\0\0\0\0\0\0",
+            b"\x08\0\0\0Delegate\0\x01b\0\x01\0\0\0",
+        ];
+        assert_eq!(bytes[bytes.len() - body..], expected.concat());
+        let signature = b"\x08\x01g\0\x06sa(sv)\0";
+        assert!(bytes.windows(signature.len()).any(|part| part == signature));
+    }
+
+    #[test]
+    fn a_single_argument_is_no_structure() {
+        let call = method_call(NonZeroU32::MIN, "GetUnit", &("x",)).unwrap();
+        assert!(call.data().windows(7).any(|part| part == b"\x08\x01g\0\x01s\0"));
+    }
+
+    #[test]
     fn a_job_ends_with_its_own_signal_and_says_how() {
-        let removed =
-            |job: &str, result: &str| message(SIGNAL, "JobRemoved", 0, &(1u32, path(job), "x.scope", result));
-        let reply = message(REPLY, "", 1, &(path("/job/7"),));
+        let removed = |job: &str, result: &str| {
+            encode(
+                Message::signal(PATH, MANAGER, "JobRemoved"),
+                &(1u32, path(job), "x.scope", result),
+            )
+        };
+        let reply = encode(Message::method_return(&first_call().header()), &(path("/job/7"),));
         let all = [
             removed("/job/6", "failed"),
             reply.clone(),
@@ -154,7 +233,7 @@ mod tests {
     fn errors_and_invalid_messages_are_returned() {
         let name = "org.freedesktop.systemd1.UnitExists";
         let body = ("Unit x.scope already exists.",);
-        let (_kept, path) = manager(vec![message(FAILURE, name, 1, &body)]);
+        let (_kept, path) = manager(vec![encode(Message::error(&first_call().header(), name), &body)]);
         let mut connection = Connection::open(&path).unwrap();
         let error = connection.call("StartTransientUnit", &("x",)).unwrap_err();
         assert_eq!(

@@ -2,7 +2,6 @@
 //! Limits are written to the cgroup directly, and then reported to systemd, so that it does not set others.
 
 mod dbus;
-mod message;
 mod properties;
 
 use std::collections::HashMap;
@@ -13,7 +12,7 @@ use creel_runtime::cgroup::Cgroup;
 
 use crate::Outcome;
 use dbus::Connection;
-use zvariant::Value;
+use zbus::Variant;
 
 const BOOTED: &str = "/run/systemd/system";
 const SYSTEM_SLICE: &str = "system.slice";
@@ -76,14 +75,14 @@ impl Unit {
             ),
             ("Slice".to_owned(), self.slice.as_str().into()),
             ("PIDs".to_owned(), vec![pid].into()),
-            ("Delegate".to_owned(), Value::Bool(true)),
-            ("DefaultDependencies".to_owned(), Value::Bool(false)),
+            ("Delegate".to_owned(), Variant::Bool(true)),
+            ("DefaultDependencies".to_owned(), Variant::Bool(false)),
         ];
         for name in ["Memory", "CPU", "Tasks", "IO"] {
-            all.push((format!("{name}Accounting"), Value::Bool(true)));
+            all.push((format!("{name}Accounting"), Variant::Bool(true)));
         }
         all.extend(properties::of_annotations(annotations)?);
-        let auxiliary_units: Vec<(String, Vec<(String, Value<'_>)>)> = Vec::new();
+        let auxiliary_units: Vec<(String, Vec<(String, Variant<'_>)>)> = Vec::new();
         connect()?
             .job("StartTransientUnit", &(&self.name, "fail", all, auxiliary_units))
             .map_err(|err| format!("systemd: start {}: {err}", self.name))
