@@ -80,11 +80,11 @@ describe("tidy", () => {
       assert.equal(complaints(text), 0, text);
   });
 
-  it("sees a circle through a dynamic import, and one among the engine's modules", () => {
-    const engine = "runtime-native/engine/src";
+  it("sees a circle through a dynamic import, and one among the modules of any crate", () => {
+    const crate = "tools/native/new/src";
     for (const files of [
       [source("cli/src/a.ts", 'import { b } from "./b.ts";'), source("cli/src/b.ts", 'import("./a.ts");')],
-      [source(`${engine}/a.rs`, "use crate::b::B;"), source(`${engine}/b.rs`, "use crate::a::A;")],
+      [source(`${crate}/a.rs`, "use crate::b::B;"), source(`${crate}/b.rs`, "use crate::a::A;")],
     ]) {
       assert.equal(checkCycles(files).length, 2);
       assert.deepEqual(checkCycles(files.slice(1)), []);

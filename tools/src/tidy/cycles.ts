@@ -2,7 +2,7 @@ import { posix } from "node:path";
 import type { Source } from "./files.ts";
 import { rustImports } from "./rust-imports.ts";
 
-const ENGINE = "runtime-native/engine/src";
+const CRATE_ROOT = /^(.*\/src)\/.*\.rs$/;
 const IMPORTS = /^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"|\bimport\("(\.[^"]+)"\)/gm;
 
 /** An import between two entries (files or folders) of the same folder. */
@@ -15,10 +15,11 @@ interface Edge {
 
 /**
  * Checks that the files and folders of each folder do not import each other in a circle, also by `import()`. So every folder can be read from
- * the bottom up. The same holds for the modules of the engine.
+ * the bottom up. The same holds for the modules of each crate.
  */
 export function checkCycles(files: Source[]): string[] {
-  const imports = [...files.flatMap(typeScriptImports), ...rustImports(files, ENGINE)];
+  const crates = new Set(files.flatMap(({ path }) => CRATE_ROOT.exec(path)?.[1] ?? []));
+  const imports = [...files.flatMap(typeScriptImports), ...[...crates].flatMap((root) => rustImports(files, root))];
   return cyclesAmong(imports.flatMap(([importer, imported]) => siblingsOf(importer, imported) ?? []));
 }
 

@@ -10,7 +10,7 @@ const PATHS = /\buse ([^;]+);|\b((?:crate|super)(?:::\w+)+)/g;
 export function rustImports(files: Source[], root: string): [string, string][] {
   const modules = new Map<string, string>();
   for (const { path, text } of files)
-    if (path.startsWith(`${root}/`))
+    if (path.startsWith(`${root}/`) && !path.endsWith("/tests.rs"))
       modules.set(
         path.replace(/(\/(mod|lib))?\.rs$/, ""),
         text.replace(/#\[cfg\(test\)\]\n(pub\S* )?mod \w+ \{.*?\n\}/gs, "").replace(/\/\/.*/g, ""),

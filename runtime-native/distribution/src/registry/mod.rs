@@ -25,6 +25,7 @@ mod error;
 mod login;
 mod manifest;
 mod options;
+mod plain_download;
 mod proxy;
 mod repository;
 mod response;
@@ -49,12 +50,13 @@ pub use error::{ErrorKind, RegistryError, Result};
 pub use login::Login;
 pub use manifest::{Document, ImageManifest, IndexEntry, Manifest, PLUGIN_CONFIG, Platform};
 pub use options::{RegistryAuth, RegistryOptions};
+pub use plain_download::download;
 pub use proxy::is_direct;
 pub use repository::Repository;
 pub use retry::Wait;
 pub use search::SearchResult;
 pub use tls::client_tls;
-pub use transport::{download, http_client};
+pub use transport::http_client;
 pub use upload::{BlobSource, Uploaded};
 
 /// A client for all registries.

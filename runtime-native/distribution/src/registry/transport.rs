@@ -13,7 +13,6 @@ use reqwest::{Client, RequestBuilder, Response, Url};
 use super::error::{ErrorKind, RegistryError, Result, Retry};
 use super::options::RegistryOptions;
 use super::proxy::with_proxies;
-use super::response;
 use super::tls::Certificates;
 use super::verifier;
 
@@ -78,21 +77,6 @@ fn build(builder: reqwest::ClientBuilder, options: &RegistryOptions) -> Result<C
         .connect_timeout(options.connect_timeout)
         .build()
         .map_err(|error| RegistryError::invalid(format!("cannot set up HTTP: {}", innermost(&error))))
-}
-
-/// Downloads a URL with [`http_client`]. Writing to `out` may block.
-pub async fn download(url: &str, options: &RegistryOptions, out: &mut impl io::Write) -> Result<()> {
-    let url = Url::parse(url).map_err(|error| RegistryError::invalid(format!("invalid URL: {error}")))?;
-    let silence = options.silence_timeout;
-    let mut sent = send(http_client(options)?.get(url.clone()), &url, silence).await?;
-    if !sent.status().is_success() {
-        return Err(response::error_of(sent, "", silence).await);
-    }
-    while let Some(bytes) = chunk(&mut sent, silence).await? {
-        let written = out.write_all(&bytes);
-        written.map_err(|error| RegistryError::new(ErrorKind::Io, error.to_string()))?;
-    }
-    Ok(())
 }
 
 /// Sends a request and waits at most `silence` for the response headers. The response has the method as an extension.
