@@ -1,10 +1,9 @@
 //! Whether the servers of a network namespace are busy with clients, judged by the kernel's TCP statistics.
 
-use std::collections::BTreeSet;
-
 use crate::error::Result;
 use crate::netns::Netns;
 use crate::sock_diag::tcp_connections;
+use std::collections::BTreeSet;
 
 const MAX_LISTED: usize = 1000;
 

@@ -1,7 +1,5 @@
 //! Connects sandboxes to networks.
 
-use creel_failure::OrWarn;
-
 use crate::address::{Family, Mac};
 use crate::controller::{Controller, veth_name};
 use crate::error::{Error, Kind, Result};
@@ -11,6 +9,7 @@ use crate::model::{Endpoint, Protocol};
 use crate::network::Spec;
 use crate::sandbox_table::IngressEndpoint;
 use crate::sysctl;
+use creel_failure::OrWarn;
 use std::net::IpAddr;
 
 impl Controller {

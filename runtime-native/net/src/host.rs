@@ -2,7 +2,6 @@
 
 use crate::address::Family;
 use crate::background::BackgroundThread;
-use crate::conntrack_limit;
 use crate::controller::Controller;
 use crate::dns::Dns;
 use crate::error::Result;
@@ -10,7 +9,6 @@ use crate::external::ExternalSpec;
 use crate::firewall::watch;
 use crate::host_listeners::{HostListener, host_listeners};
 use crate::host_routes::IpRoute;
-use crate::ingress_routes;
 use crate::link::Links;
 use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec, Update};
 use crate::netns::{self, Netns};
@@ -19,6 +17,7 @@ use crate::network::Spec;
 use crate::node_probe::{self, NodePath, Way};
 use crate::peer_keys::PublicKey;
 use crate::sandbox::PreparedNetns;
+use crate::{conntrack_limit, ingress_routes};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

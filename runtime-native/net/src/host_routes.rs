@@ -2,16 +2,18 @@
 
 use crate::address::Subnet;
 use crate::error::{Context, Result};
-use crate::ingress_routes;
 use crate::link::Links;
-use crate::netlink::{Attributes, Message, attributes};
+use crate::netlink::Message;
+use crate::netlink::replies::{self, attribute};
+use netlink_packet_route::AddressFamily;
+use netlink_packet_route::RouteNetlinkMessage::{DelRoute, GetRoute};
+use netlink_packet_route::route::{
+    RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteMetric, RouteProtocol, RouteScope, RouteType,
+};
 use std::net::Ipv4Addr;
 
-const RTA_DST: u16 = 1;
-const RTA_OIF: u16 = 4;
-const RTA_METRICS: u16 = 8;
-const RTA_TABLE: u16 = 15;
-const RTAX_MTU: u16 = 2;
+/// The routing table of the ingress network.
+pub(crate) const INGRESS_TABLE: u32 = 4789;
 /// Routes to more than a class A network are parts of a default route, such as 0.0.0.0/1 and 128.0.0.0/1 of a VPN.
 const WIDEST: u8 = 8;
 /// An address for documentation, so only a default route leads there. Nothing is sent to it.
@@ -35,70 +37,72 @@ impl IpRoute {
     }
 }
 
-fn request(prefix: u8) -> Message {
-    let mut fixed = [0u8; 12];
-    (fixed[0], fixed[1]) = (libc::AF_INET as u8, prefix);
-    Message::new(libc::RTM_GETROUTE, 0, &fixed)
+fn link_of(route: &RouteMessage) -> Option<u32> {
+    attribute!(route.attributes, RouteAttribute::Oif).copied()
 }
 
 impl Links {
-    fn all_routes(&mut self) -> Result<impl Iterator<Item = Vec<u8>> + use<>> {
+    /// The route to an address, or all routes.
+    fn routes(&mut self, to: Option<Ipv4Addr>) -> Result<impl Iterator<Item = RouteMessage> + use<>> {
+        let mut request = RouteMessage::default();
+        request.header.address_family = AddressFamily::Inet;
+        if let Some(address) = to {
+            request.header.destination_prefix_length = 32;
+            request.attributes = vec![RouteAttribute::Destination(address.into())];
+        }
         let found = self
             .socket
-            .query(request(0), true)
-            .context(|| "list the routes".into())?;
-        Ok(found.into_iter().map(|(_, p)| p).filter(|p| p.len() >= 12))
+            .query(Message::route(GetRoute(request), 0), to.is_none());
+        let found = found.context(|| "list the routes".into())?;
+        Ok(found
+            .into_iter()
+            .filter_map(|(_, payload)| replies::route(&payload)))
     }
 
     /// The link of the IPv4 default route in the main table.
     pub fn default_route_link(&mut self) -> Result<Option<u32>> {
         let mut defaults = self
-            .all_routes()?
-            .filter(|p| p[1] == 0 && p[4] == libc::RT_TABLE_MAIN);
-        Ok(defaults.find_map(|p| Attributes::parse(&p[12..]).u32(RTA_OIF)))
+            .routes(None)?
+            .filter(|it| it.header.destination_prefix_length == 0 && it.header.table == libc::RT_TABLE_MAIN);
+        Ok(defaults.find_map(|route| link_of(&route)))
     }
 
     /// The namespace's IPv4 routes, without default routes and that of the ingress network.
     pub fn ip_routes(&mut self) -> Result<Vec<IpRoute>> {
-        let parse = |p: Vec<u8>| {
-            let attributes = Attributes::parse(&p[12..]);
-            let bytes: [u8; 4] = attributes.get(RTA_DST)?.try_into().ok()?;
-            (attributes.u32(RTA_TABLE) != Some(ingress_routes::TABLE)).then(|| IpRoute {
-                subnet: Subnet::new(bytes.into(), p[1]),
-                on_link: p[6] == libc::RT_SCOPE_LINK,
+        let convert = |route: RouteMessage| {
+            let RouteAddress::Inet(network) = attribute!(route.attributes, RouteAttribute::Destination)?
+            else {
+                return None;
+            };
+            let prefix = route.header.destination_prefix_length;
+            let is_ingress = route.attributes.contains(&RouteAttribute::Table(INGRESS_TABLE));
+            (prefix >= WIDEST && route.header.kind == RouteType::Unicast && !is_ingress).then(|| IpRoute {
+                subnet: Subnet::new(*network, prefix),
+                on_link: route.header.scope == RouteScope::Link,
             })
         };
-        let routes = self
-            .all_routes()?
-            .filter(|p| p[1] >= WIDEST && p[7] == libc::RTN_UNICAST);
-        Ok(routes.filter_map(parse).collect())
+        Ok(self.routes(None)?.filter_map(convert).collect())
     }
 
     /// The MTU of the route or interface by which the node reaches the outside; that of Ethernet if there is none.
     pub(crate) fn uplink_mtu(&mut self) -> u32 {
-        let mut m = request(32);
-        m.attribute(RTA_DST, &ELSEWHERE.octets());
-        let found = self.socket.query(m, false).unwrap_or_default();
-        let mtu = found.first().and_then(|(_, p)| {
-            let route = Attributes::parse(p.get(12..)?);
-            let own = route
-                .get(RTA_METRICS)
-                .and_then(|m| Attributes::parse(m).u32(RTAX_MTU));
-            own.or_else(|| self.mtu(route.u32(RTA_OIF)?).ok())
+        let mtu = self.routes(Some(ELSEWHERE)).ok().and_then(|mut found| {
+            let route = found.next()?;
+            let metrics = attribute!(route.attributes, RouteAttribute::Metrics);
+            let own = metrics.and_then(|metrics| attribute!(metrics, RouteMetric::Mtu).copied());
+            own.or_else(|| self.mtu(link_of(&route)?).ok())
         });
         mtu.unwrap_or(ETHERNET_MTU)
     }
 
     /// Deletes the routes that the kernel has added for the IPv4 addresses of a link.
     pub(crate) fn delete_kernel_routes(&mut self, index: u32) -> Result<()> {
-        for route in self.all_routes()?.filter(|p| p[5] == libc::RTPROT_KERNEL) {
-            if Attributes::parse(&route[12..]).u32(RTA_OIF) != Some(index) {
+        for mut route in self.routes(None)? {
+            if route.header.protocol != RouteProtocol::Kernel || link_of(&route) != Some(index) {
                 continue;
             }
-            let mut m = Message::new(libc::RTM_DELROUTE, 0, &[&route[..8], &[0; 4]].concat());
-            for (kind, value) in attributes(&route[12..]) {
-                m.attribute(kind, value);
-            }
+            route.header.flags = RouteFlags::empty();
+            let m = Message::route(DelRoute(route), 0);
             self.socket
                 .request(m)
                 .context(|| format!("delete a route of link {index}"))?;

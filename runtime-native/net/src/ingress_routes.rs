@@ -4,34 +4,25 @@
 use crate::address::{Family, Subnet};
 use crate::conntrack_upgrade::{self, Masqueraded};
 use crate::error::{Context, Result};
+use crate::host_routes::INGRESS_TABLE;
 use crate::link::Links;
-use crate::netlink::{Attributes, Message};
+use crate::netlink::Message;
+use crate::netlink::replies::{self, attribute};
 use crate::netns::Netns;
 use crate::sysctl;
+use netlink_packet_route::RouteNetlinkMessage::{DelRule, GetRule, NewRule};
+use netlink_packet_route::route::RouteProtocol;
+use netlink_packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The bit in the marks of connections to published ports of the cluster, and of their packets.
 pub(crate) const MARK: u32 = 0x1000;
 /// Stands for the node's ingress address in probes, which the kernel only sends and answers with an address that it has.
 pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 47, 89, 1);
-/// The routing table.
-pub(crate) const TABLE: u32 = 4789;
 const LOCAL: u32 = libc::RT_TABLE_LOCAL as u32;
 
 /// That of the kernel's rule for the main table.
 const MAIN_PRIORITY: u32 = 32766;
-
-const TO_TABLE: u8 = 1;
-const GOTO: u8 = 2;
-const NOP: u8 = 3;
-const FRA_SRC: u16 = 2;
-const FRA_IIFNAME: u16 = 3;
-const FRA_GOTO: u16 = 4;
-const FRA_PRIORITY: u16 = 6;
-const FRA_FWMARK: u16 = 10;
-const FRA_TABLE: u16 = 15;
-const FRA_FWMASK: u16 = 16;
-const FRA_PROTOCOL: u16 = 21;
 
 /// The node's interface on the ingress network, for one version of IP.
 #[derive(Clone)]
@@ -79,7 +70,7 @@ pub(crate) fn update(
         let index = links.index(&interface.name)?;
         let second = interface.second_subnet.map(|it| (it.network.into(), it.prefix));
         for subnet in [(interface.network, interface.prefix)].into_iter().chain(second) {
-            links.add_ip_route(Some(subnet), None, index, Some(TABLE))?;
+            links.add_ip_route(Some(subnet), None, index, Some(INGRESS_TABLE))?;
         }
     }
     let (foreign, mut present): (Vec<_>, Vec<_>) = rules(links, family)?
@@ -115,11 +106,11 @@ pub(crate) fn update(
             .context(|| "change the routing rules of the ingress network".into())
     };
     for rule in wanted.iter().filter(|rule| !present.contains(rule)) {
-        send(rule.message(family, libc::RTM_NEWRULE, libc::NLM_F_CREATE))?;
+        send(Message::route(NewRule(rule.message(family)), libc::NLM_F_CREATE))?;
     }
     present.sort();
     for rule in present.iter().filter(|rule| !wanted.contains(rule)) {
-        send(rule.message(family, libc::RTM_DELRULE, 0))?;
+        send(Message::route(DelRule(rule.message(family)), 0))?;
     }
     Ok(())
 }
@@ -165,60 +156,55 @@ fn has_address(links: &mut Links, interface: &HostIngress) -> Result<bool> {
 }
 
 impl Rule {
-    fn message(&self, family: Family, kind: u16, flags: i32) -> Message {
-        let mut fixed = [0; 12];
-        fixed[0] = family.number();
-        fixed[2] = if self.kind == Kind::Probes { 32 } else { 0 };
-        fixed[7] = match self.kind {
-            Kind::SkipFrom(_) => GOTO,
-            Kind::GoOn => NOP,
-            _ => TO_TABLE,
+    fn message(&self, family: Family) -> RuleMessage {
+        use RuleAttribute::{FwMark, FwMask, Goto, Iifname, Priority, Protocol, Source, Table};
+        let mut rule = RuleMessage::default();
+        rule.header.family = family.number().into();
+        rule.header.src_len = if self.kind == Kind::Probes { 32 } else { 0 };
+        rule.header.action = match self.kind {
+            Kind::SkipFrom(_) => RuleAction::Goto,
+            Kind::GoOn => RuleAction::Nop,
+            _ => RuleAction::ToTable,
         };
-        let mut m = Message::new(kind, flags, &fixed);
         // systemd-networkd deletes all rules that it does not know, except those of the kernel.
-        m.u32(FRA_PRIORITY, self.priority)
-            .u8(FRA_PROTOCOL, libc::RTPROT_KERNEL);
-        match &self.kind {
-            Kind::SkipFrom(name) => m.string(FRA_IIFNAME, name).u32(FRA_GOTO, self.priority + 2),
-            Kind::Marked => m
-                .u32(FRA_FWMARK, MARK)
-                .u32(FRA_FWMASK, MARK)
-                .u32(FRA_TABLE, TABLE),
-            Kind::Probes => m
-                .attribute(FRA_SRC, &PROBE_ADDRESS.octets())
-                .u32(FRA_TABLE, TABLE),
-            Kind::Local => m.u32(FRA_TABLE, LOCAL),
-            Kind::GoOn | Kind::Foreign => &mut m,
-        };
-        m
+        rule.attributes = vec![Priority(self.priority), Protocol(RouteProtocol::Kernel)];
+        rule.attributes.extend(match &self.kind {
+            Kind::SkipFrom(name) => vec![Iifname(name.clone()), Goto(self.priority + 2)],
+            Kind::Marked => vec![FwMark(MARK), FwMask(MARK), Table(INGRESS_TABLE)],
+            Kind::Probes => vec![Source(PROBE_ADDRESS.into()), Table(INGRESS_TABLE)],
+            Kind::Local => vec![Table(LOCAL)],
+            Kind::GoOn | Kind::Foreign => Vec::new(),
+        });
+        rule
     }
 
     fn parse(payload: &[u8]) -> Option<Self> {
-        let attributes = Attributes::parse(payload.get(12..)?);
+        let RuleMessage {
+            header, attributes, ..
+        } = replies::rule(payload)?;
+        let table = attribute!(attributes, RuleAttribute::Table).copied();
         let kind = match (
-            payload[7],
-            attributes.u32(FRA_TABLE),
-            attributes.string(FRA_IIFNAME),
+            header.action,
+            table,
+            attribute!(attributes, RuleAttribute::Iifname),
         ) {
-            _ if attributes.get(FRA_PROTOCOL) != Some(&[libc::RTPROT_KERNEL]) => Kind::Foreign,
-            (GOTO, _, Some(name)) if name.starts_with("ci") => Kind::SkipFrom(name),
-            (TO_TABLE, Some(TABLE), _) if payload[2] == 0 => Kind::Marked,
-            (TO_TABLE, Some(TABLE), _) => Kind::Probes,
-            (TO_TABLE, Some(LOCAL), None) => Kind::Local,
-            (NOP, ..) => Kind::GoOn,
+            _ if !attributes.contains(&RuleAttribute::Protocol(RouteProtocol::Kernel)) => Kind::Foreign,
+            (RuleAction::Goto, _, Some(name)) if name.starts_with("ci") => Kind::SkipFrom(name.clone()),
+            (RuleAction::ToTable, Some(INGRESS_TABLE), _) if header.src_len == 0 => Kind::Marked,
+            (RuleAction::ToTable, Some(INGRESS_TABLE), _) => Kind::Probes,
+            (RuleAction::ToTable, Some(LOCAL), None) => Kind::Local,
+            (RuleAction::Nop, ..) => Kind::GoOn,
             _ => Kind::Foreign,
         };
-        let priority = attributes.u32(FRA_PRIORITY).unwrap_or(0);
+        let priority = *attribute!(attributes, RuleAttribute::Priority).unwrap_or(&0);
         Some(Self { kind, priority })
     }
 }
 
 fn rules(links: &mut Links, family: Family) -> Result<Vec<Rule>> {
-    let mut fixed = [0; 12];
-    fixed[0] = family.number();
-    let found = links
-        .socket
-        .query(Message::new(libc::RTM_GETRULE, 0, &fixed), true);
+    let mut request = RuleMessage::default();
+    request.header.family = family.number().into();
+    let found = links.socket.query(Message::route(GetRule(request), 0), true);
     let found = found.context(|| "list the routing rules".into())?;
     let mut rules: Vec<_> = found
         .iter()

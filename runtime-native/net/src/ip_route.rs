@@ -1,33 +1,24 @@
 //! Addresses, routes, policy rules and neighbours of a namespace.
 
-use crate::address::{Family, Mac, Prefix, Subnet, octets};
+use crate::address::{Family, Mac, Subnet};
 use crate::error::{Context, Result};
 use crate::link::Links;
-use crate::netlink::{Attributes, Message};
+use crate::netlink::Message;
+use crate::netlink::replies::{self, attribute};
+use netlink_packet_route::RouteNetlinkMessage::{
+    DelAddress, DelNeighbour, DelRoute, DelRule, GetAddress, NewAddress, NewNeighbour, NewRoute, NewRule,
+};
+use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage, AddressScope};
+use netlink_packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState};
+use netlink_packet_route::route::{
+    RouteAttribute, RouteFlags, RouteMessage, RouteProtocol, RouteScope, RouteType,
+};
+use netlink_packet_route::rule::{RuleAction, RuleAttribute, RuleMessage, RulePortRange};
+use netlink_packet_route::{AddressFamily, IpProtocol};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-const IFA_F_NODAD: u8 = 2;
-const IFA_ADDRESS: u16 = 1;
-const IFA_LOCAL: u16 = 2;
-const IFA_BROADCAST: u16 = 4;
-const RTA_DST: u16 = 1;
-const RTA_OIF: u16 = 4;
-const RTA_GATEWAY: u16 = 5;
-const RTA_TABLE: u16 = 15;
-const FRA_PRIORITY: u16 = 6;
-const FRA_FWMARK: u16 = 10;
-const FRA_TABLE: u16 = 15;
-const FRA_IP_PROTO: u16 = 22;
-const FRA_SPORT_RANGE: u16 = 23;
-const NDA_DST: u16 = 1;
-const NDA_LLADDR: u16 = 2;
-const NUD_NOARP: u16 = 0x40;
-const NUD_PERMANENT: u16 = 0x80;
-const NTF_SELF: u8 = 2;
-const NTF_MASTER: u8 = 4;
-const RTPROT_STATIC: u8 = 4;
-const RTNH_F_ONLINK: u32 = 4;
+const REPLACE: i32 = libc::NLM_F_CREATE | libc::NLM_F_REPLACE;
 /// Priorities of rules: that of the local table has 0, that of the main table 32766.
 const BEFORE_MAIN: u32 = 1000;
 const AFTER_MAIN: u32 = 40000;
@@ -44,25 +35,18 @@ pub(crate) enum Selector {
 impl Links {
     /// Adds an address to a link.
     pub fn add_address(&mut self, index: u32, address: IpAddr, prefix: u8) -> Result<()> {
+        let mut new = local_address(index, address, prefix);
         // Nobody else has the address, so it can be used without a search for duplicates.
-        let flags = if address.is_ipv6() { IFA_F_NODAD } else { 0 };
-        let scope = if address.is_loopback() {
-            libc::RT_SCOPE_HOST
-        } else {
-            libc::RT_SCOPE_UNIVERSE
-        };
-        let mut fixed = vec![family(address), prefix, flags, scope];
-        fixed.extend_from_slice(&index.to_ne_bytes());
-        let mut m = Message::new(
-            libc::RTM_NEWADDR,
-            libc::NLM_F_CREATE | libc::NLM_F_REPLACE,
-            &fixed,
-        );
-        m.attribute(IFA_LOCAL, &octets(address))
-            .attribute(IFA_ADDRESS, &octets(address));
-        if let (IpAddr::V4(v4), true) = (address, prefix < 31) {
-            m.attribute(IFA_BROADCAST, &Subnet::new(v4, prefix).broadcast().octets());
+        new.header.flags.set(AddressHeaderFlags::Nodad, address.is_ipv6());
+        if address.is_loopback() {
+            new.header.scope = AddressScope::Host;
         }
+        new.attributes.push(AddressAttribute::Address(address));
+        if let (IpAddr::V4(v4), true) = (address, prefix < 31) {
+            new.attributes
+                .push(AddressAttribute::Broadcast(Subnet::new(v4, prefix).broadcast()));
+        }
+        let m = Message::route(NewAddress(new), REPLACE);
         self.socket
             .request(m)
             .context(|| format!("add the address {address}/{prefix} to link {index}"))
@@ -70,9 +54,7 @@ impl Links {
 
     /// Deletes an address of a link.
     pub(crate) fn delete_address(&mut self, index: u32, address: IpAddr, prefix: u8) -> Result<()> {
-        let fixed = [[family(address), prefix, 0, 0], index.to_ne_bytes()].concat();
-        let mut m = Message::new(libc::RTM_DELADDR, 0, &fixed);
-        m.attribute(IFA_LOCAL, &octets(address));
+        let m = Message::route(DelAddress(local_address(index, address, prefix)), 0);
         self.socket
             .request(m)
             .context(|| format!("delete the address {address} of link {index}"))
@@ -90,34 +72,17 @@ impl Links {
             .map(|d| d.0)
             .or(gateway)
             .unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let scope = if gateway.is_some() {
-            libc::RT_SCOPE_UNIVERSE
-        } else {
-            libc::RT_SCOPE_LINK
-        };
-        let mut fixed = vec![family(of), destination.map_or(0, |d| d.1), 0, 0];
-        fixed.extend_from_slice(&[libc::RT_TABLE_MAIN, RTPROT_STATIC, scope, libc::RTN_UNICAST]);
-        fixed.extend_from_slice(
-            &(if table.is_some() && gateway.is_some() {
-                RTNH_F_ONLINK
-            } else {
-                0
-            })
-            .to_ne_bytes(),
-        );
-        let mut m = Message::new(
-            libc::RTM_NEWROUTE,
-            libc::NLM_F_CREATE | libc::NLM_F_REPLACE,
-            &fixed,
-        );
-        if let Some((address, _)) = destination {
-            m.attribute(RTA_DST, &octets(address));
+        let mut route = route(family(of), destination, index);
+        (route.header.protocol, route.header.kind) = (RouteProtocol::Static, RouteType::Unicast);
+        match gateway {
+            Some(gateway) => {
+                route.attributes.push(RouteAttribute::Gateway(gateway.into()));
+                route.header.flags.set(RouteFlags::Onlink, table.is_some());
+            }
+            None => route.header.scope = RouteScope::Link,
         }
-        if let Some(gateway) = gateway {
-            m.attribute(RTA_GATEWAY, &octets(gateway));
-        }
-        m.u32(RTA_OIF, index)
-            .u32(RTA_TABLE, table.unwrap_or(u32::from(libc::RT_TABLE_MAIN)));
+        route.attributes.extend(table.map(RouteAttribute::Table));
+        let m = Message::route(NewRoute(route), REPLACE);
         self.socket
             .request(m)
             .context(|| format!("add a route by link {index}"))
@@ -125,11 +90,9 @@ impl Links {
 
     /// Deletes the main table's route to the subnet of a link's IPv6 address; a missing one is no error.
     pub(crate) fn delete_prefix_route(&mut self, index: u32, address: Ipv6Addr, prefix: u8) -> Result<()> {
-        let mut fixed = [0; 12];
-        (fixed[0], fixed[1], fixed[4]) = (Family::V6.number(), prefix, libc::RT_TABLE_MAIN);
-        let mut m = Message::new(libc::RTM_DELROUTE, 0, &fixed);
-        m.attribute(RTA_DST, &Prefix::new(address, prefix).first)
-            .u32(RTA_OIF, index);
+        let network = address & Ipv6Addr::from_bits(!u128::MAX.unbounded_shr(prefix.into()));
+        let route = route(AddressFamily::Inet6, Some((network.into(), prefix)), index);
+        let m = Message::route(DelRoute(route), 0);
         match self.socket.request(m) {
             Err(e) if e.raw_os_error() == Some(libc::ESRCH) => Ok(()),
             done => done.context(|| format!("delete a route of link {index}")),
@@ -139,17 +102,14 @@ impl Links {
     /// Delivers packets from a link whose destination was translated back to `::1`, like `route_localnet` of IPv4. The kernel still
     /// drops those that arrive with this destination.
     pub(crate) fn accept_ipv6_loopback(&mut self, index: u32) -> Result<()> {
-        let mut fixed = vec![Family::V6.number(), 128, 0, 0];
-        fixed.extend_from_slice(&[
-            libc::RT_TABLE_LOCAL,
-            RTPROT_STATIC,
-            libc::RT_SCOPE_HOST,
-            libc::RTN_LOCAL,
-        ]);
-        fixed.extend_from_slice(&[0; 4]);
-        let mut m = Message::new(libc::RTM_NEWROUTE, libc::NLM_F_CREATE, &fixed);
-        m.attribute(RTA_DST, &Ipv6Addr::LOCALHOST.octets())
-            .u32(RTA_OIF, index);
+        let mut route = route(
+            AddressFamily::Inet6,
+            Some((Ipv6Addr::LOCALHOST.into(), 128)),
+            index,
+        );
+        (route.header.table, route.header.scope) = (libc::RT_TABLE_LOCAL, RouteScope::Host);
+        (route.header.protocol, route.header.kind) = (RouteProtocol::Static, RouteType::Local);
+        let m = Message::route(NewRoute(route), libc::NLM_F_CREATE);
         self.socket
             .request(m)
             .context(|| format!("add a route to ::1 from link {index}"))
@@ -157,13 +117,9 @@ impl Links {
 
     /// Routes the selected packets by `table`; an existing rule is no error.
     pub(crate) fn add_rule(&mut self, family: Family, selector: Selector, table: u32) -> Result<()> {
-        let mut m = rule(
-            libc::RTM_NEWRULE,
-            libc::NLM_F_CREATE | libc::NLM_F_EXCL,
-            family,
-            selector,
-        );
-        m.u32(FRA_TABLE, table);
+        let mut rule = rule(family, selector);
+        rule.attributes.push(RuleAttribute::Table(table));
+        let m = Message::route(NewRule(rule), libc::NLM_F_CREATE | libc::NLM_F_EXCL);
         match self.socket.request(m) {
             Err(e) if e.raw_os_error() == Some(libc::EEXIST) => Ok(()),
             done => done.context(|| format!("add the routing rule for {selector:?}")),
@@ -172,15 +128,18 @@ impl Links {
 
     /// Deletes a rule of [`Links::add_rule`]; a missing one is no error.
     pub(crate) fn delete_rule(&mut self, family: Family, selector: Selector) -> Result<()> {
-        ignore_missing(self.socket.request(rule(libc::RTM_DELRULE, 0, family, selector)))
-            .context(|| format!("delete the routing rule for {selector:?}"))
+        let m = Message::route(DelRule(rule(family, selector)), 0);
+        ignore_missing(self.socket.request(m)).context(|| format!("delete the routing rule for {selector:?}"))
     }
 
     /// Adds or replaces a permanent neighbour entry: `address` is at `mac` behind the link.
     pub fn set_neighbour(&mut self, index: u32, address: IpAddr, mac: Mac) -> Result<()> {
-        let mut m = neighbour(libc::RTM_NEWNEIGH, family(address), index, NUD_PERMANENT, 0);
-        m.attribute(NDA_DST, &octets(address))
-            .attribute(NDA_LLADDR, &mac.0);
+        let mut entry = neighbour(index, address);
+        entry.header.state = NeighbourState::Permanent;
+        entry
+            .attributes
+            .push(NeighbourAttribute::LinkLayerAddress(mac.0.into()));
+        let m = Message::route(NewNeighbour(entry), REPLACE);
         self.socket
             .request(m)
             .context(|| format!("set the neighbour {address}"))
@@ -188,16 +147,18 @@ impl Links {
 
     /// Deletes a neighbour entry; a missing one is no error.
     pub fn delete_neighbour(&mut self, index: u32, address: IpAddr) -> Result<()> {
-        let mut m = neighbour(libc::RTM_DELNEIGH, family(address), index, 0, 0);
-        m.attribute(NDA_DST, &octets(address));
+        let m = Message::route(DelNeighbour(neighbour(index, address)), 0);
         ignore_missing(self.socket.request(m)).context(|| format!("delete the neighbour {address}"))
     }
 
     /// Adds or replaces a VXLAN forwarding entry: frames to `mac` are sent to the node at `vtep`.
     pub fn set_vxlan_fdb_entry(&mut self, index: u32, mac: Mac, vtep: Ipv4Addr) -> Result<()> {
-        let state = NUD_PERMANENT | NUD_NOARP;
-        let mut m = neighbour(libc::RTM_NEWNEIGH, libc::AF_BRIDGE as u8, index, state, NTF_SELF);
-        m.attribute(NDA_DST, &vtep.octets()).attribute(NDA_LLADDR, &mac.0);
+        let mut entry = fdb_entry(index, mac, NeighbourFlags::Own);
+        entry.header.state = NeighbourState::Other(libc::NUD_PERMANENT | libc::NUD_NOARP);
+        entry
+            .attributes
+            .push(NeighbourAttribute::Destination(vtep.into()));
+        let m = Message::route(NewNeighbour(entry), REPLACE);
         self.socket
             .request(m)
             .context(|| format!("forward {mac} to {vtep}"))
@@ -205,24 +166,22 @@ impl Links {
 
     /// Deletes a VXLAN forwarding entry; a missing one is no error.
     pub fn delete_vxlan_fdb_entry(&mut self, index: u32, mac: Mac) -> Result<()> {
-        let mut m = neighbour(libc::RTM_DELNEIGH, libc::AF_BRIDGE as u8, index, 0, NTF_SELF);
-        m.attribute(NDA_LLADDR, &mac.0);
+        let m = Message::route(DelNeighbour(fdb_entry(index, mac, NeighbourFlags::Own)), 0);
         ignore_missing(self.socket.request(m)).context(|| format!("delete the forwarding entry of {mac}"))
     }
 
     /// Adds a bridge forwarding entry: `mac` is behind the port `index`. The entry changes when the bridge learns
     /// another port.
     pub fn set_bridge_fdb_entry(&mut self, index: u32, mac: Mac) -> Result<()> {
-        let bridge = libc::AF_BRIDGE as u8;
-        let mut m = neighbour(libc::RTM_NEWNEIGH, bridge, index, NUD_NOARP, NTF_MASTER);
-        m.attribute(NDA_LLADDR, &mac.0);
+        let mut entry = fdb_entry(index, mac, NeighbourFlags::Controller);
+        entry.header.state = NeighbourState::Noarp;
+        let m = Message::route(NewNeighbour(entry), REPLACE);
         self.socket.request(m).context(|| format!("bridge {mac}"))
     }
 
     /// Deletes a bridge forwarding entry; a missing one is no error.
     pub fn delete_bridge_fdb_entry(&mut self, index: u32, mac: Mac) -> Result<()> {
-        let mut m = neighbour(libc::RTM_DELNEIGH, libc::AF_BRIDGE as u8, index, 0, NTF_MASTER);
-        m.attribute(NDA_LLADDR, &mac.0);
+        let m = Message::route(DelNeighbour(fdb_entry(index, mac, NeighbourFlags::Controller)), 0);
         ignore_missing(self.socket.request(m)).context(|| format!("delete the bridge entry of {mac}"))
     }
 
@@ -239,55 +198,74 @@ impl Links {
 
     /// The same for either family.
     pub(crate) fn addresses_of(&mut self, family: Family) -> Result<Vec<(u32, IpAddr, u8)>> {
-        let m = Message::new(libc::RTM_GETADDR, 0, &[family.number(), 0, 0, 0, 0, 0, 0, 0]);
-        let found = self
-            .socket
-            .query(m, true)
-            .context(|| "list the addresses".into())?;
-        Ok(found
-            .iter()
-            .filter_map(|(_, p)| {
-                let index = u32::from_ne_bytes(p.get(4..8)?.try_into().ok()?);
-                let attributes = Attributes::parse(p.get(8..)?);
-                let bytes = attributes.get(IFA_LOCAL).or(attributes.get(IFA_ADDRESS))?;
-                let address = match family {
-                    Family::V4 => <[u8; 4]>::try_from(bytes).ok()?.into(),
-                    Family::V6 => <[u8; 16]>::try_from(bytes).ok()?.into(),
-                };
-                Some((index, address, p[1]))
-            })
-            .collect())
+        let mut request = AddressMessage::default();
+        request.header.family = family.number().into();
+        let found = self.socket.query(Message::route(GetAddress(request), 0), true);
+        let parse = |(_, payload): (u16, Vec<u8>)| {
+            let found = replies::address(&payload)?;
+            let address = attribute!(found.attributes, AddressAttribute::Local)
+                .or(attribute!(found.attributes, AddressAttribute::Address))?;
+            // A kernel without IPv6 answers with the addresses of all families.
+            (Family::of(*address) == family).then_some((
+                found.header.index,
+                *address,
+                found.header.prefix_len,
+            ))
+        };
+        let found = found.context(|| "list the addresses".into())?;
+        Ok(found.into_iter().filter_map(parse).collect())
     }
 }
 
-fn rule(kind: u16, flags: i32, family: Family, selector: Selector) -> Message {
-    const TO_TABLE: u8 = 1;
-    let mut fixed = [0u8; 12];
-    fixed[0] = family.number();
-    fixed[7] = TO_TABLE;
-    let mut m = Message::new(kind, flags, &fixed);
-    match selector {
-        Selector::Mark(mark) => m.u32(FRA_PRIORITY, BEFORE_MAIN).u32(FRA_FWMARK, mark),
-        Selector::UnroutedUdp(port) => m
-            .u32(FRA_PRIORITY, AFTER_MAIN)
-            .u8(FRA_IP_PROTO, libc::IPPROTO_UDP as u8)
-            .attribute(FRA_SPORT_RANGE, &port.to_ne_bytes().repeat(2)),
-    };
-    m
+fn local_address(index: u32, address: IpAddr, prefix: u8) -> AddressMessage {
+    let mut message = AddressMessage::default();
+    message.header.family = family(address);
+    (message.header.index, message.header.prefix_len) = (index, prefix);
+    message.attributes.push(AddressAttribute::Local(address));
+    message
 }
 
-fn neighbour(kind: u16, family: u8, index: u32, state: u16, flags: u8) -> Message {
-    let mut fixed = [0u8; 12];
-    fixed[0] = family;
-    fixed[4..8].copy_from_slice(&index.to_ne_bytes());
-    fixed[8..10].copy_from_slice(&state.to_ne_bytes());
-    fixed[10] = flags;
-    let create = if kind == libc::RTM_NEWNEIGH {
-        libc::NLM_F_CREATE | libc::NLM_F_REPLACE
-    } else {
-        0
+/// A route of the main table.
+fn route(family: AddressFamily, destination: Option<(IpAddr, u8)>, index: u32) -> RouteMessage {
+    let mut route = RouteMessage::default();
+    (route.header.address_family, route.header.table) = (family, libc::RT_TABLE_MAIN);
+    if let Some((address, prefix)) = destination {
+        route.header.destination_prefix_length = prefix;
+        route.attributes.push(RouteAttribute::Destination(address.into()));
+    }
+    route.attributes.push(RouteAttribute::Oif(index));
+    route
+}
+
+fn rule(family: Family, selector: Selector) -> RuleMessage {
+    let mut rule = RuleMessage::default();
+    (rule.header.family, rule.header.action) = (family.number().into(), RuleAction::ToTable);
+    rule.attributes = match selector {
+        Selector::Mark(mark) => vec![RuleAttribute::Priority(BEFORE_MAIN), RuleAttribute::FwMark(mark)],
+        Selector::UnroutedUdp(port) => vec![
+            RuleAttribute::Priority(AFTER_MAIN),
+            RuleAttribute::IpProtocol(IpProtocol::Udp),
+            RuleAttribute::SourcePortRange(RulePortRange {
+                start: port,
+                end: port,
+            }),
+        ],
     };
-    Message::new(kind, create, &fixed)
+    rule
+}
+
+fn neighbour(index: u32, address: IpAddr) -> NeighbourMessage {
+    let mut entry = NeighbourMessage::default();
+    (entry.header.family, entry.header.ifindex) = (family(address), index);
+    entry.attributes = vec![NeighbourAttribute::Destination(address.into())];
+    entry
+}
+
+fn fdb_entry(index: u32, mac: Mac, flags: NeighbourFlags) -> NeighbourMessage {
+    let mut entry = NeighbourMessage::default();
+    (entry.header.family, entry.header.ifindex, entry.header.flags) = (AddressFamily::Bridge, index, flags);
+    entry.attributes = vec![NeighbourAttribute::LinkLayerAddress(mac.0.into())];
+    entry
 }
 
 fn ignore_missing(done: io::Result<()>) -> io::Result<()> {
@@ -297,6 +275,6 @@ fn ignore_missing(done: io::Result<()>) -> io::Result<()> {
     }
 }
 
-fn family(address: IpAddr) -> u8 {
-    Family::of(address).number()
+fn family(address: IpAddr) -> AddressFamily {
+    Family::of(address).number().into()
 }

@@ -3,37 +3,17 @@
 use crate::address::Mac;
 use crate::error::{Context, Error, Kind, Result};
 use crate::model::MacvlanMode;
-use crate::netlink::{Attributes, Message, Socket};
+use crate::netlink::replies::{self, attribute};
+use crate::netlink::{Message, Socket, encode};
 use crate::netns::Netns;
+use netlink_packet_core::DefaultNla;
+use netlink_packet_route::RouteNetlinkMessage::{DelLink, GetLink, NewLink};
+use netlink_packet_route::link::{
+    AfSpecInet, AfSpecUnspec, InfoBridgePort, InfoData, InfoKind, InfoMacVlan, InfoPortData, InfoPortKind,
+    InfoVeth, InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
+};
 use std::net::Ipv4Addr;
 
-const IFLA_ADDRESS: u16 = 1;
-const IFLA_IFNAME: u16 = 3;
-const IFLA_MTU: u16 = 4;
-const IFLA_MASTER: u16 = 10;
-const IFLA_LINKINFO: u16 = 18;
-const IFLA_AF_SPEC: u16 = 26;
-const IFLA_GROUP: u16 = 27;
-const IFLA_NET_NS_FD: u16 = 28;
-const IFLA_NUM_TX_QUEUES: u16 = 31;
-const IFLA_NUM_RX_QUEUES: u16 = 32;
-const INFO_KIND: u16 = 1;
-const INFO_DATA: u16 = 2;
-const INFO_SLAVE_KIND: u16 = 4;
-const INFO_SLAVE_DATA: u16 = 5;
-const VETH_PEER: u16 = 1;
-const IFLA_LINK: u16 = 5;
-const MACVLAN_MODE: u16 = 1;
-const BRPORT_MODE: u16 = 4;
-const BRPORT_LEARNING: u16 = 8;
-const BRPORT_ISOLATED: u16 = 33;
-const INET_CONF: u16 = 1;
-const CONF_ARP_NOTIFY: u16 = 22;
-const VXLAN_ID: u16 = 1;
-const VXLAN_LOCAL: u16 = 4;
-const VXLAN_LEARNING: u16 = 7;
-const VXLAN_PROXY: u16 = 11;
-const VXLAN_PORT: u16 = 15;
 /// The link group used only while several links are being deleted at once.
 const DELETE_GROUP: u32 = 0x0c4e_e100;
 
@@ -83,14 +63,8 @@ impl Links {
         Ok(Self { socket })
     }
 
-    fn make(&mut self, name: &str, kind: &str, flags: u32, fill: impl FnOnce(&mut Message)) -> Result<u32> {
-        let mut m = Message::new(
-            libc::RTM_NEWLINK,
-            libc::NLM_F_CREATE | libc::NLM_F_EXCL,
-            &ifinfo(0, flags, flags),
-        );
-        m.string(IFLA_IFNAME, name);
-        fill(&mut m);
+    fn make(&mut self, name: &str, kind: &str, link: LinkMessage) -> Result<u32> {
+        let m = Message::route(NewLink(link), libc::NLM_F_CREATE | libc::NLM_F_EXCL);
         self.socket.request(m).map_err(|e| match e.raw_os_error() {
             Some(libc::EEXIST) => Error::new(Kind::Conflict, format!("the link {name} already exists")),
             _ => Error::system(format!("make the {kind} {name}"), e),
@@ -100,17 +74,9 @@ impl Links {
 
     /// Creates a bridge and returns its index.
     pub fn add_bridge(&mut self, name: &str, mac: Option<Mac>, mtu: u32) -> Result<u32> {
-        self.make(name, "bridge", 0, |m| {
-            if let Some(mac) = mac {
-                m.attribute(IFLA_ADDRESS, &mac.0);
-            }
-            if mtu > 0 {
-                m.u32(IFLA_MTU, mtu);
-            }
-            m.nested(IFLA_LINKINFO, |m| {
-                m.string(INFO_KIND, "bridge");
-            });
-        })
+        let mut link = named(name, mac, mtu);
+        link.attributes.push(kind(InfoKind::Bridge, None));
+        self.make(name, "bridge", link)
     }
 
     /// Creates a macvlan interface of `parent` directly in another namespace.
@@ -121,22 +87,11 @@ impl Links {
         mtu: u32,
         made: &Peer,
     ) -> Result<()> {
-        let flags = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-        let mut m = Message::new(libc::RTM_NEWLINK, flags, &ifinfo(0, 0, 0));
-        m.string(IFLA_IFNAME, made.name)
-            .u32(IFLA_LINK, parent)
-            .u32(IFLA_NET_NS_FD, made.netns.fd() as u32);
-        if let Some(mac) = made.mac {
-            m.attribute(IFLA_ADDRESS, &mac.0);
-        }
-        if mtu > 0 {
-            m.u32(IFLA_MTU, mtu);
-        }
-        m.nested(IFLA_LINKINFO, |m| {
-            m.string(INFO_KIND, "macvlan").nested(INFO_DATA, |m| {
-                m.u32(MACVLAN_MODE, mode as u32);
-            });
-        });
+        let data = InfoData::MacVlan(vec![InfoMacVlan::Mode((mode as u32).into())]);
+        let mut link = made.message(mtu);
+        link.attributes
+            .extend([LinkAttribute::Link(parent), kind(InfoKind::MacVlan, Some(data))]);
+        let m = Message::route(NewLink(link), libc::NLM_F_CREATE | libc::NLM_F_EXCL);
         self.socket
             .request(m)
             .context(|| format!("make a macvlan interface of link {parent}"))
@@ -144,61 +99,46 @@ impl Links {
 
     /// Creates a veth pair: `name` in this namespace, the peer in its own. Returns this end's index.
     pub fn add_veth(&mut self, name: &str, mtu: u32, peer: &Peer) -> Result<u32> {
-        self.make(name, "veth pair", 0, |m| veth(m, mtu, peer))
+        self.make(name, "veth pair", veth(name, mtu, peer))
     }
 
     /// Creates a veth pair whose end in this namespace is up and attached to a bridge, all in one request.
     pub fn add_port(&mut self, name: &str, mtu: u32, bridge: u32, peer: &Peer) -> Result<u32> {
-        self.make(name, "veth pair", libc::IFF_UP as u32, |m| {
-            m.u32(IFLA_MASTER, bridge);
-            veth(m, mtu, peer);
-        })
+        let mut link = up(veth(name, mtu, peer));
+        link.attributes.push(LinkAttribute::Controller(bridge));
+        self.make(name, "veth pair", link)
     }
 
     /// Creates a VXLAN device without learning that answers ARP from its neighbour table.
     pub fn add_vxlan(&mut self, name: &str, vni: u32, local: Ipv4Addr, port: u16, mtu: u32) -> Result<u32> {
-        self.make(name, "VXLAN device", 0, |m| {
-            if mtu > 0 {
-                m.u32(IFLA_MTU, mtu);
-            }
-            m.nested(IFLA_LINKINFO, |m| {
-                m.string(INFO_KIND, "vxlan").nested(INFO_DATA, |m| {
-                    m.u32(VXLAN_ID, vni)
-                        .attribute(VXLAN_LOCAL, &local.octets())
-                        .u8(VXLAN_LEARNING, 0)
-                        .u8(VXLAN_PROXY, 1)
-                        .attribute(VXLAN_PORT, &port.to_be_bytes());
-                });
-            });
-        })
+        let data = InfoData::Vxlan(vec![
+            InfoVxlan::Id(vni),
+            InfoVxlan::Local(local),
+            InfoVxlan::Learning(false),
+            InfoVxlan::Proxy(true),
+            InfoVxlan::Port(port),
+        ]);
+        let mut link = named(name, None, mtu);
+        link.attributes.push(kind(InfoKind::Vxlan, Some(data)));
+        self.make(name, "VXLAN device", link)
     }
 
     /// Creates a WireGuard interface, without a key and peers.
     pub(crate) fn add_wireguard(&mut self, name: &str) -> Result<u32> {
-        self.make(name, "WireGuard interface", 0, |m| {
-            m.nested(IFLA_LINKINFO, |m| {
-                m.string(INFO_KIND, "wireguard");
-            });
-        })
+        let mut link = named(name, None, 0);
+        link.attributes.push(kind(InfoKind::Wireguard, None));
+        self.make(name, "WireGuard interface", link)
     }
 
-    fn change(
-        &mut self,
-        index: u32,
-        flags: u32,
-        mask: u32,
-        what: &str,
-        fill: impl FnOnce(&mut Message),
-    ) -> Result<()> {
-        let mut m = Message::new(libc::RTM_NEWLINK, 0, &ifinfo(index, flags, mask));
-        fill(&mut m);
+    fn change(&mut self, what: &str, link: LinkMessage) -> Result<()> {
+        let index = link.header.index;
+        let m = Message::route(NewLink(link), 0);
         self.socket.request(m).context(|| format!("{what} link {index}"))
     }
 
     /// Sets a link up.
     pub fn set_up(&mut self, index: u32) -> Result<()> {
-        let up = libc::IFF_UP as u32;
-        self.change(index, up, up, "bring up", |_| {})
+        self.change("bring up", up(message(index, [])))
     }
 
     /// Waits until a bridge forwards packets from a port whose other end was just set up. The kernel enables this
@@ -211,52 +151,51 @@ impl Links {
 
     /// Announces to the neighbours that the addresses of a link are at `mac`, its present hardware address.
     pub fn announce(&mut self, index: u32, mac: Mac) -> Result<()> {
-        self.change(index, 0, 0, "announce", |m| {
-            m.nested(IFLA_AF_SPEC, |m| {
-                m.nested(libc::AF_INET as u16, |m| {
-                    m.nested(INET_CONF, |m| {
-                        m.u32(CONF_ARP_NOTIFY, 1);
-                    });
-                });
-            });
-        })?;
+        // The library has these settings only in the form in which the kernel reports them.
+        const INET_CONF: u16 = 1;
+        const ARP_NOTIFY: u16 = 22;
+        let setting = encode(&DefaultNla::new(ARP_NOTIFY, 1u32.to_ne_bytes().into()));
+        let ipv4 = AfSpecUnspec::Inet(vec![AfSpecInet::Other(DefaultNla::new(INET_CONF, setting))]);
+        self.change(
+            "announce",
+            message(index, [LinkAttribute::AfSpecUnspec(vec![ipv4])]),
+        )?;
         // With this setting, the kernel announces the address whenever it is set, even to the same value.
         self.set_mac(index, mac)
     }
 
     /// Attaches a link to a bridge (0: detaches it).
     pub fn set_master(&mut self, index: u32, master: u32) -> Result<()> {
-        self.change(index, 0, 0, "put on a bridge", |m| {
-            m.u32(IFLA_MASTER, master);
-        })
+        self.change(
+            "put on a bridge",
+            message(index, [LinkAttribute::Controller(master)]),
+        )
     }
 
     /// Attaches a link to a bridge and sets it up, in one request.
     pub fn attach(&mut self, index: u32, master: u32) -> Result<()> {
-        let up = libc::IFF_UP as u32;
-        self.change(index, up, up, "put on a bridge", |m| {
-            m.u32(IFLA_MASTER, master);
-        })
+        self.change(
+            "put on a bridge",
+            up(message(index, [LinkAttribute::Controller(master)])),
+        )
     }
 
-    fn set_port(&mut self, index: u32, what: &str, option: u16, value: u8) -> Result<()> {
-        self.change(index, 0, 0, what, |m| {
-            m.nested(IFLA_LINKINFO, |m| {
-                m.string(INFO_SLAVE_KIND, "bridge").nested(INFO_SLAVE_DATA, |m| {
-                    m.u8(option, value);
-                });
-            });
-        })
+    fn set_port(&mut self, index: u32, what: &str, option: InfoBridgePort) -> Result<()> {
+        let info = vec![
+            LinkInfo::PortKind(InfoPortKind::Bridge),
+            LinkInfo::PortData(InfoPortData::BridgePort(vec![option])),
+        ];
+        self.change(what, message(index, [LinkAttribute::LinkInfo(info)]))
     }
 
     /// Isolates a bridge port from other isolated ports.
     pub fn isolate(&mut self, index: u32) -> Result<()> {
-        self.set_port(index, "isolate", BRPORT_ISOLATED, 1)
+        self.set_port(index, "isolate", InfoBridgePort::Isolated(true))
     }
 
     /// Disables learning of addresses on a bridge port.
     pub fn disable_learning(&mut self, index: u32) -> Result<()> {
-        self.set_port(index, "turn learning off for", BRPORT_LEARNING, 0)
+        self.set_port(index, "turn learning off for", InfoBridgePort::Learning(false))
     }
 
     /// Ties a hardware address to a bridge port: no other port learns it.
@@ -267,37 +206,38 @@ impl Links {
 
     /// Allows a bridge port to send packets back to where they came from.
     pub fn enable_hairpin(&mut self, index: u32) -> Result<()> {
-        self.set_port(index, "turn hairpin mode on for", BRPORT_MODE, 1)
+        self.set_port(
+            index,
+            "turn hairpin mode on for",
+            InfoBridgePort::HairpinMode(true),
+        )
     }
 
     /// Sets a link's hardware address.
     pub fn set_mac(&mut self, index: u32, mac: Mac) -> Result<()> {
-        self.change(index, 0, 0, "set the hardware address of", |m| {
-            m.attribute(IFLA_ADDRESS, &mac.0);
-        })
+        self.change(
+            "set the hardware address of",
+            message(index, [LinkAttribute::Address(mac.0.into())]),
+        )
     }
 
     /// Sets a link's MTU.
     pub(crate) fn set_mtu(&mut self, index: u32, mtu: u32) -> Result<()> {
-        self.change(index, 0, 0, "set the MTU of", |m| {
-            m.u32(IFLA_MTU, mtu);
-        })
+        self.change("set the MTU of", message(index, [LinkAttribute::Mtu(mtu)]))
     }
 
     /// Moves a link into another namespace, under a new name if one is given.
     pub fn move_to(&mut self, index: u32, netns: &Netns, name: Option<&str>) -> Result<()> {
-        self.change(index, 0, 0, "move", |m| {
-            m.u32(IFLA_NET_NS_FD, netns.fd() as u32);
-            if let Some(name) = name {
-                m.string(IFLA_IFNAME, name);
-            }
-        })
+        let mut link = message(index, [LinkAttribute::NetNsFd(netns.fd())]);
+        link.attributes
+            .extend(name.map(|name| LinkAttribute::IfName(name.into())));
+        self.change("move", link)
     }
 
     /// Deletes a link, and with a veth its other end; a missing link is no error.
     pub fn delete(&mut self, name: &str) -> Result<()> {
-        let mut m = Message::new(libc::RTM_DELLINK, 0, &ifinfo(0, 0, 0));
-        m.string(IFLA_IFNAME, name);
+        let link = message(0, [LinkAttribute::IfName(name.into())]);
+        let m = Message::route(DelLink(link), 0);
         match self.socket.request(m) {
             Err(e) if e.raw_os_error() != Some(libc::ENODEV) => {
                 Err(Error::system(format!("delete the link {name}"), e))
@@ -310,8 +250,14 @@ impl Links {
     pub fn delete_all(&mut self, names: &[String]) -> Result<()> {
         let mut marked = 0;
         for name in names {
-            let mut m = Message::new(libc::RTM_NEWLINK, 0, &ifinfo(0, 0, 0));
-            m.string(IFLA_IFNAME, name).u32(IFLA_GROUP, DELETE_GROUP);
+            let link = message(
+                0,
+                [
+                    LinkAttribute::IfName(name.into()),
+                    LinkAttribute::Group(DELETE_GROUP),
+                ],
+            );
+            let m = Message::route(NewLink(link), 0);
             match self.socket.request(m) {
                 Ok(()) => marked += 1,
                 Err(e) if e.raw_os_error() == Some(libc::ENODEV) => {}
@@ -321,8 +267,8 @@ impl Links {
         if marked == 0 {
             return Ok(());
         }
-        let mut m = Message::new(libc::RTM_DELLINK, 0, &ifinfo(0, 0, 0));
-        m.u32(IFLA_GROUP, DELETE_GROUP);
+        let link = message(0, [LinkAttribute::Group(DELETE_GROUP)]);
+        let m = Message::route(DelLink(link), 0);
         self.socket
             .request(m)
             .context(|| format!("delete {marked} links"))
@@ -330,8 +276,8 @@ impl Links {
 
     /// Finds a link by its name.
     pub fn get(&mut self, name: &str) -> Result<Option<Link>> {
-        let mut m = Message::new(libc::RTM_GETLINK, 0, &ifinfo(0, 0, 0));
-        m.string(IFLA_IFNAME, name);
+        let link = message(0, [LinkAttribute::IfName(name.into())]);
+        let m = Message::route(GetLink(link), 0);
         match self.socket.query(m, false) {
             Ok(found) => Ok(found.iter().find_map(|(_, p)| parse(p))),
             Err(e) if e.raw_os_error() == Some(libc::ENODEV) => Ok(None),
@@ -345,7 +291,7 @@ impl Links {
     }
 
     pub(crate) fn by_index(&mut self, index: u32) -> Result<Link> {
-        let m = Message::new(libc::RTM_GETLINK, 0, &ifinfo(index, 0, 0));
+        let m = Message::route(GetLink(message(index, [])), 0);
         let found = self
             .socket
             .query(m, false)
@@ -364,60 +310,70 @@ impl Links {
 
     /// All links of the namespace.
     pub fn list(&mut self) -> Result<Vec<Link>> {
-        let m = Message::new(libc::RTM_GETLINK, 0, &ifinfo(0, 0, 0));
+        let m = Message::route(GetLink(message(0, [])), 0);
         let found = self.socket.query(m, true).context(|| "list the links".into())?;
         Ok(found.iter().filter_map(|(_, p)| parse(p)).collect())
     }
 }
 
-fn veth(m: &mut Message, mtu: u32, peer: &Peer) {
-    let common = |m: &mut Message| {
-        // One queue each: otherwise the kernel creates one for each processor, and deleting them takes long.
-        m.u32(IFLA_NUM_TX_QUEUES, 1).u32(IFLA_NUM_RX_QUEUES, 1);
-        if mtu > 0 {
-            m.u32(IFLA_MTU, mtu);
-        }
-    };
-    common(m);
-    m.nested(IFLA_LINKINFO, |m| {
-        m.string(INFO_KIND, "veth").nested(INFO_DATA, |m| {
-            m.nested(VETH_PEER, |m| {
-                m.raw(&ifinfo(0, 0, 0)).string(IFLA_IFNAME, peer.name);
-                if let Some(mac) = peer.mac {
-                    m.attribute(IFLA_ADDRESS, &mac.0);
-                }
-                common(m);
-                m.u32(IFLA_NET_NS_FD, peer.netns.fd() as u32);
-            });
-        });
-    });
+impl Peer<'_> {
+    fn message(&self, mtu: u32) -> LinkMessage {
+        let mut link = named(self.name, self.mac, mtu);
+        link.attributes.push(LinkAttribute::NetNsFd(self.netns.fd()));
+        link
+    }
+}
+
+fn message(index: u32, attributes: impl Into<Vec<LinkAttribute>>) -> LinkMessage {
+    let mut link = LinkMessage::default();
+    (link.header.index, link.attributes) = (index, attributes.into());
+    link
+}
+
+/// A new link. With an MTU of 0, the kernel chooses one.
+fn named(name: &str, mac: Option<Mac>, mtu: u32) -> LinkMessage {
+    let mut attributes = vec![LinkAttribute::IfName(name.into())];
+    attributes.extend(mac.map(|mac| LinkAttribute::Address(mac.0.into())));
+    attributes.extend((mtu > 0).then_some(LinkAttribute::Mtu(mtu)));
+    message(0, attributes)
+}
+
+fn up(mut link: LinkMessage) -> LinkMessage {
+    (link.header.flags, link.header.change_mask) = (LinkFlags::Up, LinkFlags::Up);
+    link
+}
+
+fn kind(kind: InfoKind, data: Option<InfoData>) -> LinkAttribute {
+    let mut info = vec![LinkInfo::Kind(kind)];
+    info.extend(data.map(LinkInfo::Data));
+    LinkAttribute::LinkInfo(info)
+}
+
+fn veth(name: &str, mtu: u32, peer: &Peer) -> LinkMessage {
+    // One queue each: otherwise the kernel creates one for each processor, and deleting them takes long.
+    let queues = || [LinkAttribute::NumTxQueues(1), LinkAttribute::NumRxQueues(1)];
+    let (mut link, mut peer) = (named(name, None, mtu), peer.message(mtu));
+    link.attributes.extend(queues());
+    peer.attributes.extend(queues());
+    link.attributes
+        .push(kind(InfoKind::Veth, Some(InfoData::Veth(InfoVeth::Peer(peer)))));
+    link
 }
 
 fn parse(payload: &[u8]) -> Option<Link> {
-    let index = u32::from_ne_bytes(payload.get(4..8)?.try_into().ok()?);
-    let attributes = Attributes::parse(payload.get(16..)?);
-    let kind = attributes
-        .get(IFLA_LINKINFO)
-        .and_then(|info| Attributes::parse(info).string(INFO_KIND))
-        .unwrap_or_default();
+    let LinkMessage {
+        header, attributes, ..
+    } = replies::link(payload)?;
+    let kind =
+        attribute!(attributes, LinkAttribute::LinkInfo).and_then(|info| attribute!(info, LinkInfo::Kind));
     Some(Link {
-        index,
-        name: attributes.string(IFLA_IFNAME)?,
-        mac: attributes
-            .get(IFLA_ADDRESS)
-            .and_then(|b| b.try_into().ok())
-            .map(Mac),
-        mtu: attributes.u32(IFLA_MTU).unwrap_or(0),
-        kind,
-        is_up: u32::from_ne_bytes(payload.get(8..12)?.try_into().ok()?) & libc::IFF_UP as u32 != 0,
-        carrier_changes: attributes.u32(libc::IFLA_CARRIER_CHANGES).unwrap_or(0),
+        index: header.index,
+        name: attribute!(attributes, LinkAttribute::IfName)?.clone(),
+        mac: attribute!(attributes, LinkAttribute::Address)
+            .and_then(|bytes| bytes[..].try_into().ok().map(Mac)),
+        mtu: *attribute!(attributes, LinkAttribute::Mtu).unwrap_or(&0),
+        kind: kind.map(InfoKind::to_string).unwrap_or_default(),
+        is_up: header.flags.contains(LinkFlags::Up),
+        carrier_changes: *attribute!(attributes, LinkAttribute::CarrierChanges).unwrap_or(&0),
     })
-}
-
-fn ifinfo(index: u32, flags: u32, mask: u32) -> [u8; 16] {
-    let mut bytes = [0u8; 16];
-    bytes[4..8].copy_from_slice(&index.to_ne_bytes());
-    bytes[8..12].copy_from_slice(&flags.to_ne_bytes());
-    bytes[12..16].copy_from_slice(&mask.to_ne_bytes());
-    bytes
 }

@@ -1,11 +1,10 @@
 //! The ports on which programs of a network namespace accept connections.
 
-use std::collections::BTreeSet;
-
 use crate::error::Result;
 use crate::model::Protocol;
 use crate::netns::Netns;
 use crate::sock_diag::{LISTEN, inet_sockets};
+use std::collections::BTreeSet;
 
 /// The TCP ports of the namespace that accept connections from outside, by IPv4 or IPv6; ports that listen on
 /// loopback addresses are left out. Blocks for less than a millisecond.

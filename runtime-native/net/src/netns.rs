@@ -1,16 +1,14 @@
 //! Network namespaces that a bind mount keeps alive, and running code inside them on separate threads.
 
-use creel_failure::OrWarn;
-
 use crate::error::{Context, Error, Result};
+use creel_failure::OrWarn;
 use std::ffi::CString;
 use std::fs::{self, File};
-use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
+use std::{io, thread};
 
 const NSFS_MAGIC: i64 = 0x6e73_6673;
 

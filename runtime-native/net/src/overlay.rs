@@ -1,7 +1,5 @@
 //! An overlay network: a bridge and a VXLAN device in a separate namespace, with static forwarding entries.
 
-use creel_failure::OrWarn;
-
 use crate::address::{Mac, Subnet};
 use crate::error::{Error, Kind, Result};
 use crate::host_routes::ETHERNET_MTU;
@@ -14,6 +12,7 @@ use crate::shared_balancer::{self, SharedBalancer};
 use crate::spoof_guard::SpoofGuard;
 use crate::sysctl;
 use crate::vip_rules::Vip;
+use creel_failure::OrWarn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;

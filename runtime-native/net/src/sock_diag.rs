@@ -1,12 +1,11 @@
 //! Lists and aborts sockets of a network namespace by sock_diag(7), which reads only those in the wanted states.
 //! /proc/PID/net/tcp would read every connection of the machine (7 ms).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-
 use crate::error::{Context, Result};
 use crate::model::Protocol;
 use crate::netlink::{Attributes, Message, Socket};
 use crate::netns::Netns;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;

@@ -2,9 +2,8 @@
 
 use crate::error::{Context, Result};
 use crate::netns::Netns;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// Writes settings (`ipv4/ip_forward`) inside a namespace.
 pub(crate) fn write(netns: &Netns, settings: &[(String, &str)]) -> Result<()> {

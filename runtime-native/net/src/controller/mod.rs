@@ -3,8 +3,6 @@
 mod data_path;
 mod sandboxes;
 
-use creel_failure::OrWarn;
-
 use crate::address::Family;
 use crate::conntrack::ConntrackFlusher;
 use crate::dns::Dns;
@@ -23,6 +21,7 @@ use crate::record_store::RecordStore;
 use crate::sandbox::Sandbox;
 use crate::spoof_guard::SpoofGuard;
 use crate::tunnel::Tunnel;
+use creel_failure::OrWarn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Instant;

@@ -1,13 +1,12 @@
 //! Creates and deletes sandboxes.
 
-use creel_failure::OrWarn;
-
 use super::{Controller, checked_id, veth_name};
 use crate::error::{Error, Kind, Result};
 use crate::model::{DnsConfig, Endpoint};
 use crate::netns::{self, Netns};
 use crate::network::{Devices, Network};
 use crate::sandbox::{PreparedNetns, Sandbox};
+use creel_failure::OrWarn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 

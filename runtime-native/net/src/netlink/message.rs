@@ -1,5 +1,8 @@
-//! Builds and parses netlink messages.
+//! Builds and parses netlink messages. Those of rtnetlink come from netlink-packet-route; netfilter, sock_diag and WireGuard use the
+//! attribute helpers here.
 
+use netlink_packet_core::Emitable;
+use netlink_packet_route::RouteNetlinkMessage;
 use std::collections::HashMap;
 
 /// The length of a message's header; its last four bytes are the sender's port id.
@@ -22,6 +25,11 @@ impl Message {
         };
         message.begin(kind, flags, 0, fixed);
         message
+    }
+
+    /// A complete message of rtnetlink.
+    pub(crate) fn route(message: RouteNetlinkMessage, flags: i32) -> Self {
+        Self::new(message.message_type(), flags, &encode(&message))
     }
 
     /// Closes the current message and starts the next one in the same buffer.
@@ -89,7 +97,7 @@ impl Message {
         self.attribute(kind, &[value])
     }
 
-    /// A number in the machine's byte order (rtnetlink).
+    /// A number in the machine's byte order.
     pub(crate) fn u32(&mut self, kind: u16, value: u32) -> &mut Self {
         self.attribute(kind, &value.to_ne_bytes())
     }
@@ -116,6 +124,12 @@ impl Message {
         self.align();
         self
     }
+}
+
+pub(crate) fn encode(value: &impl Emitable) -> Vec<u8> {
+    let mut bytes = vec![0; value.buffer_len()];
+    value.emit(&mut bytes);
+    bytes
 }
 
 /// The attributes of a received message, by type.

@@ -1,13 +1,12 @@
 //! The kernel's WireGuard, by generic netlink.
 
-use creel_failure::OrWarn;
-
 use super::key::PrivateKey;
 use super::{INTERFACE, KEEPALIVE_SECONDS, PeerConfig, Peers, PublicKey};
 use crate::error::{Context, Error, Kind, Result};
 use crate::link::Links;
 use crate::netlink::{Attributes, Message, Socket, attributes};
 use crate::netns::Netns;
+use creel_failure::OrWarn;
 use std::collections::BTreeSet;
 
 const CONTROL: u16 = 0x10;
