@@ -49,10 +49,13 @@ impl Reaper {
                     tokio::time::sleep(BATCH_DELAY).await;
                     starts.wait_idle(TIMEOUT).await;
                 });
-                while batch.len() < BATCH && batch.iter().all(Command::may_wait) {
+                while batch.iter().all(Command::may_wait) {
                     tokio::select! {
-                        Some(command) = queue.recv() => batch.push(command),
+                        biased;
                         () = &mut batch_complete => break,
+                        // A full batch skips the delay, but still lets starts go first.
+                        () = starts.wait_idle(TIMEOUT), if batch.len() >= BATCH => break,
+                        Some(command) = queue.recv() => batch.push(command),
                     }
                 }
                 let (mut ids, mut after, mut flushed) = (Vec::new(), Vec::new(), Vec::new());
