@@ -1,23 +1,25 @@
 //! The API of this crate: one node's networks, sandboxes and endpoints.
 
-use crate::address::Family;
-use crate::background::BackgroundThread;
 use crate::controller::Controller;
 use crate::dns::Dns;
-use crate::error::Result;
-use crate::external::ExternalSpec;
 use crate::firewall::watch;
-use crate::host_listeners::{HostListener, host_listeners};
-use crate::host_routes::IpRoute;
-use crate::link::Links;
-use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec, Update};
-use crate::netns::{self, Netns};
-use crate::netns_pool::NetnsPool;
-use crate::network::Spec;
-use crate::node_probe::{self, NodePath, Way};
-use crate::peer_keys::PublicKey;
-use crate::sandbox::PreparedNetns;
-use crate::{conntrack_limit, ingress_routes};
+use crate::ingress::node_probe::{self, NodePath, Way};
+use crate::ingress::upgrade::restore_address;
+use crate::inspect::conntrack_limit;
+use crate::inspect::host_listeners::{HostListener, host_listeners};
+use crate::kernel::background::BackgroundThread;
+use crate::kernel::host_routes::IpRoute;
+use crate::kernel::link::Links;
+use crate::kernel::netns::{self, Netns};
+use crate::networks::spec::Spec;
+use crate::sandboxes::netns_pool::NetnsPool;
+use crate::sandboxes::sandbox::PreparedNetns;
+use crate::types::address::Family;
+use crate::types::error::Result;
+use crate::types::model::{
+    BridgeSpec, DnsConfig, Endpoint, ExternalSpec, HostConfig, MacvlanSpec, OverlaySpec, Update,
+};
+use crate::types::peer_keys::PublicKey;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -274,7 +276,7 @@ impl Host {
         let interfaces = Family::ALL.map(|family| controller.host_ingress(family)).concat();
         interfaces
             .iter()
-            .try_for_each(|i| ingress_routes::restore_address(&self.netns, &mut controller.links, i))
+            .try_for_each(|i| restore_address(&self.netns, &mut controller.links, i))
     }
 
     /// Removes all sandboxes, networks and packet rules: when the node leaves a cluster, or for uninstalling.

@@ -1,9 +1,11 @@
 //! The address and port from which this node sends the packets of overlays.
 
 use super::Controller;
-use crate::error::{Error, Kind, Result};
-use crate::network::{Devices, Network, Spec};
-use crate::overlay::{OVERHEAD, Underlay, underlay_mtu};
+use crate::kernel::underlay::{OVERHEAD, underlay_mtu};
+use crate::networks::network::{Devices, Network};
+use crate::networks::overlay::Underlay;
+use crate::networks::spec::Spec;
+use crate::types::error::{Error, Kind, Result};
 use std::net::Ipv4Addr;
 
 const VXLAN_PORT: u16 = 4789;

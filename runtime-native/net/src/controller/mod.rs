@@ -1,26 +1,39 @@
 //! The controller of a node's networks and sandboxes. One lock protects all of its state.
 
 mod data_path;
+mod dns_records;
+mod encryption;
+mod endpoint;
+mod external;
+pub(crate) mod gateway;
+mod ingress_interface;
+mod packet_rules;
+mod reachability;
+mod record_store;
+mod restore;
 mod sandboxes;
+mod second_subnet;
+mod update;
 
-use crate::address::Family;
-use crate::conntrack::ConntrackFlusher;
+use crate::controller::record_store::RecordStore;
 use crate::dns::Dns;
-use crate::error::{Error, Kind, Result};
 use crate::firewall::HostFirewall;
-use crate::host_table::HostTable;
-use crate::ingress_routes;
-use crate::link::{Link, Links, Peer as LinkPeer};
-use crate::model::{BridgeSpec, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
-use crate::netns::Netns;
-use crate::network::{Devices, Network, NetworkRecord, Spec, ensure_bridge};
-use crate::nft::Nft;
-use crate::overlay::{Overlay, Underlay};
-use crate::port_allocator::PortAllocator;
-use crate::record_store::RecordStore;
-use crate::sandbox::Sandbox;
-use crate::spoof_guard::SpoofGuard;
+use crate::ingress::upgrade::remove_address;
+use crate::kernel::conntrack::ConntrackFlusher;
+use crate::kernel::link::{Link, Links, Peer as LinkPeer};
+use crate::kernel::netns::Netns;
+use crate::kernel::nft::Nft;
+use crate::networks::network::{Devices, Network, NetworkRecord, ensure_bridge};
+use crate::networks::overlay::{Overlay, Underlay};
+use crate::networks::spec::Spec;
+use crate::ports::allocator::PortAllocator;
+use crate::sandboxes::sandbox::Sandbox;
+use crate::tables::host_table::HostTable;
+use crate::tables::spoof_guard::SpoofGuard;
 use crate::tunnel::Tunnel;
+use crate::types::address::Family;
+use crate::types::error::{Error, Kind, Result};
+use crate::types::model::{BridgeSpec, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
 use creel_failure::OrWarn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -88,9 +101,7 @@ impl Controller {
         controller.restore()?;
         controller.rebuild_host_table()?;
         for interface in Family::ALL.map(|family| controller.host_ingress(family)).concat() {
-            if let Err(error) =
-                ingress_routes::remove_address(&controller.netns, &mut controller.links, &interface)
-            {
+            if let Err(error) = remove_address(&controller.netns, &mut controller.links, &interface) {
                 tracing::warn!(%error, "the ingress network's subnet stays in the node's routes");
             }
         }

@@ -1,11 +1,11 @@
 //! Creates and deletes sandboxes.
 
 use super::{Controller, checked_id, veth_name};
-use crate::error::{Error, Kind, Result};
-use crate::model::{DnsConfig, Endpoint};
-use crate::netns::{self, Netns};
-use crate::network::{Devices, Network};
-use crate::sandbox::{PreparedNetns, Sandbox};
+use crate::kernel::netns::{self, Netns};
+use crate::networks::network::{Devices, Network};
+use crate::sandboxes::sandbox::{PreparedNetns, Sandbox};
+use crate::types::error::{Error, Kind, Result};
+use crate::types::model::{DnsConfig, Endpoint};
 use creel_failure::OrWarn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

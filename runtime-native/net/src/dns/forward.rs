@@ -1,7 +1,7 @@
 //! Forwards queries to upstream servers.
 
 use super::resolv_conf::ResolvConf;
-use crate::netns::Netns;
+use crate::kernel::netns::Netns;
 use hickory_proto::op::ResponseCode;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

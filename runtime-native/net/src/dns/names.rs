@@ -1,10 +1,9 @@
 //! The DNS names of each network, and the networks that each sandbox sees.
 
 use super::resolv_conf::ResolvConf;
-use crate::netns::Netns;
-use crate::network::Network;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::net::{IpAddr, Ipv4Addr};
+use crate::kernel::netns::Netns;
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
 use std::path::Path;
 
 /// The names of one network.
@@ -56,41 +55,6 @@ impl Names {
         if !addresses.contains(&address) {
             addresses.push(address);
         }
-    }
-
-    /// The names of the network's load balancers. Names of several backends do not mean those on silent nodes.
-    pub(crate) fn of_balancers(network: &Network, silent: &BTreeSet<Ipv4Addr>) -> Self {
-        let mut names = Self::default();
-        let mut add = |name: &str, address| {
-            network
-                .record
-                .spec
-                .addresses(address)
-                .for_each(|a| names.add(name, a))
-        };
-        let balancers = || network.record.balancers.values();
-        // A backend's host name may be the name of a service, which then means the whole service.
-        let services: HashSet<String> = balancers()
-            .flat_map(|b| b.names.iter().map(|name| name.to_ascii_lowercase()))
-            .collect();
-        for balancer in balancers() {
-            for backend in &balancer.backends {
-                let own = backend.names.iter();
-                own.filter(|name| !services.contains(&name.to_ascii_lowercase()))
-                    .for_each(|name| add(name, backend.address));
-            }
-        }
-        for balancer in network.balancers(silent) {
-            for name in &balancer.names {
-                match balancer.vip {
-                    Some(vip) => add(name, vip),
-                    None => balancer.backends.iter().for_each(|b| add(name, b.address)),
-                }
-                let each = format!("tasks.{name}");
-                balancer.backends.iter().for_each(|b| add(&each, b.address));
-            }
-        }
-        names
     }
 }
 
@@ -195,7 +159,7 @@ impl SandboxView {
 
 #[cfg(test)]
 impl NetworkNames {
-    pub(crate) fn new<const N: usize>(domain: &str, names: [(&str, Ipv4Addr); N]) -> Self {
+    pub(crate) fn new<const N: usize>(domain: &str, names: [(&str, std::net::Ipv4Addr); N]) -> Self {
         let mut network = Self {
             domain: domain.into(),
             ..Self::default()

@@ -1,9 +1,9 @@
 //! Redirects port 53 of 127.0.0.11 inside a sandbox to the DNS server's own ports, so that the container's programs
 //! can use port 53. Ports are rewritten without connection tracking.
 
-use crate::address::Family;
-use crate::error::Result;
-use crate::nft::{Batch, Expr, Hook, Nft, rules};
+use crate::kernel::nft::{Batch, Expr, Hook, Nft, rules};
+use crate::types::address::Family;
+use crate::types::error::Result;
 use std::net::Ipv4Addr;
 
 /// The address of the DNS server in sandboxes.

@@ -2,9 +2,9 @@
 //! unless the interface is in a zone that accepts them. Only the runtime configuration is changed.
 
 use super::program::{find, run};
-use crate::error::{Error, Kind, Result};
-use crate::netns::Netns;
-use crate::nft::Nft;
+use crate::kernel::netns::Netns;
+use crate::kernel::nft::Nft;
+use crate::types::error::{Error, Kind, Result};
 use std::collections::{BTreeSet, HashMap};
 
 const ZONE: &str = "trusted";

@@ -1,8 +1,8 @@
 //! The host's forwarding settings. If Creel enabled them, foreign packets must not be forwarded.
 
-use crate::address::Family;
-use crate::error::{Context, Result};
-use crate::netns::Netns;
+use crate::kernel::netns::Netns;
+use crate::types::address::Family;
+use crate::types::error::{Context, Result};
 use std::fs;
 
 const OFF: &str = "0";
@@ -19,7 +19,7 @@ impl Family {
     }
 
     fn read(self) -> Result<String> {
-        if self == Self::V6 && !crate::sysctl::has_ipv6() {
+        if self == Self::V6 && !crate::kernel::sysctl::has_ipv6() {
             return Ok(OFF.into());
         }
         let text = fs::read_to_string(self.setting()).context(|| format!("read {}", self.setting()))?;

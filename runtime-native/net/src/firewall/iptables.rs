@@ -3,10 +3,10 @@
 //! table; the nftables table `creel` decides which of its networks may communicate.
 
 use super::program::{find, run};
-use crate::address::Family;
-use crate::error::{Error, Kind, Result};
-use crate::netns::Netns;
-use crate::nft::Nft;
+use crate::kernel::netns::Netns;
+use crate::kernel::nft::Nft;
+use crate::types::address::Family;
+use crate::types::error::{Error, Kind, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;

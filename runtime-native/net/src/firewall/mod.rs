@@ -6,10 +6,10 @@ mod iptables;
 mod program;
 pub(crate) mod watch;
 
-use crate::address::Family;
-use crate::host_table::FamilyRules;
-use crate::netns::Netns;
-use crate::nft::Nft;
+use crate::kernel::netns::Netns;
+use crate::kernel::nft::Nft;
+use crate::tables::host_table::FamilyRules;
+use crate::types::address::Family;
 
 /// The state of these changes.
 #[derive(Default)]
@@ -58,7 +58,11 @@ impl HostFirewall {
     }
 
     /// Removes Creel's rules from iptables and firewalld, and disables forwarding if only Creel enabled it.
-    pub(crate) fn release_firewall(&mut self, netns: &Netns, nft: &mut Nft) -> crate::error::Result<()> {
+    pub(crate) fn release_firewall(
+        &mut self,
+        netns: &Netns,
+        nft: &mut Nft,
+    ) -> crate::types::error::Result<()> {
         self.released = true;
         Family::ALL.into_iter().try_for_each(|family| {
             forwarding::restore(netns, family)?;

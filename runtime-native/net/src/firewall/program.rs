@@ -1,7 +1,7 @@
 //! Runs the programs of the host's firewall.
 
-use crate::error::{Context, Error, Result};
-use crate::netns::Netns;
+use crate::kernel::netns::Netns;
+use crate::types::error::{Context, Error, Result};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};

@@ -1,12 +1,12 @@
 //! Watches the host's firewall and forwarding for changes by other programs. The kernel sends notifications for
 //! nftables, which current iptables versions use too; the other settings are polled once a second.
 
-use crate::address::Family;
-use crate::background::BackgroundThread;
-use crate::error::{Context, Result};
 use crate::firewall::{forwarding, iptables};
-use crate::netlink::Socket;
-use crate::netns::Netns;
+use crate::kernel::background::BackgroundThread;
+use crate::kernel::netlink::Socket;
+use crate::kernel::netns::Netns;
+use crate::types::address::Family;
+use crate::types::error::{Context, Result};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;

@@ -2,10 +2,10 @@
 
 use super::key::PrivateKey;
 use super::{INTERFACE, KEEPALIVE_SECONDS, PeerConfig, Peers, PublicKey};
-use crate::error::{Context, Error, Kind, Result};
-use crate::link::Links;
-use crate::netlink::{Attributes, Message, Socket, attributes};
-use crate::netns::Netns;
+use crate::kernel::link::Links;
+use crate::kernel::netlink::{Attributes, Message, Socket, attributes};
+use crate::kernel::netns::Netns;
+use crate::types::error::{Context, Error, Kind, Result};
 use creel_failure::OrWarn;
 use std::collections::BTreeSet;
 

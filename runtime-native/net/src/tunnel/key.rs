@@ -1,7 +1,7 @@
 //! This node's private WireGuard key.
 
-use crate::error::{Context, Error, Kind, Result};
-use crate::peer_keys::PublicKey;
+use crate::types::error::{Context, Error, Kind, Result};
+use crate::types::peer_keys::PublicKey;
 use boringtun::x25519;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};

@@ -9,12 +9,12 @@ mod user_space;
 
 pub use process::run as run_tunnel;
 
-use crate::error::{Context, Error, Kind, Result};
-use crate::link::Links;
-use crate::netns::{self, Netns};
-use crate::overlay::underlay_mtu;
-use crate::peer_keys::{PresharedKey, PublicKey};
-use crate::sysctl;
+use crate::kernel::link::Links;
+use crate::kernel::netns::{self, Netns};
+use crate::kernel::sysctl;
+use crate::kernel::underlay::underlay_mtu;
+use crate::types::error::{Context, Error, Kind, Result};
+use crate::types::peer_keys::{PresharedKey, PublicKey};
 use creel_failure::OrWarn;
 use kernel::KernelWireguard;
 use key::PrivateKey;

@@ -1,8 +1,8 @@
 //! WireGuard for kernels without it: a process that outlives this one and serves a TUN interface.
 
 use super::{INTERFACE, Peers, key_file};
-use crate::error::{Context, Error, Kind, Result};
-use crate::netns::Netns;
+use crate::kernel::netns::Netns;
+use crate::types::error::{Context, Error, Kind, Result};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, UdpSocket};

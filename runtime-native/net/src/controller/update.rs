@@ -1,0 +1,284 @@
+//! Applies updates of a network's peers and load balancers.
+
+use crate::controller::Controller;
+use crate::networks::network::{Devices, Network, vip_of, without_nodes};
+use crate::tables::host_table::IngressTargets;
+use crate::tables::ingress_filter::IngressFilter;
+use crate::tables::vip_rules::Vip;
+use crate::types::address::Mac;
+use crate::types::error::{Error, Result};
+use crate::types::model::{Protocol, Update};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+impl Controller {
+    pub(crate) fn apply(&mut self, id: &str, update: Update) -> Result<()> {
+        self.apply_peers(id, &update)?;
+        if update
+            .set_peers
+            .iter()
+            .any(|peer| self.node_addresses.contains(&peer.address.into()))
+        {
+            self.route_ingress();
+        }
+        let withdrawn = withdrawn_backends(&self.networks[id], &update);
+        let (vips, opened) = self.apply_balancers(id, update)?;
+        let network = self
+            .networks
+            .get(id)
+            .ok_or_else(|| Error::not_found("network", id))?;
+        if network.record.spec.is_ingress() {
+            self.update_ingress()?;
+        }
+        self.update_vips(id, &vips)?;
+        if self.networks[id].record.spec.is_ingress() {
+            self.update_ingress_sandboxes(id)?;
+        }
+        self.forget_unanswered(id, opened);
+        self.move_udp_flows(id, withdrawn);
+        self.update_dns_names(id);
+        self.save_network(id)
+    }
+
+    /// Changes these virtual addresses in the network's table and in the sandboxes that translate them. A sandbox does so before
+    /// the network's table leads to it, and until that no longer does.
+    pub(crate) fn update_vips(&mut self, id: &str, vips: &[Vip]) -> Result<()> {
+        let sandboxes = self.sandboxes_on(id);
+        for sandbox in &sandboxes {
+            self.update_own_vips(sandbox, id, vips, false)?;
+        }
+        let network = self
+            .networks
+            .get_mut(id)
+            .expect("it has sandboxes or was updated");
+        if let Devices::Overlay(overlay) = &mut network.devices
+            && let Err(error) = overlay.change_vips(vips, &network.record.peers)
+        {
+            tracing::warn!(%error, "writing all virtual addresses of the network anew");
+            self.program(id)?;
+        }
+        for sandbox in &sandboxes {
+            if self.sandboxes[sandbox].table.is_stale() {
+                self.rebuild_sandbox(sandbox)?;
+                self.save_sandbox(sandbox)?;
+            } else {
+                self.update_own_vips(sandbox, id, vips, true)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets those of the virtual addresses that a sandbox translates itself, or removes the others.
+    fn update_own_vips(&mut self, sandbox: &str, id: &str, vips: &[Vip], remove: bool) -> Result<()> {
+        let (network, sandbox) = (
+            &self.networks[id],
+            self.sandboxes.get_mut(sandbox).expect("was just listed"),
+        );
+        if sandbox.table.is_stale() {
+            return Ok(());
+        }
+        let (own, shared) = (
+            sandbox.endpoint(id).expect("it is connected").address,
+            network.shares_balancer(),
+        );
+        let change = |(vip, backends): &Vip| {
+            let backends = backends.as_ref().filter(|b| !shared || b.backends.contains(&own));
+            (backends.is_none() == remove).then(|| (*vip, backends.cloned()))
+        };
+        let changes: Vec<_> = vips.iter().filter_map(change).collect();
+        sandbox
+            .table
+            .change(&network.record.spec.vips_of_families(&changes))
+    }
+
+    /// Changes the guards and return routes in the sandboxes on the ingress network.
+    fn update_ingress_sandboxes(&mut self, network: &str) -> Result<()> {
+        for id in self.sandboxes_on(network) {
+            let sandbox = self.sandboxes.get_mut(&id).expect("was just listed");
+            sandbox.guard_ingress(&self.networks[network])?;
+            if sandbox.update_return_routes(&self.networks[network])? {
+                self.save_sandbox(&id)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn sandboxes_on(&self, network: &str) -> Vec<String> {
+        let attached = self
+            .sandboxes
+            .iter()
+            .filter(|(_, s)| s.endpoint(network).is_some());
+        attached.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Reserves the published ports of the cluster and translates them, except those that programs of the host have.
+    pub(crate) fn update_ingress(&mut self) -> Result<()> {
+        let filter = self.reserve_ingress_ports()?;
+        if self.table.is_stale() || *self.table.ingress_filter() != filter {
+            self.rebuild_host_table()
+        } else {
+            self.table.balance(&self.ingress_backends())
+        }
+    }
+
+    /// Flushes UDP connections to these destinations that were tracked before anything answered there.
+    fn forget_unanswered(&self, network: &str, opened: Opened) {
+        self.conntrack
+            .flush_unanswered(vec![self.netns.clone()], opened.ports, Vec::new());
+        // The node's own connections to these addresses are with other hosts.
+        let namespaces = self.namespaces_on(network).split_off(1);
+        self.conntrack
+            .flush_unanswered(namespaces, Vec::new(), opened.vips);
+    }
+
+    /// A UDP flow has no end, so it would stay with a former backend for as long as that runs.
+    fn move_udp_flows(&self, network: &str, from: Vec<IpAddr>) {
+        let mut node = self.namespaces_on(network);
+        let inside = node.split_off(1);
+        let is_ingress = self.networks[network].record.spec.is_ingress();
+        self.conntrack
+            .flush_udp(if is_ingress { node } else { inside }, from);
+    }
+
+    fn apply_peers(&mut self, id: &str, update: &Update) -> Result<()> {
+        let network = self
+            .networks
+            .get(id)
+            .ok_or_else(|| Error::not_found("network", id))?;
+        if !network.is_overlay() {
+            return Ok(());
+        }
+        let here = self.data_path()?;
+        let network = self
+            .networks
+            .get_mut(id)
+            .ok_or_else(|| Error::not_found("network", id))?;
+        let Devices::Overlay(overlay) = &mut network.devices else {
+            return Ok(());
+        };
+        self.conntrack.keep(
+            update
+                .set_peers
+                .iter()
+                .flat_map(|p| network.record.spec.addresses(p.address))
+                .collect(),
+        );
+        let peers = &mut network.record.peers;
+        let mut obsolete: BTreeSet<_> = update.remove_peers.iter().copied().collect();
+        if update.full {
+            obsolete.extend(peers.keys());
+        }
+        for peer in &update.set_peers {
+            obsolete.remove(&peer.address);
+            match peers.get(&peer.address) {
+                Some(old) if old == peer => continue,
+                Some(old) if old.mac != peer.mac => overlay.delete_peer(old)?,
+                _ => {}
+            }
+            overlay.set_peer(peer, here)?;
+            peers.insert(peer.address, peer.clone());
+        }
+        let mut removed = Vec::new();
+        for address in obsolete {
+            if let Some(old) = peers.remove(&address) {
+                overlay.delete_peer(&old)?;
+                // The tasks of a service with a chosen hardware address pass it on to each other.
+                if old.mac != Mac::derived(old.address)
+                    && let Some(heir) = peers.values().find(|peer| peer.mac == old.mac)
+                {
+                    overlay.set_peer(heir, here)?;
+                }
+                removed.extend(network.record.spec.addresses(address));
+            }
+        }
+        self.conntrack.flush(self.namespaces_on(id), removed);
+        match self.networks[id].is_encrypted() {
+            true => self.update_tunnel(),
+            false => self.update_vxlan_senders(id),
+        }
+    }
+
+    /// Applies the update's balancers and returns the changes of virtual addresses, and what has its first backends now.
+    fn apply_balancers(&mut self, id: &str, update: Update) -> Result<(Vec<Vip>, Opened)> {
+        let network = self
+            .networks
+            .get_mut(id)
+            .ok_or_else(|| Error::not_found("network", id))?;
+        let balancers = &mut network.record.balancers;
+        let mut obsolete: BTreeSet<String> = update.remove.into_iter().collect();
+        if update.full {
+            obsolete.extend(balancers.keys().cloned());
+        }
+        let (mut freed, mut vips, mut opened) = (BTreeSet::new(), Vec::new(), Opened::default());
+        for balancer in update.set {
+            obsolete.remove(&balancer.id);
+            vips.extend(vip_of(&without_nodes(
+                &balancer,
+                &network.record.peers,
+                &self.silent_nodes,
+            )));
+            let answered = balancers
+                .get(&balancer.id)
+                .is_some_and(|old| !old.backends.is_empty());
+            if !answered && !balancer.backends.is_empty() {
+                let udp = balancer.ports.iter().filter(|p| p.protocol == Protocol::Udp);
+                opened.ports.extend(udp.map(|p| p.published));
+                opened.vips.extend(
+                    balancer
+                        .vip
+                        .iter()
+                        .flat_map(|vip| network.record.spec.addresses(*vip)),
+                );
+            }
+            let old = balancers.insert(balancer.id.clone(), balancer);
+            freed.extend(old.and_then(|b| b.vip));
+        }
+        freed.extend(obsolete.iter().filter_map(|id| balancers.remove(id)?.vip));
+        let removed = freed.into_iter().filter(|vip| !vips.iter().any(|v| v.0 == *vip));
+        let removed: Vec<Vip> = removed.map(|vip| (vip, None)).collect();
+        Ok((removed.into_iter().chain(vips).collect(), opened))
+    }
+
+    /// The ingress network, if the node has one.
+    pub(crate) fn ingress(&self) -> impl Iterator<Item = &Network> {
+        self.networks.values().filter(|n| n.record.spec.is_ingress())
+    }
+
+    pub(crate) fn ingress_backends(&self) -> Vec<IngressTargets> {
+        self.ingress()
+            .flat_map(|n| n.ingress_backends(&self.silent_nodes))
+            .collect()
+    }
+
+    pub(crate) fn reserve_ingress_ports(&mut self) -> Result<IngressFilter> {
+        let ports: Vec<_> = self.ingress().flat_map(Network::ports).copied().collect();
+        let families: Vec<_> = self.ingress().flat_map(|n| n.record.spec.families()).collect();
+        let listeners = self.ports.reserve_ingress(&self.netns, &families, &ports)?;
+        Ok(IngressFilter::new(&ports, &listeners))
+    }
+}
+
+/// The backends that the update takes out of balancers which can carry UDP and have other backends.
+fn withdrawn_backends(network: &Network, update: &Update) -> Vec<IpAddr> {
+    let (spec, mut withdrawn) = (&network.record.spec, Vec::new());
+    for new in update.set.iter().filter(|new| !new.backends.is_empty()) {
+        let carries_udp = match spec.is_ingress() {
+            true => new.ports.iter().any(|port| port.protocol == Protocol::Udp),
+            false => new.vip.is_some(),
+        };
+        if carries_udp && let Some(old) = network.record.balancers.get(&new.id) {
+            let kept: BTreeSet<_> = new.backends.iter().map(|b| b.address).collect();
+            let gone = old.backends.iter().filter(|b| !kept.contains(&b.address));
+            withdrawn.extend(gone.flat_map(|b| spec.addresses(b.address)));
+        }
+    }
+    withdrawn
+}
+
+/// Destinations that have had no backends until now.
+#[derive(Default)]
+struct Opened {
+    /// UDP ports that are published on every node.
+    ports: Vec<u16>,
+    vips: Vec<IpAddr>,
+}

@@ -1,0 +1,380 @@
+//! Flushes conntrack entries that translate to removed addresses, and those from before anything answered at a published
+//! port or virtual address. Otherwise a client that keeps sending from one port by UDP would not reach the new container
+//! as long as it sends. Established connections to removed addresses are aborted, so that their programs do not wait for ever.
+
+use crate::kernel::netlink::{Attributes, Message, Socket};
+use crate::kernel::netns::Netns;
+use crate::kernel::sock_diag::abort_connections;
+use crate::types::address::Family;
+use crate::types::error::{Context, Result};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+pub(crate) const GET: u16 = (1 << 8) | 1;
+pub(crate) const DELETE: u16 = (1 << 8) | 2;
+const GET_STATISTICS: u16 = (1 << 8) | 5;
+const ENTRIES: u16 = 1;
+pub(crate) const TUPLE_ORIGINAL: u16 = 1;
+pub(crate) const TUPLE_REPLY: u16 = 2;
+pub(crate) const STATUS: u16 = 3;
+const SEEN_REPLY: u32 = 1 << 1;
+const PROTOCOL_INFO: u16 = 4;
+const PROTOCOL_INFO_TCP: u16 = 1;
+const TCP_STATE: u16 = 1;
+const TCP_ESTABLISHED: u8 = 3;
+const ID: u16 = 12;
+const TUPLE_IP: u16 = 1;
+const TUPLE_PROTOCOL: u16 = 2;
+const PROTOCOL_NUMBER: u16 = 1;
+const PROTOCOL_SOURCE_PORT: u16 = 2;
+const PROTOCOL_DESTINATION_PORT: u16 = 3;
+pub(crate) const IP_SOURCE: u16 = 1;
+pub(crate) const IP_DESTINATION: u16 = 2;
+const ALL_FAMILIES: [u8; 4] = [0; 4];
+const QUEUE: usize = 256;
+/// Changes come in bursts, and each flush reads the kernel's whole table, which all namespaces share.
+const BATCH_DELAY: Duration = Duration::from_millis(300);
+/// After a flush, the thread rests so many times as long, since a rolling update would keep it busy all the time.
+const REST_FACTOR: u32 = 20;
+const MAX_REST: Duration = Duration::from_secs(5);
+
+enum Command {
+    Flush(Vec<Netns>, Vec<IpAddr>),
+    FlushUnanswered(Vec<Netns>, Vec<u16>, Vec<IpAddr>),
+    FlushUnreplied(Vec<Netns>, Vec<IpAddr>),
+    FlushUdp(Vec<Netns>, Vec<IpAddr>),
+    Keep(Vec<IpAddr>),
+}
+
+/// A thread that collects removed addresses and flushes their entries together.
+pub(crate) struct ConntrackFlusher {
+    commands: Option<SyncSender<Command>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl ConntrackFlusher {
+    pub(crate) fn start() -> Result<Self> {
+        let (commands, receiver) = sync_channel(QUEUE);
+        let thread = std::thread::Builder::new()
+            .name("creel-conntrack".into())
+            .spawn(move || run(&receiver))
+            .context(|| "start a thread".into())?;
+        Ok(Self {
+            commands: Some(commands),
+            thread: Some(thread),
+        })
+    }
+
+    fn send(&self, command: Command) {
+        if let Some(commands) = &self.commands {
+            let _ = commands.send(command);
+        }
+    }
+
+    /// Flushes connections that are translated to these addresses in these namespaces, after a short delay.
+    pub(crate) fn flush(&self, namespaces: Vec<Netns>, addresses: Vec<IpAddr>) {
+        if !addresses.is_empty() && !namespaces.is_empty() {
+            self.send(Command::Flush(namespaces, addresses));
+        }
+    }
+
+    /// Flushes UDP connections to these ports or addresses that are not translated, after a short delay.
+    pub(crate) fn flush_unanswered(&self, namespaces: Vec<Netns>, ports: Vec<u16>, addresses: Vec<IpAddr>) {
+        if !(namespaces.is_empty() || ports.is_empty() && addresses.is_empty()) {
+            self.send(Command::FlushUnanswered(namespaces, ports, addresses));
+        }
+    }
+
+    /// Flushes connections that are translated to these addresses and were never answered, after a short delay: when the
+    /// client sends its first packet again, another backend gets it.
+    pub(crate) fn flush_unreplied(&self, namespaces: Vec<Netns>, addresses: Vec<IpAddr>) {
+        if !addresses.is_empty() {
+            self.send(Command::FlushUnreplied(namespaces, addresses));
+        }
+    }
+
+    /// Flushes UDP flows that are translated to these addresses, after a short delay.
+    pub(crate) fn flush_udp(&self, namespaces: Vec<Netns>, addresses: Vec<IpAddr>) {
+        if !addresses.is_empty() {
+            self.send(Command::FlushUdp(namespaces, addresses));
+        }
+    }
+
+    /// Cancels pending flushes of these addresses, because they are in use again.
+    pub(crate) fn keep(&self, addresses: Vec<IpAddr>) {
+        if !addresses.is_empty() {
+            self.send(Command::Keep(addresses));
+        }
+    }
+}
+
+impl Drop for ConntrackFlusher {
+    fn drop(&mut self) {
+        self.commands = None;
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+/// An entry to delete.
+struct Entry {
+    family: Family,
+    /// Identifies it. A client that uses its port again replaces the entry by one for another backend, which has the same
+    /// original tuple and often the same id.
+    reply_tuple: Vec<u8>,
+    id: Vec<u8>,
+    /// The ends of an established TCP connection, as its client knows them.
+    established: Option<(SocketAddr, SocketAddr)>,
+    /// Whether it is kept if there was an answer.
+    unless_answered: bool,
+}
+
+/// What the entries to delete have in common.
+#[derive(Default)]
+struct Obsolete {
+    /// Translated to these addresses.
+    removed: HashSet<IpAddr>,
+    /// Translated to these addresses, and never answered.
+    silent: HashSet<IpAddr>,
+    /// UDP, translated to these addresses.
+    withdrawn: HashSet<IpAddr>,
+    /// UDP, not translated, to these ports or addresses.
+    ports: HashSet<u16>,
+    addresses: HashSet<IpAddr>,
+}
+
+fn run(commands: &Receiver<Command>) {
+    let mut rest_until = Instant::now();
+    while let Ok(first) = commands.recv() {
+        let (mut namespaces, mut obsolete) = (Vec::new(), Obsolete::default());
+        let mut take = |command| match command {
+            Command::Flush(netns, removed) => {
+                namespaces.extend(netns);
+                obsolete.removed.extend(removed);
+            }
+            Command::FlushUnanswered(netns, ports, addresses) => {
+                namespaces.extend(netns);
+                obsolete.ports.extend(ports);
+                obsolete.addresses.extend(addresses);
+            }
+            Command::FlushUnreplied(netns, silent) => {
+                namespaces.extend(netns);
+                obsolete.silent.extend(silent);
+            }
+            Command::FlushUdp(netns, withdrawn) => {
+                namespaces.extend(netns);
+                obsolete.withdrawn.extend(withdrawn);
+            }
+            Command::Keep(used) => obsolete.removed.retain(|a| !used.contains(a)),
+        };
+        take(first);
+        let until = rest_until.max(Instant::now() + BATCH_DELAY);
+        loop {
+            match commands.recv_timeout(until.saturating_duration_since(Instant::now())) {
+                Ok(command) => take(command),
+                Err(RecvTimeoutError::Timeout) => break,
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+        if obsolete.is_empty() {
+            continue;
+        }
+        let started = Instant::now();
+        flush_all(namespaces, &obsolete);
+        rest_until = Instant::now() + MAX_REST.min(started.elapsed() * REST_FACTOR);
+    }
+}
+
+fn flush_all(mut namespaces: Vec<Netns>, obsolete: &Obsolete) {
+    let mut seen = BTreeSet::new();
+    namespaces.retain(|netns| seen.insert(netns.identity()));
+    let log = |error| tracing::debug!(%error, "cannot flush obsolete connections; they end by timeout");
+    // An overlay's namespace translates the connections whose sockets are in sandboxes.
+    let mut translated = HashSet::new();
+    namespaces.retain(|netns| {
+        flush(netns, obsolete, &mut translated)
+            .map_err(log)
+            .unwrap_or(true)
+    });
+    if obsolete.removed.is_empty() {
+        return;
+    }
+    // Connections that the other side has closed go on: there may be data to read.
+    let is_dead =
+        |own, peer: SocketAddr| obsolete.removed.contains(&peer.ip()) || translated.contains(&(own, peer));
+    for netns in &namespaces {
+        abort_connections(netns, is_dead).unwrap_or_else(log);
+    }
+}
+
+/// Deletes the obsolete conntrack entries of a namespace, and adds the ends of the established ones to `translated`. Returns
+/// whether the namespace has connections at all.
+fn flush(
+    netns: &Netns,
+    obsolete: &Obsolete,
+    translated: &mut HashSet<(SocketAddr, SocketAddr)>,
+) -> Result<bool> {
+    let what = || "read the tracked connections".into();
+    let mut socket = netns
+        .run(|| Socket::open(libc::NETLINK_NETFILTER))?
+        .context(what)?;
+    if entry_count(&mut socket).context(what)? == Some(0) {
+        return Ok(false);
+    }
+    let mut entries = Vec::new();
+    let dump = Message::new(GET, 0, &ALL_FAMILIES);
+    socket
+        .query_each(dump, true, |_, payload| {
+            entries.extend(payload.get(4..).and_then(|p| obsolete.find(p)));
+        })
+        .context(what)?;
+    for entry in entries {
+        let about = |kind| {
+            let mut m = Message::new(kind, 0, &[entry.family.number(), 0, 0, 0]);
+            m.nested(TUPLE_REPLY, |m| {
+                m.raw(&entry.reply_tuple);
+            });
+            m.attribute(ID, &entry.id);
+            m
+        };
+        // An answer may have come since the entry was read.
+        let mut answered = false;
+        if entry.unless_answered {
+            let read = |_, payload: &[u8]| {
+                answered = payload
+                    .get(4..)
+                    .is_some_and(|p| is_answered(&Attributes::parse(p)));
+            };
+            // Fails if the connection has ended meanwhile.
+            let _ = socket.query_each(about(GET), false, read);
+        }
+        if answered {
+            continue;
+        }
+        // The connection may have ended meanwhile.
+        if socket.request(about(DELETE)).is_ok() && !entry.unless_answered {
+            translated.extend(entry.established);
+        }
+    }
+    Ok(true)
+}
+
+/// The number of conntrack entries in the socket's namespace; none if the kernel does not report it.
+pub(crate) fn entry_count(socket: &mut Socket) -> std::io::Result<Option<u32>> {
+    let mut count = None;
+    socket.query_each(
+        Message::new(GET_STATISTICS, 0, &ALL_FAMILIES),
+        false,
+        |_, payload| {
+            let value = payload.get(4..).and_then(|p| Attributes::parse(p).get(ENTRIES));
+            count = value
+                .and_then(|bytes| bytes.try_into().ok())
+                .map(u32::from_be_bytes);
+        },
+    )?;
+    Ok(count)
+}
+
+impl Obsolete {
+    fn is_empty(&self) -> bool {
+        self.removed.is_empty()
+            && self.silent.is_empty()
+            && self.withdrawn.is_empty()
+            && self.ports.is_empty()
+            && self.addresses.is_empty()
+    }
+
+    /// The entry if it is obsolete.
+    fn find(&self, payload: &[u8]) -> Option<Entry> {
+        let entry = Attributes::parse(payload);
+        let original = entry.get(TUPLE_ORIGINAL)?;
+        let reply = entry.get(TUPLE_REPLY)?;
+        let target = address(reply, IP_SOURCE)?;
+        let sent_to = address(original, IP_DESTINATION)?;
+        let is_withdrawn = self.withdrawn.contains(&target) && udp_port(original).is_some();
+        let is_removed = sent_to != target && (is_withdrawn || self.removed.contains(&target));
+        let is_obsolete = if sent_to == target {
+            let port = udp_port(original);
+            port.is_some_and(|port| self.ports.contains(&port) || self.addresses.contains(&sent_to))
+        } else {
+            is_removed || self.silent.contains(&target) && !is_answered(&entry)
+        };
+        is_obsolete.then_some(Entry {
+            family: Family::of(target),
+            reply_tuple: reply.to_vec(),
+            id: entry.get(ID)?.to_vec(),
+            established: ends(original).filter(|_| tcp_state(&entry) == Some(TCP_ESTABLISHED)),
+            unless_answered: sent_to != target && !is_removed,
+        })
+    }
+}
+
+/// Whether packets were seen in both directions.
+fn is_answered(entry: &Attributes) -> bool {
+    let status = entry.get(STATUS).and_then(|bytes| bytes.try_into().ok());
+    status.is_some_and(|bytes| u32::from_be_bytes(bytes) & SEEN_REPLY != 0)
+}
+
+fn tcp_state(entry: &Attributes) -> Option<u8> {
+    let tcp = Attributes::parse(entry.get(PROTOCOL_INFO)?).get(PROTOCOL_INFO_TCP)?;
+    Attributes::parse(tcp).get(TCP_STATE)?.first().copied()
+}
+
+/// The addresses and ports of a TCP connection's tuple.
+fn ends(tuple: &[u8]) -> Option<(SocketAddr, SocketAddr)> {
+    let protocol = Attributes::parse(Attributes::parse(tuple).get(TUPLE_PROTOCOL)?);
+    if protocol.get(PROTOCOL_NUMBER)? != [libc::IPPROTO_TCP as u8] {
+        return None;
+    }
+    let end = |ip, port| {
+        let port = protocol.get(port)?.try_into().ok()?;
+        Some(SocketAddr::new(address(tuple, ip)?, u16::from_be_bytes(port)))
+    };
+    Some((
+        end(IP_SOURCE, PROTOCOL_SOURCE_PORT)?,
+        end(IP_DESTINATION, PROTOCOL_DESTINATION_PORT)?,
+    ))
+}
+
+/// The destination port of a tuple; none unless the protocol is UDP.
+fn udp_port(tuple: &[u8]) -> Option<u16> {
+    let protocol = Attributes::parse(Attributes::parse(tuple).get(TUPLE_PROTOCOL)?);
+    if i32::from(*protocol.get(PROTOCOL_NUMBER)?.first()?) != libc::IPPROTO_UDP {
+        return None;
+    }
+    let port = protocol.get(PROTOCOL_DESTINATION_PORT)?;
+    Some(u16::from_be_bytes(port.try_into().ok()?))
+}
+
+/// The transport protocol of a tuple.
+pub(crate) fn protocol(tuple: &[u8]) -> Option<u8> {
+    let protocol = Attributes::parse(Attributes::parse(tuple).get(TUPLE_PROTOCOL)?);
+    protocol.get(PROTOCOL_NUMBER)?.first().copied()
+}
+
+pub(crate) fn address(tuple: &[u8], which: u16) -> Option<IpAddr> {
+    let ip = Attributes::parse(Attributes::parse(tuple).get(TUPLE_IP)?);
+    match ip.get(which) {
+        Some(bytes) => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),
+        // The two attributes for IPv6 follow those for IPv4.
+        None => <[u8; 16]>::try_from(ip.get(which + 2)?).ok().map(IpAddr::from),
+    }
+}
+
+/// The number of tracked connections in the socket's namespace, by the address that opened them.
+pub(crate) fn count_by_source(socket: &mut Socket) -> std::io::Result<HashMap<IpAddr, u32>> {
+    let mut counts = HashMap::new();
+    socket.query_each(Message::new(GET, 0, &ALL_FAMILIES), true, |_, payload| {
+        let tuple = payload
+            .get(4..)
+            .and_then(|p| Attributes::parse(p).get(TUPLE_ORIGINAL));
+        if let Some(source) = tuple.and_then(|tuple| address(tuple, IP_SOURCE)) {
+            *counts.entry(source).or_default() += 1;
+        }
+    })?;
+    Ok(counts)
+}

@@ -1,0 +1,205 @@
+//! Common combinations of expressions.
+
+use super::expression::{Expr, meta};
+use crate::types::address::{Family, Prefix};
+
+fn network(offset: u32, length: u32, into: u32) -> Expr {
+    Expr::Payload {
+        base: 1,
+        offset,
+        length,
+        into,
+    }
+}
+
+pub(crate) fn source(family: Family, into: u32) -> Expr {
+    network(if family == Family::V4 { 12 } else { 8 }, family.bytes(), into)
+}
+
+pub(crate) fn destination(family: Family, into: u32) -> Expr {
+    network(if family == Family::V4 { 16 } else { 24 }, family.bytes(), into)
+}
+
+/// The destination's address, the protocol and the port, from register 0 on.
+pub(crate) fn destination_and_port(family: Family) -> [Expr; 3] {
+    let [protocol, port] = protocol_and_port(family.bytes() / 4);
+    [destination(family, 0), protocol, port]
+}
+
+/// Translates the destination to the address and port that a map has for the key from register 0 on.
+pub(crate) fn translate_by(family: Family, set: &'static str) -> [Expr; 2] {
+    [
+        Expr::Lookup {
+            set,
+            key: 0,
+            into: Some(0),
+            invert: false,
+        },
+        Expr::Dnat {
+            address: 0,
+            port: Some(family.bytes() / 4),
+        },
+    ]
+}
+
+/// The protocol and, in the next register, the destination port.
+pub(crate) fn protocol_and_port(into: u32) -> [Expr; 2] {
+    [
+        Expr::Meta {
+            key: meta::L4PROTO,
+            into,
+        },
+        Expr::Payload {
+            base: 2,
+            offset: 2,
+            length: 2,
+            into: into + 1,
+        },
+    ]
+}
+
+/// Whether the destination is an address of the node.
+pub(crate) fn to_local_address() -> [Expr; 2] {
+    const LOCAL: u32 = 2;
+    [
+        Expr::AddressType { into: 0 },
+        Expr::Compare {
+            register: 0,
+            equal: true,
+            value: LOCAL.to_ne_bytes().to_vec(),
+        },
+    ]
+}
+
+/// Whether a bridged frame has a packet of this version of IP.
+pub(crate) fn family_is(family: Family) -> [Expr; 2] {
+    let protocol = if family == Family::V4 {
+        libc::ETH_P_IP
+    } else {
+        libc::ETH_P_IPV6
+    };
+    [
+        Expr::Meta {
+            key: meta::PROTOCOL,
+            into: 0,
+        },
+        Expr::Compare {
+            register: 0,
+            equal: true,
+            value: (protocol as u16).to_be_bytes().to_vec(),
+        },
+    ]
+}
+
+pub(crate) fn protocol_is(protocol: u8) -> [Expr; 2] {
+    [
+        Expr::Meta {
+            key: meta::L4PROTO,
+            into: 0,
+        },
+        Expr::Compare {
+            register: 0,
+            equal: true,
+            value: vec![protocol],
+        },
+    ]
+}
+
+pub(crate) const NEIGHBOUR_SOLICITATION: u8 = 135;
+pub(crate) const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
+
+/// Whether a bridged frame has an ICMPv6 message of this type.
+pub(crate) fn is_icmp6(kind: u8) -> Vec<Expr> {
+    const TRANSPORT: u32 = 2;
+    let has_type = [
+        Expr::Payload {
+            base: TRANSPORT,
+            offset: 0,
+            length: 1,
+            into: 0,
+        },
+        Expr::Compare {
+            register: 0,
+            equal: true,
+            value: vec![kind],
+        },
+    ];
+    [
+        family_is(Family::V6),
+        protocol_is(libc::IPPROTO_ICMPV6 as u8),
+        has_type,
+    ]
+    .concat()
+}
+
+/// Whether a set contains the key from register 0 on.
+pub(crate) fn is_in(set: &'static str) -> Expr {
+    Expr::Lookup {
+        set,
+        key: 0,
+        into: None,
+        invert: false,
+    }
+}
+
+pub(crate) fn interface_in(key: u32, set: &'static str, invert: bool) -> [Expr; 2] {
+    [
+        Expr::Meta { key, into: 0 },
+        Expr::Lookup {
+            set,
+            key: 0,
+            into: None,
+            invert,
+        },
+    ]
+}
+
+pub(crate) fn interface_is(key: u32, name: &str) -> [Expr; 2] {
+    [
+        Expr::Meta { key, into: 0 },
+        Expr::Compare {
+            register: 0,
+            equal: true,
+            value: interface_key(name),
+        },
+    ]
+}
+
+/// Whether any of `bits` is set in a connection's state or status.
+pub(crate) fn any_of(key: u32, bits: u32) -> [Expr; 3] {
+    [
+        Expr::Ct { key, into: 0 },
+        Expr::Mask {
+            register: 0,
+            mask: bits.to_ne_bytes().to_vec(),
+        },
+        Expr::Compare {
+            register: 0,
+            equal: false,
+            value: vec![0; 4],
+        },
+    ]
+}
+
+/// Whether a loaded address lies inside (or not) a subnet.
+pub(crate) fn masked(load: Expr, subnet: &Prefix, inside: bool) -> [Expr; 3] {
+    [
+        load,
+        Expr::Mask {
+            register: 0,
+            mask: subnet.mask.clone(),
+        },
+        Expr::Compare {
+            register: 0,
+            equal: inside,
+            value: subnet.first.clone(),
+        },
+    ]
+}
+
+/// An interface name as a key: sixteen bytes, padded with zeros.
+pub(crate) fn interface_key(name: &str) -> Vec<u8> {
+    let mut key = name.as_bytes().to_vec();
+    key.resize(16, 0);
+    key
+}

@@ -1,0 +1,106 @@
+//! Kernel settings of a network namespace.
+
+use crate::kernel::netns::Netns;
+use crate::types::error::{Context, Result};
+use std::path::Path;
+use std::{fs, io};
+
+/// Writes settings (`ipv4/ip_forward`) inside a namespace.
+pub(crate) fn write(netns: &Netns, settings: &[(String, &str)]) -> Result<()> {
+    netns.run(|| {
+        settings
+            .iter()
+            .try_for_each(|(name, value)| write_here(name, value))
+    })?
+}
+
+/// Writes a setting in the calling thread's namespace.
+pub(crate) fn write_here(name: &str, value: &str) -> Result<()> {
+    fs::write(format!("/proc/sys/net/{name}"), value).context(|| format!("set net/{name}"))
+}
+
+/// The IPv4 setting of one interface.
+pub(crate) fn interface_setting(interface: &str, name: &str) -> String {
+    format!("ipv4/conf/{interface}/{name}")
+}
+
+/// Enlarges the neighbour tables, which all namespaces share. By default they hold 1,024 learned entries, and a task has one for each
+/// node and task that it talks to. A node in a namespace has no such settings.
+pub(crate) fn enlarge_neighbour_tables(host: &Netns) -> Result<()> {
+    host.run(|| enlarge_neighbour_tables_in(Path::new("/proc/sys/net")))?
+}
+
+fn enlarge_neighbour_tables_in(settings: &Path) -> Result<()> {
+    for family in ["ipv4", "ipv6"] {
+        // Beyond the first, the kernel refuses new entries; beyond the second, it removes unused ones at once.
+        for (name, least) in [("gc_thresh3", 131_072), ("gc_thresh2", 65_536)] {
+            let path = settings.join(family).join("neigh/default").join(name);
+            let Ok(size) = fs::read_to_string(&path) else {
+                continue;
+            };
+            if size.trim().parse().is_ok_and(|size: u32| size < least) {
+                fs::write(&path, least.to_string()).context(|| format!("set {}", path.display()))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether the kernel has IPv6, which `ipv6.disable=1` removes.
+pub fn has_ipv6() -> bool {
+    Path::new("/proc/sys/net/ipv6").exists()
+}
+
+/// Disables IPv6 on an interface without IPv6 addresses.
+pub(crate) fn disable_ipv6(netns: &Netns, interface: &str) -> Result<()> {
+    netns.run(|| disable_ipv6_here(interface))?
+}
+
+/// Enables IPv6 on an interface whose addresses and routes Creel sets.
+pub(crate) fn enable_ipv6(netns: &Netns, interface: &str) -> Result<()> {
+    let setting = |name: &str| format!("ipv6/conf/{interface}/{name}");
+    write(
+        netns,
+        // Until a search for duplicates of the link-local address has ended, no packet would be forwarded there.
+        &[
+            (setting("accept_ra"), "0"),
+            (setting("accept_dad"), "0"),
+            (setting("disable_ipv6"), "0"),
+        ],
+    )
+}
+
+/// The same as [`disable_ipv6`] in the calling thread's namespace.
+pub(crate) fn disable_ipv6_here(interface: &str) -> Result<()> {
+    write_if_present(&format!("ipv6/conf/{interface}/disable_ipv6"), "1")
+}
+
+/// Disables packet filtering of bridged frames in the calling thread's namespace.
+pub(crate) fn disable_bridge_netfilter_here() -> Result<()> {
+    write_if_present("bridge/bridge-nf-call-ip6tables", "0")?;
+    write_if_present("bridge/bridge-nf-call-iptables", "0")
+}
+
+fn write_if_present(name: &str, value: &str) -> Result<()> {
+    match fs::write(format!("/proc/sys/net/{name}"), value) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other.context(|| format!("set net/{name}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neighbour_tables_are_enlarged_and_never_shrunk() {
+        let settings = tempfile::tempdir().unwrap();
+        let folder = settings.path().join("ipv4/neigh/default");
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("gc_thresh2"), "200000\n").unwrap();
+        fs::write(folder.join("gc_thresh3"), "1024\n").unwrap();
+        enlarge_neighbour_tables_in(settings.path()).unwrap();
+        let read = |name| fs::read_to_string(folder.join(name)).unwrap();
+        assert_eq!([read("gc_thresh2"), read("gc_thresh3")], ["200000\n", "131072"]);
+    }
+}

@@ -1,0 +1,5 @@
+//! Bridges and overlays, with their peers and load balancers.
+
+pub(crate) mod network;
+pub(crate) mod overlay;
+pub(crate) mod spec;

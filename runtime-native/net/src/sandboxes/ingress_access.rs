@@ -1,0 +1,33 @@
+//! Decides who may connect to a sandbox over the ingress network.
+
+use crate::networks::network::Network;
+use crate::sandboxes::sandbox::Sandbox;
+use crate::tables::ingress_guard::{self, IngressGuard};
+use crate::types::error::Result;
+use crate::types::model::Endpoint;
+
+impl Sandbox {
+    /// Updates the rules, or removes them if the sandbox has left the ingress network.
+    pub(crate) fn guard_ingress(&mut self, ingress: &Network) -> Result<()> {
+        let spec = &ingress.record.spec;
+        let wanted = self.endpoint(spec.id()).map(|e| guard_of(e, ingress));
+        if wanted.is_some() && wanted == self.table.ingress_guard {
+            return Ok(());
+        }
+        self.table.ingress_guard = None;
+        ingress_guard::write(&mut self.table.nft, spec.families(), wanted.as_ref())?;
+        self.table.ingress_guard = wanted;
+        Ok(())
+    }
+}
+
+fn guard_of(endpoint: &Endpoint, ingress: &Network) -> IngressGuard {
+    let balancers = ingress.record.balancers.values();
+    let own = balancers.filter(|b| b.backends.iter().any(|each| each.address == endpoint.address));
+    let open = own.flat_map(|b| &b.ports).filter(|port| port.address.is_none());
+    IngressGuard {
+        ifname: endpoint.ifname.clone(),
+        nodes: ingress.nodes().into_iter().collect(),
+        ports: open.map(|port| (port.protocol, port.target)).collect(),
+    }
+}

@@ -1,0 +1,6 @@
+//! The network namespaces of containers.
+
+pub(crate) mod ingress_access;
+pub(crate) mod netns_pool;
+pub(crate) mod return_routes;
+pub(crate) mod sandbox;

@@ -1,0 +1,260 @@
+//! The nf_tables of the node's own namespace, one table for each version of IP in use, and their changes.
+
+use crate::ingress::routes::HostIngress;
+use crate::kernel::nft::{Batch, Data, Element, Expr, Nft, TABLE, rules};
+use crate::tables::host_rules::{self, HostInterface, PUBLISH, address_and_port_key, port_key};
+use crate::tables::ingress_filter::IngressFilter;
+use crate::tables::ingress_rules;
+use crate::tables::nft_balancer::{BalancerSets, NftBalancer, Targets};
+use crate::tables::vxlan_filter::VxlanFilter;
+use crate::types::address::{Family, octets};
+use crate::types::error::Result;
+use crate::types::model::{Endpoint, IngressPort, PublishedPort};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+const INGRESS: BalancerSets = BalancerSets {
+    keys: "ingress",
+    slots: "slots",
+    known: None,
+    pick: |family, n| {
+        let slot = [Expr::Random {
+            modulus: n as u32,
+            into: 0,
+        }];
+        [
+            &ingress_rules::mark_connection()[..],
+            &slot,
+            &rules::protocol_and_port(1),
+            &rules::translate_by(family, "slots"),
+        ]
+        .concat()
+    },
+};
+
+/// What the table of one version of IP is made from.
+pub(crate) struct FamilyRules {
+    pub(crate) family: Family,
+    pub(crate) interfaces: Vec<HostInterface>,
+    /// Those of them that are on an ingress network.
+    pub(crate) ingress: Vec<HostIngress>,
+    /// Whether forwarded packets are dropped unless they are from or to these interfaces.
+    pub(crate) restrict_forwarding: bool,
+    /// Addresses of containers that may not open connections.
+    pub(crate) blocked: Vec<IpAddr>,
+}
+
+/// A published port of the cluster and its backends.
+pub(crate) type IngressTargets = (IngressPort, Targets<IpAddr>);
+
+/// The node's tables and their content.
+pub(crate) struct HostTable {
+    nft: Nft,
+    /// An entry for each table.
+    ingress: BTreeMap<Family, NftBalancer>,
+    filter: IngressFilter,
+    vxlan: VxlanFilter,
+    stale: bool,
+}
+
+impl HostTable {
+    pub(crate) fn new(nft: Nft) -> Self {
+        Self {
+            nft,
+            ingress: BTreeMap::new(),
+            filter: IngressFilter::default(),
+            vxlan: VxlanFilter::default(),
+            stale: true,
+        }
+    }
+
+    /// Replaces all tables atomically; existing connections keep their translation.
+    pub(crate) fn rebuild<'a>(
+        &mut self,
+        families: &[FamilyRules],
+        endpoints: impl Iterator<Item = &'a Endpoint>,
+        backends: &[IngressTargets],
+        filter: IngressFilter,
+        vxlan: VxlanFilter,
+    ) -> Result<()> {
+        let mut batch = Batch::new(TABLE);
+        for family in self
+            .ingress
+            .keys()
+            .filter(|known| families.iter().all(|f| f.family != **known))
+        {
+            batch.select(*family).clear();
+        }
+        let mut ingress = BTreeMap::new();
+        for wanted in families {
+            batch.select(wanted.family).restart();
+            host_rules::sets(&mut batch, &wanted.interfaces);
+            host_rules::chains(&mut batch, wanted.restrict_forwarding, &wanted.ingress);
+            host_rules::block_new_connections(&mut batch, &wanted.blocked);
+            filter.write(&mut batch, PUBLISH);
+            let balance = Expr::LookupVerdict {
+                set: INGRESS.keys,
+                key: 0,
+            };
+            batch.rule(PUBLISH, rules::protocol_and_port(0).into_iter().chain([balance]));
+            write_ingress(
+                &mut batch,
+                ingress.entry(wanted.family).or_default(),
+                backends,
+                &filter,
+            );
+        }
+        vxlan.write(batch.select(Family::V4));
+        endpoints.for_each(|endpoint| write_ports(&mut batch, endpoint, true));
+        self.nft.commit(batch, "write the node's packet rules")?;
+        self.ingress = ingress;
+        self.filter = filter;
+        self.vxlan = vxlan;
+        self.stale = false;
+        Ok(())
+    }
+
+    /// Opens (or closes) the published ports of one endpoint.
+    pub(crate) fn publish(&mut self, endpoint: &Endpoint, open: bool) -> Result<()> {
+        let mut batch = Batch::new(TABLE);
+        write_ports(&mut batch, endpoint, open);
+        self.nft.commit(batch, "write the published ports")
+    }
+
+    /// Moves published ports from one endpoint to another.
+    pub(crate) fn move_ports(&mut self, from: &Endpoint, to: &Endpoint) -> Result<()> {
+        let mut batch = Batch::new(TABLE);
+        write_ports(&mut batch, from, false);
+        write_ports(&mut batch, to, true);
+        self.nft.commit(batch, "move the published ports")
+    }
+
+    /// Updates the ingress maps, changing only what differs.
+    pub(crate) fn balance(&mut self, backends: &[IngressTargets]) -> Result<()> {
+        let mut batch = Batch::new(TABLE);
+        for (family, balancer) in &mut self.ingress {
+            write_ingress(batch.select(*family), balancer, backends, &self.filter);
+        }
+        let done = self.nft.commit(batch, "write the ingress ports");
+        self.stale = done.is_err();
+        done
+    }
+
+    /// Sets the nodes from which VXLAN packets of a network are accepted.
+    pub(crate) fn set_vxlan_senders(&mut self, vni: u32, senders: BTreeSet<Ipv4Addr>) -> Result<()> {
+        if self.vxlan.senders.get(&vni) == Some(&senders) {
+            return Ok(());
+        }
+        let mut batch = Batch::new(TABLE);
+        self.vxlan.change(&mut batch, vni, senders);
+        let done = self.nft.commit(batch, "write the nodes of a network");
+        self.stale |= done.is_err();
+        done
+    }
+
+    /// The interface by which VXLAN packets may not leave.
+    pub(crate) fn forbidden_link(&self) -> Option<u32> {
+        self.vxlan.forbidden_link
+    }
+
+    /// The exceptions that the kernel's tables have.
+    pub(crate) fn ingress_filter(&self) -> &IngressFilter {
+        &self.filter
+    }
+
+    /// Whether the kernel's tables may differ from the recorded content, so that they must be rebuilt.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.stale
+    }
+
+    /// Whether the kernel has the tables: `nft flush ruleset` deletes them with all others.
+    pub(crate) fn exists(&mut self) -> Result<bool> {
+        for family in self.ingress.keys() {
+            if !self.nft.has_table(family.number(), TABLE)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The node's nftables.
+    pub(crate) fn nft(&mut self) -> &mut Nft {
+        &mut self.nft
+    }
+
+    pub(crate) fn clear(&mut self) -> Result<()> {
+        let mut batch = Batch::new(TABLE);
+        self.ingress
+            .keys()
+            .for_each(|family| batch.select(*family).clear());
+        self.stale = true;
+        self.nft.commit(batch, "remove the node's packet rules")
+    }
+}
+
+fn address_and_port(address: IpAddr, port: u16) -> Vec<u8> {
+    [&octets(address)[..], &port.to_be_bytes(), &[0, 0]].concat()
+}
+
+/// The node's addresses that a port is published on, at most one of each family; unspecified stands for all.
+pub(crate) fn host_addresses(endpoint: &Endpoint, port: &PublishedPort) -> Vec<IpAddr> {
+    let mut addresses = match port.host_ip {
+        None => Family::ALL.map(Family::unspecified).to_vec(),
+        // Without IPv6, `::` means all addresses.
+        Some(any) if any == Ipv6Addr::UNSPECIFIED && endpoint.address6.is_none() => {
+            vec![Family::V4.unspecified()]
+        }
+        Some(address) => vec![address],
+    };
+    addresses.retain(|address| endpoint.address_of(Family::of(*address)).is_some());
+    addresses
+}
+
+fn write_ports(batch: &mut Batch, endpoint: &Endpoint, open: bool) {
+    for port in &endpoint.published {
+        for host in host_addresses(endpoint, port) {
+            let family = Family::of(host);
+            let inside = endpoint
+                .address_of(family)
+                .expect("ports are published for the endpoint's families");
+            let (set, key) = match host.is_unspecified() {
+                true => ("ports", port_key(port.protocol, port.host_port)),
+                false => (
+                    "ports_by_address",
+                    address_and_port_key(host, port.protocol, port.host_port),
+                ),
+            };
+            let data = Data::Value(address_and_port(inside, port.container_port));
+            match open {
+                true => batch.select(family).add(set, &[Element { key, data }]),
+                false => batch.select(family).delete(set, &[Element { key, data }]),
+            }
+        }
+    }
+}
+
+fn write_ingress(
+    batch: &mut Batch,
+    balancer: &mut NftBalancer,
+    backends: &[IngressTargets],
+    filter: &IngressFilter,
+) {
+    let mut wanted: BTreeMap<Vec<u8>, Targets<Vec<u8>>> = BTreeMap::new();
+    for (port, given) in backends.iter().filter(|(port, _)| !filter.is_taken(port)) {
+        let targets = wanted.entry(port_key(port.protocol, port.published)).or_default();
+        let of_family = given
+            .backends
+            .iter()
+            .filter(|a| Family::of(**a) == batch.ip_family());
+        targets
+            .backends
+            .extend(of_family.map(|a| address_and_port(*a, port.target)));
+        targets.hold |= given.hold;
+    }
+    for key in balancer.keys().iter().filter(|key| !wanted.contains_key(*key)) {
+        balancer.change(batch, &INGRESS, key, None);
+    }
+    for (key, targets) in wanted {
+        balancer.change(batch, &INGRESS, &key, Some(targets));
+    }
+}

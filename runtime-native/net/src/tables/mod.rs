@@ -1,0 +1,14 @@
+//! Creel's nftables rules for the node, its overlays and its sandboxes.
+
+pub(crate) mod host_rules;
+pub(crate) mod host_table;
+pub(crate) mod ingress_filter;
+pub(crate) mod ingress_guard;
+pub(crate) mod ingress_rules;
+pub(crate) mod nft_balancer;
+pub(crate) mod sandbox_table;
+pub(crate) mod shared_balancer;
+pub(crate) mod spoof_guard;
+pub(crate) mod vip_rules;
+pub(crate) mod vxlan_egress;
+pub(crate) mod vxlan_filter;

@@ -1,0 +1,6 @@
+//! The types of the API.
+
+pub(crate) mod address;
+pub(crate) mod error;
+pub(crate) mod model;
+pub(crate) mod peer_keys;
