@@ -19,7 +19,10 @@ interface Edge {
  */
 export function checkCycles(files: Source[]): string[] {
   const crates = new Set(files.flatMap(({ path }) => CRATE_ROOT.exec(path)?.[1] ?? []));
-  const imports = [...files.flatMap(typeScriptImports), ...[...crates].flatMap((root) => rustImports(files, root))];
+  const imports = [
+    ...files.flatMap(typeScriptImports),
+    ...[...crates].flatMap((root) => rustImports(files, root)),
+  ];
   return cyclesAmong(imports.flatMap(([importer, imported]) => siblingsOf(importer, imported) ?? []));
 }
 
