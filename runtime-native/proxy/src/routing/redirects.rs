@@ -4,7 +4,6 @@ use crate::config::rules::Redirect;
 use crate::response::answers::{self, Answer};
 use hyper::StatusCode;
 use regex::bytes::{Regex, RegexBuilder};
-use std::sync::OnceLock;
 
 /// A longer URL matches no pattern.
 const MAX_URL_BYTES: usize = 8 << 10;
@@ -58,6 +57,7 @@ impl Redirect {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::OnceLock;
 
     fn location(pattern: &str, target: &str, path: &str) -> Option<String> {
         let (pattern, target) = (pattern.into(), target.into());
