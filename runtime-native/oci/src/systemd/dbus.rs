@@ -1,7 +1,6 @@
 //! Calls methods of systemd's manager over its private socket, and waits for jobs.
 //!
-//! zbus encodes and parses the messages. Its own connection is not used: it is asynchronous and brings a runtime, and takes 19 instead of
-//! 12 CPU seconds of the first build.
+//! zbus encodes the calls. Its connection cannot read systemd's replies on this socket (see `message`).
 
 use std::io::{self, Read, Write};
 use std::num::NonZeroU32;
@@ -10,8 +9,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::Serialize;
-use zbus::message::{Message, PrimaryHeader, Type};
 use zbus::{DynamicType, OwnedObjectPath};
+
+use super::message::{FAILURE, Message, REPLY, SIGNAL, malformed};
 
 const PATH: &str = "/org/freedesktop/systemd1";
 const MANAGER: &str = "org.freedesktop.systemd1.Manager";
@@ -42,10 +42,7 @@ impl Connection {
             stream.read_exact(&mut byte)?;
             answer.push(byte[0]);
             if answer.len() > 512 {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "not a message of D-Bus",
-                ));
+                return Err(malformed());
             }
         }
         if !answer.starts_with(b"OK ") {
@@ -65,12 +62,14 @@ impl Connection {
         self.next_serial = serial.saturating_add(1);
         self.stream.write_all(method_call(serial, method, body)?.data())?;
         loop {
-            let message = self.read()?;
-            let is_reply = message.header().reply_serial() == Some(serial);
-            match message.message_type() {
-                Type::MethodReturn if is_reply => return Ok(message),
-                Type::Error if is_reply => return Err(io::Error::other(zbus::Error::from(message))),
-                Type::Signal => self.signals.push(message),
+            let message = Message::read(&mut self.stream)?;
+            match message.kind {
+                REPLY if message.reply_to == serial.get() => return Ok(message),
+                FAILURE if message.reply_to == serial.get() => {
+                    let (text,): (String,) = message.arguments().unwrap_or_default();
+                    return Err(io::Error::other(format!("{}: {text}", message.error)));
+                }
+                SIGNAL => self.signals.push(message),
                 _ => {}
             }
         }
@@ -78,26 +77,16 @@ impl Connection {
 
     /// Calls a method that starts a job, and waits until the job is done.
     pub fn job(&mut self, method: &str, body: &(impl Serialize + DynamicType)) -> io::Result<()> {
-        let job: OwnedObjectPath = self
-            .call(method, body)?
-            .body()
-            .deserialize()
-            .map_err(io::Error::other)?;
+        let (job,): (OwnedObjectPath,) = self.call(method, body)?.arguments()?;
         loop {
             let message = match self.signals.pop() {
                 Some(message) => message,
-                None => self.read()?,
+                None => Message::read(&mut self.stream)?,
             };
-            if message.message_type() != Type::Signal
-                || message
-                    .header()
-                    .member()
-                    .is_none_or(|name| name.as_str() != "JobRemoved")
-            {
+            if message.kind != SIGNAL || message.member != "JobRemoved" {
                 continue;
             }
-            let (_, ended, unit, result): (u32, OwnedObjectPath, String, String) =
-                message.body().deserialize().map_err(io::Error::other)?;
+            let (_, ended, unit, result): (u32, OwnedObjectPath, String, String) = message.arguments()?;
             if ended == job {
                 return match result.as_str() {
                     "done" => Ok(()),
@@ -106,24 +95,14 @@ impl Connection {
             }
         }
     }
-
-    fn read(&mut self) -> io::Result<Message> {
-        const FIXED_HEADER: usize = 16;
-        let mut bytes = vec![0; FIXED_HEADER];
-        self.stream.read_exact(&mut bytes)?;
-        let (_, length) = PrimaryHeader::parse_with_len(&bytes).map_err(io::Error::other)?;
-        bytes.resize(length, 0);
-        self.stream.read_exact(&mut bytes[FIXED_HEADER..])?;
-        Message::from_parts(bytes, &mut Vec::new()).map_err(io::Error::other)
-    }
 }
 
 fn method_call(
     serial: NonZeroU32,
     method: &str,
     body: &(impl Serialize + DynamicType),
-) -> io::Result<Message> {
-    Message::method_call(PATH, method)
+) -> io::Result<zbus::Message> {
+    zbus::Message::method_call(PATH, method)
         .interface(MANAGER)
         .destination("org.freedesktop.systemd1")
         .serial(serial)
@@ -136,13 +115,18 @@ mod tests {
     use std::io::Read;
     use std::os::unix::net::UnixListener;
 
-    use zbus::Variant;
     use zbus::message::Builder;
+    use zbus::{Message, Variant};
 
     use super::*;
 
+    /// With the sender that systemd gives, which zbus refuses to write.
     fn encode(message: Builder, body: &(impl Serialize + DynamicType)) -> Vec<u8> {
-        message.build(body).unwrap().data().to_vec()
+        let message = message.sender(":rg.freedesktop.systemd1").build(body).unwrap();
+        let mut bytes = message.data().to_vec();
+        let sender = bytes.windows(4).position(|part| part == b":rg.").unwrap();
+        bytes[sender] = b'o';
+        bytes
     }
 
     fn first_call() -> Message {

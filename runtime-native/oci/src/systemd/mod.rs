@@ -2,6 +2,7 @@
 //! Limits are written to the cgroup directly, and then reported to systemd, so that it does not set others.
 
 mod dbus;
+mod message;
 mod properties;
 
 use std::collections::HashMap;
