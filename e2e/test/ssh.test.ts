@@ -2,7 +2,18 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { packClient } from "../../tools/src/package/client.ts";
 import { root } from "../../tools/src/root.ts";
@@ -84,6 +95,38 @@ describe("ssh:// as the daemon's address", () => {
     } finally {
       hosts.sh("node1", "rm /run/home/.bashrc");
     }
+  });
+
+  it("builds the same image from the changes of a large context as from all of it", async () => {
+    const context = join(hosts.dir, "large");
+    const at = (name: string): string => join(context, name);
+    const write = (name: string, content: string | Buffer): void => {
+      writeFileSync(at(name), content);
+      utimesSync(at(name), 1_000, 1_000);
+    };
+    mkdirSync(at("a/empty"), { recursive: true });
+    for (const name of ["a/Dockerfile", "../Outside"]) write(name, "FROM busybox\nCOPY . /app\n");
+    for (const name of ["a/file", "a-b", "gone", "secret", "😀", "！"]) write(name, "old");
+    write(".dockerignore", "secret\na/Dockerfile\n");
+    write("large", randomBytes(3 << 20));
+    write("nothing", "");
+    chmodSync(at("a-b"), 0o4755);
+    linkSync(at("a/file"), at("hard"));
+    symlinkSync("a/file", at("soft"));
+    const compare = async (dockerfile: string): Promise<string> => {
+      const args = ["build", "-q", "-f", at(dockerfile), context];
+      const { stdout, stderr } = await hosts.creel.run(["--debug", ...NODE1, ...args]);
+      assert.match(stderr, /remote=client-session/);
+      // the build cache has the step only if the files are the same
+      const whole = await hosts.creel.ok("-H", `unix://${fixture.lab.socket("node1")}`, ...args);
+      assert.equal(stdout.trim(), whole, stderr);
+      return whole;
+    };
+    const first = await compare("a/Dockerfile");
+    write("a/file", "new");
+    rmSync(at("gone"));
+    assert.notEqual(await compare("a/Dockerfile"), first);
+    await compare("../Outside");
   });
 
   it("forwards a port to a task on another node", async () => {

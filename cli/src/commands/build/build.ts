@@ -130,7 +130,9 @@ function limits(command: Command): void {
 async function run(context: Context, where: string, o: BuildOptions): Promise<void> {
   if (o.iidfile !== undefined) rmSync(o.iidfile, { force: true });
   const attachables = { secrets: new Map(o.secret?.map(readSecret)), agents: new Map(o.ssh?.map(findAgent)) };
-  const source = await openContext(where, o.file);
+  const source = await openContext(where, o.file, {
+    maySync: !o.compress && context.client.host.socketPath === undefined,
+  });
   // An error destroys the last stream, whose reader reports it.
   if (o.compress && source.source) source.body = pipeline(source.body!, createGzip(), () => {});
   const image = await sendBuild(context, source, o, { attachables });
@@ -157,8 +159,11 @@ export async function sendBuild(
 ): Promise<string> {
   const { attachables } = exchange;
   const session =
-    attachables.secrets.size + attachables.agents.size > 0
-      ? await (await import("./session.ts")).openSession(context.client, attachables)
+    source.sync || attachables.secrets.size + attachables.agents.size > 0
+      ? await (await import("./session.ts")).openSession(context.client, {
+          ...attachables,
+          sync: source.sync,
+        })
       : undefined;
   try {
     return await requestBuild(context, source, o, session?.id, exchange);
@@ -212,7 +217,7 @@ async function namedContexts(
     if (!name || !where) throw invalid(`invalid build context "${option}": use NAME=SOURCE`);
     found[name] = where;
     if (/^([a-z-]+:\/\/|git@)/.test(where)) continue;
-    const files = openFiles(where);
+    const files = await openFiles(where);
     const image = await requestBuild(
       context,
       files,

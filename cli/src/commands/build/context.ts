@@ -1,20 +1,14 @@
 import { createHash } from "node:crypto";
-import {
-  existsSync,
-  lstatSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  type Stats,
-  statSync,
-} from "node:fs";
-import { basename, isAbsolute, join, posix, relative, sep } from "node:path";
+import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
+import { basename, isAbsolute, join, relative, sep } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { invalid } from "@creel/shared/errors";
-import { decodeText, IgnorePatterns, type IgnoreResult, parseIgnoreFile } from "@creel/shared/text";
+import { decodeText, IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
 import { pack } from "tar-stream";
-import { ArchiveWriter } from "../container/cp/pack.ts";
+import { ArchiveWriter, tarSink } from "../container/cp/pack.ts";
+import { type DirectoryContext, filesOf, writeContext } from "./directory.ts";
+import { FileSync, shouldSync } from "./file-sync.ts";
 
 const URL_PREFIX = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
 
@@ -24,6 +18,8 @@ export interface BuildContext {
   remote: string;
   /** A tar archive, or a Dockerfile alone. */
   body: Readable | undefined;
+  /** In place of `body`: the daemon requests the files that it lacks. */
+  sync?: FileSync;
   /** The Dockerfile's path in the context; empty for the default. */
   dockerfile: string;
   /** The Dockerfile's name and text, if this command has read it. */
@@ -34,8 +30,15 @@ export interface BuildContext {
   digest?(): string;
 }
 
-/** Opens the context that `creel build` names: a directory, a URL, or `-` for standard input; `file` is the option --file. */
-export async function openContext(where: string, file: string | undefined): Promise<BuildContext> {
+/**
+ * Opens the context that `creel build` names: a directory, a URL, or `-` for standard input; `file` is the option --file.
+ * `maySync`: the daemon is on another machine, so it should get only the changes of a large directory.
+ */
+export async function openContext(
+  where: string,
+  file: string | undefined,
+  { maySync = false } = {},
+): Promise<BuildContext> {
   const other = { source: undefined, bytes: () => 0, dockerfile: file ?? "" };
   if (where === "-") {
     if (file === "-") throw invalid("standard input cannot be both the context and the Dockerfile");
@@ -49,7 +52,12 @@ export async function openContext(where: string, file: string | undefined): Prom
         `the context ${where} is not a directory: name the directory, and the Dockerfile with -f`,
       );
     const path = file === "-" ? undefined : findDockerfile(realpathSync(where), file);
-    return openDirectory(where, path, path === undefined ? await buffer(process.stdin) : readFileSync(path));
+    return openDirectory(
+      where,
+      path,
+      path === undefined ? await buffer(process.stdin) : readFileSync(path),
+      maySync,
+    );
   }
   if (!URL_PREFIX.test(where)) throw invalid(`the context ${where} does not exist`);
   if (file === "-") throw invalid("a Dockerfile on standard input needs a directory as context, not a URL");
@@ -57,23 +65,19 @@ export async function openContext(where: string, file: string | undefined): Prom
 }
 
 /** The context of an image with nothing but the files of a directory. */
-export function openFiles(where: string): BuildContext {
+export function openFiles(where: string): Promise<BuildContext> {
   if (!statSync(where, { throwIfNoEntry: false })?.isDirectory())
     throw invalid(`the context ${where} is not a directory`);
   return openDirectory(where, undefined, Buffer.from("FROM scratch\nCOPY . /\n"));
 }
 
-interface DirectoryContext {
-  root: string;
-  ignore: IgnorePatterns;
-  /** Files that the daemon needs even if they are excluded. */
-  needed: Set<string>;
-  /** Files that are not in the directory, by name. */
-  more: Record<string, string | Buffer>;
-}
-
 /** `saved`: the Dockerfile, which is at `path` if it is a file. */
-function openDirectory(where: string, path: string | undefined, saved: Buffer): BuildContext {
+async function openDirectory(
+  where: string,
+  path: string | undefined,
+  saved: Buffer,
+  maySync = false,
+): Promise<BuildContext> {
   const root = realpathSync(where);
   const { text } = decodeText(saved);
   const own = path === undefined ? "" : `${path}.dockerignore`;
@@ -86,27 +90,31 @@ function openDirectory(where: string, path: string | undefined, saved: Buffer): 
   const dockerfile = isInside ? inside : hidden;
   const context: DirectoryContext = {
     root,
+    dockerfile,
     ignore: new IgnorePatterns(parseIgnoreFile(ignored, ignoreFile && basename(ignoreFile))),
     needed: new Set([dockerfile, `${dockerfile}.dockerignore`, ".dockerignore"]),
     more: isInside
       ? {}
       : { [hidden]: saved, [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n` },
   };
-  const archive = pack();
   const hash = createHash("sha256");
-  const writer = new ArchiveWriter(archive, { owners: false, hash });
-  writeContext(writer, context).then(
+  const common = {
+    dockerfile,
+    source: { name: path === undefined ? "Dockerfile" : basename(path), text },
+    digest: () => hash.copy().digest("hex"),
+  };
+  const listed = maySync ? [...filesOf(context)] : undefined;
+  if (listed && shouldSync(context, listed)) {
+    const sync = await FileSync.index(context, listed, hash);
+    return { ...common, remote: "client-session", body: undefined, sync, bytes: () => sync.bytes };
+  }
+  const archive = pack();
+  const writer = new ArchiveWriter(tarSink(archive), { owners: false, hash });
+  writeContext(writer, context, listed ?? filesOf(context)).then(
     () => archive.finalize(),
     (error: Error) => archive.destroy(error),
   );
-  return {
-    remote: "",
-    body: Readable.from(archive),
-    dockerfile,
-    source: { name: path === undefined ? "Dockerfile" : basename(path), text },
-    bytes: () => writer.bytes,
-    digest: () => hash.copy().digest("hex"),
-  };
+  return { ...common, remote: "", body: Readable.from(archive), bytes: () => writer.bytes };
 }
 
 /** The Dockerfile's path, links resolved. */
@@ -116,37 +124,4 @@ function findDockerfile(root: string, file: string | undefined): string {
   if (found === undefined) throw invalid(`there is no Dockerfile ${names[0]}: name it with -f`);
   if (!statSync(found).isFile()) throw invalid(`the Dockerfile ${found} is not a file`);
   return realpathSync(found);
-}
-
-async function writeContext(writer: ArchiveWriter, context: DirectoryContext): Promise<void> {
-  const { root, ignore, needed, more } = context;
-  const written = new Set<string>();
-  /** Writes the directories above a file that have been skipped, because all else in them is excluded. */
-  const writeParents = async (name: string) => {
-    const parent = posix.dirname(name);
-    if (parent === "." || written.has(parent)) return;
-    await writeParents(parent);
-    await write(parent, lstatSync(join(root, parent)));
-  };
-  const write = async (name: string, stat: Stats) => {
-    written.add(name);
-    await writer.addAlone(join(root, name), name, stat);
-  };
-  const visit = async (directory: string, above?: IgnoreResult): Promise<void> => {
-    for (const child of readdirSync(join(root, directory)).sort()) {
-      const name = posix.join(directory, child);
-      const stat = lstatSync(join(root, name));
-      const result = ignore.match(name, above);
-      const { excluded } = result;
-      if (!excluded || needed.has(name)) {
-        await writeParents(name);
-        await write(name, stat);
-      }
-      const isNeeded = [...needed].some((each) => each.startsWith(`${name}/`));
-      if (stat.isDirectory() && (!excluded || isNeeded || ignore.mayContainIncluded(name)))
-        await visit(name, result);
-    }
-  };
-  await visit("");
-  for (const [name, text] of Object.entries(more)) await writer.addText(name, text);
 }

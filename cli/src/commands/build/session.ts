@@ -1,37 +1,48 @@
-// The client's side of a BuildKit session: a gRPC server on a connection to the daemon, from which a build gets secrets and ssh agents.
+// The client's side of a BuildKit session: a gRPC server on a connection to the daemon, from which a build gets files, secrets and ssh agents.
+
 import { randomUUID } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import { connect } from "node:net";
 import { duplexPair } from "node:stream";
 import type { Client } from "../../rest/client.ts";
 import type { Attachables } from "./attachables.ts";
+import type { FileSync } from "./file-sync.ts";
+import { bytesOf, type Call, type Fields, framed, messagesOf } from "./grpc.ts";
 
 const PREFIX = "x-docker-expose-session-";
 /** gRPC's codes. */
 const [OK, NOT_FOUND, UNIMPLEMENTED, UNAVAILABLE] = [0, 5, 12, 14];
-/** The key of a message's first field, if that is a text or bytes. */
-const FIRST_FIELD = 0x0a;
-const SERVING = Buffer.from([0x08, 1]);
+const SERVING = 1;
+/** Many small files are written in one go. */
+const MAX_BUFFERED = 1 << 20;
 
-/** A call: it gets the first field of each request, sends messages, and returns its status. */
-type Method = (
-  call: { requests: AsyncGenerator<Buffer>; headers: IncomingHttpHeaders; send(message: Buffer): void },
-  attachables: Attachables,
-) => Promise<number>;
+/** What a session serves. */
+type Served = Attachables & { sync?: FileSync | undefined };
+/** Returns the call's status. */
+type Method = (call: Call, served: Served) => Promise<number>;
+
+/** The first field of a call's only request. */
+async function idIn(requests: Call["requests"]): Promise<string> {
+  return bytesOf((await requests.next()).value?.[1]).toString();
+}
 
 const METHODS: Record<string, Method> = {
   async "/grpc.health.v1.Health/Check"({ send }) {
-    send(SERVING);
+    await send([{ 1: SERVING }]);
     return OK;
   },
+  async "/moby.filesync.v1.FileSync/DiffCopy"(call, { sync }) {
+    await sync?.serve(call);
+    return sync ? OK : NOT_FOUND;
+  },
   async "/moby.buildkit.secrets.v1.Secrets/GetSecret"({ requests, send }, { secrets }) {
-    const secret = secrets.get(String((await requests.next()).value));
-    if (secret) send(withField(secret));
+    const secret = secrets.get(await idIn(requests));
+    if (secret) await send([{ 1: secret }]);
     return secret ? OK : NOT_FOUND;
   },
   async "/moby.sshforward.v1.SSH/CheckAgent"({ requests, send }, { agents }) {
-    if (!agents.has(String((await requests.next()).value))) return NOT_FOUND;
-    send(Buffer.alloc(0));
+    if (!agents.has(await idIn(requests))) return NOT_FOUND;
+    await send([{}]);
     return OK;
   },
   async "/moby.sshforward.v1.SSH/ForwardAgent"({ requests, headers, send }, { agents }) {
@@ -39,23 +50,25 @@ const METHODS: Record<string, Method> = {
     if (path === undefined) return NOT_FOUND;
     const agent = connect(path);
     const forward = async (): Promise<void> => {
-      for await (const data of requests) agent.write(data);
+      for await (const request of requests) agent.write(bytesOf(request[1]));
       agent.end();
     };
     forward().catch(() => agent.destroy());
-    for await (const data of agent) send(withField(data));
+    for await (const data of agent) await send([{ 1: data }]);
     return OK;
   },
 };
 
 /** Opens a session, which a build names by its id. */
-export async function openSession(
-  client: Client,
-  attachables: Attachables,
-): Promise<{ id: string; close(): void }> {
+export async function openSession(client: Client, served: Served): Promise<{ id: string; close(): void }> {
   const id = randomUUID();
   const { socket, head } = await client
-    .with({ upgrade: "h2c", [`${PREFIX}uuid`]: id, [`${PREFIX}grpc-method`]: Object.keys(METHODS).join() })
+    .with({
+      upgrade: "h2c",
+      [`${PREFIX}uuid`]: id,
+      [`${PREFIX}sharedkey`]: served.sync?.key ?? "",
+      [`${PREFIX}grpc-method`]: Object.keys(METHODS).join(),
+    })
     .upgrade("POST /session");
   socket.on("error", () => {}).unshift(head);
   // Given a TLS socket, the server would look for HTTP/2 in its handshake, where the upgrade has not put it.
@@ -63,50 +76,24 @@ export async function openSession(
   socket.pipe(near).pipe(socket);
   socket.on("close", () => plain.destroy());
   createServer()
-    .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, attachables))
+    .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, served))
     .emit("connection", plain);
   return { id, close: () => socket.destroy() };
 }
 
-async function serve(
-  stream: ServerHttp2Stream,
-  headers: IncomingHttpHeaders,
-  attachables: Attachables,
-): Promise<void> {
+async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, served: Served): Promise<void> {
   stream.on("error", () => {});
   if (stream.closed) return;
   stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
-  const send = (message: Buffer): void => {
-    const prefix = Buffer.alloc(5);
-    prefix.writeUInt32BE(message.length, 1);
-    stream.write(Buffer.concat([prefix, message]));
-  };
-  const called = METHODS[headers[":path"]!]?.({ requests: firstFields(stream), headers, send }, attachables);
+  const send = (messages: Fields[]): Promise<void> =>
+    new Promise((resolve, reject) => {
+      if (stream.destroyed) return reject(new Error("the call has ended"));
+      stream.write(framed(messages), () => resolve());
+      if (stream.writableLength < MAX_BUFFERED) resolve();
+    });
+  const requests = messagesOf(stream.iterator({ destroyOnReturn: false }));
+  const called = METHODS[headers[":path"]!]?.({ requests, headers, send }, served);
   // the builder reports the status with the step that needed the call
   const status = (await called?.catch(() => UNAVAILABLE)) ?? UNIMPLEMENTED;
   stream.once("wantTrailers", () => stream.sendTrailers({ "grpc-status": status })).end();
-}
-
-/** The first field of each message, which is all that these services need of protobuf. */
-async function* firstFields(stream: ServerHttp2Stream): AsyncGenerator<Buffer> {
-  let pending: Buffer = Buffer.alloc(0);
-  for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
-    pending = Buffer.concat([pending, chunk]);
-    while (pending.length >= 5 && pending.length >= 5 + pending.readUInt32BE(1)) {
-      const message = pending.subarray(5, 5 + pending.readUInt32BE(1));
-      pending = pending.subarray(5 + message.length);
-      let [length, at] = [0, 1];
-      for (let more = message[0] === FIRST_FIELD; more; more = message[at++]! > 0x7f)
-        length += (message[at]! & 0x7f) * 0x80 ** (at - 1);
-      yield message.subarray(at, at + length);
-    }
-  }
-}
-
-/** A message with these bytes as its first field. */
-function withField(data: Buffer): Buffer {
-  const key = [FIRST_FIELD];
-  let rest = data.length;
-  for (; rest > 0x7f; rest >>>= 7) key.push((rest & 0x7f) | 0x80);
-  return Buffer.concat([Buffer.from([...key, rest]), data]);
 }

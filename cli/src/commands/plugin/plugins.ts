@@ -12,7 +12,7 @@ import { defineInspect } from "../../output/inspect.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { demultiplex } from "../../rest/frames.ts";
-import { ArchiveWriter } from "../container/cp/pack.ts";
+import { ArchiveWriter, tarSink } from "../container/cp/pack.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
 export function create(command: Command, bind: Bind): void {
@@ -26,7 +26,7 @@ export function create(command: Command, bind: Bind): void {
         const missing = names.find((each) => !existsSync(join(directory, each)));
         if (missing) throw invalid(`${directory} has no ${missing}`);
         const archive = pack();
-        const writer = new ArchiveWriter(archive, { owners: true });
+        const writer = new ArchiveWriter(tarSink(archive), { owners: true });
         const write = async () => {
           for (const each of names) {
             const path = realpathSync(join(directory, each));

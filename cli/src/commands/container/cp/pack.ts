@@ -9,12 +9,14 @@ import {
   statSync,
 } from "node:fs";
 import { basename, join, resolve, sep } from "node:path";
+import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { invalid } from "@creel/shared/errors";
 import { type Header, type Pack, pack } from "tar-stream";
 import { deviceNode } from "./device-nodes.ts";
 
-type Entry = Partial<Header> & { name: string };
+/** The header of a file in an archive. */
+export type Entry = Partial<Header> & { name: string };
 
 /** The largest user id that fits into a plain tar header. */
 const MAX_ID = 0o777777;
@@ -64,7 +66,7 @@ export function packPath(path: string, o: PackOptions): PackedPath {
     bytes: () => bytes,
     archive(name) {
       const archive = pack();
-      const writer = new ArchiveWriter(archive, o);
+      const writer = new ArchiveWriter(tarSink(archive), o);
       writer.add(path, name, root).then(
         () => {
           bytes = writer.bytes;
@@ -80,17 +82,28 @@ export function packPath(path: string, o: PackOptions): PackedPath {
 /** `hash` receives the names, modes and contents of the files. */
 type WriterOptions = Pick<PackOptions, "owners"> & { hash?: Hash };
 
-/** Writes local files to a tar archive. */
+/** Takes the entries of an archive, one at a time. Large files come as streams. */
+export type EntrySink = (header: Entry, content: Buffer | Readable) => Promise<void>;
+
+/** Writes entries to a tar archive. */
+export function tarSink(archive: Pack): EntrySink {
+  return (header, content) =>
+    Buffer.isBuffer(content)
+      ? new Promise((done, fail) => archive.entry(header, content, (error) => (error ? fail(error) : done())))
+      : pipeline(content, archive.entry(header));
+}
+
+/** Reads local files as the entries of an archive. */
 export class ArchiveWriter {
-  readonly #archive: Pack;
+  readonly #sink: EntrySink;
   readonly #o: WriterOptions;
   /** The first name of each hard-linked file, by device and inode. */
   readonly #links = new Map<string, string>();
   /** The size of the files written so far. */
   bytes = 0;
 
-  constructor(archive: Pack, o: WriterOptions) {
-    this.#archive = archive;
+  constructor(sink: EntrySink, o: WriterOptions) {
+    this.#sink = sink;
     this.#o = o;
   }
 
@@ -139,7 +152,7 @@ export class ArchiveWriter {
     this.#o.hash?.update(JSON.stringify([header.name, header.mode, stat.size]));
     const { hash } = this.#o;
     if (hash) content.pause().on("data", (chunk) => hash.update(chunk));
-    await pipeline(content, this.#archive.entry({ ...header, type: "file", size: stat.size }));
+    await this.#sink({ ...header, type: "file", size: stat.size }, content);
     this.bytes += stat.size;
   }
 
@@ -148,12 +161,10 @@ export class ArchiveWriter {
     await this.#entry({ name, mode: 0o600, mtime: new Date(0), type: "file" }, Buffer.from(text));
   }
 
-  #entry(header: Entry, content: Buffer | string = ""): Promise<void> {
+  #entry(header: Entry, content: Buffer = Buffer.alloc(0)): Promise<void> {
     this.#o.hash
       ?.update(JSON.stringify([header.name, header.mode, header.size, header.type, header.linkname]))
       .update(content);
-    return new Promise((done, fail) =>
-      this.#archive.entry(header, content, (error) => (error ? fail(error) : done())),
-    );
+    return this.#sink(header, content);
   }
 }

@@ -192,7 +192,8 @@ async function buildOne(
       quiet: o.quiet || o.isPlan,
       progress: "auto",
     } as const;
-    const source = await openContext(build.context, file || undefined);
+    const maySync = context.client.host.socketPath === undefined;
+    const source = await openContext(build.context, file || undefined, { maySync });
     const inputs = new BuildInputs(source);
     for (const each of o.contexts) if (each.inputs) inputs.addContext(each.name, each.inputs);
     const buildContext = o.contexts.map(({ name, where }) => `${name}=${where}`);

@@ -1,0 +1,52 @@
+import { lstatSync, readdirSync, type Stats } from "node:fs";
+import { join, posix } from "node:path";
+import type { IgnorePatterns, IgnoreResult } from "@creel/shared/text";
+import type { ArchiveWriter } from "../container/cp/pack.ts";
+
+/** A directory as the context of a build. */
+export interface DirectoryContext {
+  root: string;
+  /** Its path in the context. */
+  dockerfile: string;
+  ignore: IgnorePatterns;
+  /** Files that the daemon needs even if they are excluded. */
+  needed: Set<string>;
+  /** Files that are not in the directory, by name. */
+  more: Record<string, string | Buffer>;
+}
+
+/** A file or directory, by its path in the context. */
+export interface ContextFile {
+  name: string;
+  stat: Stats;
+}
+
+/** Lists what is not excluded. A directory comes before its content. */
+export function* filesOf({ root, ignore, needed }: DirectoryContext): Generator<ContextFile> {
+  /** Excluded directories above the current file. They are listed once something in them is. */
+  const skipped: ContextFile[] = [];
+  function* visit(directory: string, above?: IgnoreResult): Generator<ContextFile> {
+    for (const child of readdirSync(join(root, directory)).sort()) {
+      const name = posix.join(directory, child);
+      const stat = lstatSync(join(root, name));
+      const result = ignore.match(name, above);
+      skipped.push({ name, stat });
+      if (!result.excluded || needed.has(name)) yield* skipped.splice(0);
+      const hasNeeded = (): boolean => [...needed].some((each) => each.startsWith(`${name}/`));
+      if (stat.isDirectory() && (!result.excluded || hasNeeded() || ignore.mayContainIncluded(name)))
+        yield* visit(name, result);
+      skipped.pop();
+    }
+  }
+  yield* visit("");
+}
+
+/** Passes these files of a context to `writer`, and then those that are not on disk. */
+export async function writeContext(
+  writer: ArchiveWriter,
+  { root, more }: DirectoryContext,
+  files: Iterable<ContextFile>,
+): Promise<void> {
+  for (const { name, stat } of files) await writer.addAlone(join(root, name), name, stat);
+  for (const [name, text] of Object.entries(more)) await writer.addText(name, text);
+}
