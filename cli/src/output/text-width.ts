@@ -2,8 +2,8 @@ import { stringWidth } from "./string-width.cjs";
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: colours take no room
 const COLOURS = /\x1b\[[0-9;]*m/g;
-/** Latin text and the client's own symbols, each one column wide. */
-const NARROW = /^[ -~°µ·À-ɏ–…←-↓─-▟✓✗]*$/;
+/** Latin text and the client's own symbols, each one column wide. Escaped, since a bundle that is all ASCII loads faster. */
+const NARROW = /^[ -~\u00b0\u00b5\u00b7\u00c0-\u024f\u2013\u2026\u2190-\u2193\u2500-\u259f\u2713\u2717]*$/;
 
 /** The number of columns that a text takes in a terminal. */
 export function visibleWidth(text: string): number {
