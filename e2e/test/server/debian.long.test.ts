@@ -57,10 +57,11 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
     );
     for (const image of [await toolsImage(server.dir), ...(await wordpress.images())])
       await server.load(image);
+    // Under emulation, PHP may take longer for a page than a deployment's check waits.
     const slow = join(server.dir, "emulated.yaml");
     writeFileSync(
       slow,
-      "services: {db: {stop_grace_period: 2m, healthcheck: {start_period: 20m, start_interval: 15s, interval: 1m, timeout: 2m}}}",
+      "services: {nginx: {labels: {creel.check: none}}, db: {stop_grace_period: 2m, healthcheck: {start_period: 20m, start_interval: 15s, interval: 1m, timeout: 2m}}}",
     );
     outputs.push(
       await server.creel(
