@@ -127,6 +127,21 @@ describe("automatic failover", () => {
     assert.equal(place(), home.name);
   });
 
+  it("refreshes a copy again whose node died in the middle of a refresh", async () => {
+    const copy = async () =>
+      (await done(leader().features.backups.volumes(false))).find(({ Name }) => Name === "db")!.Standby!;
+    const spare = world.machine((await copy()).Node);
+    databases.steps.hanging = "receive";
+    await world.advance(25_000);
+    spare.powerOff();
+    databases.steps.hanging = undefined;
+    await world.advance(20_000);
+    spare.start();
+    const back = world.time.now;
+    await world.advance(30_000);
+    assert.ok(Date.parse((await copy()).At) > back);
+  });
+
   it("does not repeat a restore that the operator has cancelled", async () => {
     databases.steps.hanging = "unpack";
     home.powerOff();

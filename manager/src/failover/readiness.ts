@@ -42,7 +42,10 @@ export function bestSource(view: StoreView, holding: Holding, now: Millis): Sour
   const copy = standbyOf(view, holding);
   const intervalMs = groupsIn(view).find(({ holdings }) => holdings.includes(holding))?.intervalMs ?? 0;
   if (copy && isReady(view.node(copy.nodeId)))
-    sources.push({ kind: "standby", lossMs: Math.max(intervalMs + REFRESH_MS, now - copy.time) });
+    sources.push({
+      kind: "standby",
+      lossMs: REFRESH_MS + (now - copy.time > intervalMs + REFRESH_MS / 2 ? now - copy.time : intervalMs),
+    });
   const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
   if (last) sources.push({ kind: "backup", lossMs: Math.max(now - last.time, 0) });
   // a backup that has only just been made says nothing about tonight

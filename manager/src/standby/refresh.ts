@@ -1,6 +1,6 @@
 // One refresh of a standby copy. Storing the new generation in Raft is what makes it count.
 
-import { CreelError, invalid, messageOf } from "@creel/shared";
+import { CreelError, invalid, messageOf, sleep } from "@creel/shared";
 import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { StandbyStep, type StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
@@ -19,6 +19,7 @@ import { currentCopy, type Group } from "./groups.ts";
 
 /** A node that reboots keeps its copies. */
 const REPLACE_AFTER_MS = 5 * 60_000;
+const WATCH_MS = 1_000;
 const PREFETCH_MS = 10 * 60_000;
 
 /** What a refresh works with. */
@@ -28,7 +29,7 @@ const randomId = ({ random }: Refreshing): string => Buffer.from(random.bytes(6)
 
 /** Has a node do a step. It ends an earlier step of the same copy, and is refused after one for a later version of the record. */
 export async function ask(
-  { view, peers, signal }: Refreshing,
+  { view, peers, signal, clock }: Refreshing,
   nodeId: string,
   step: Pick<StandbyStep, "action" | "copy"> & Partial<StandbyStep>,
 ): Promise<StepResult> {
@@ -37,11 +38,16 @@ export async function ask(
   const { id, meta } = step.copy;
   const kind = { $case: "standby", value: StandbyStep.fromPartial(step) } as const;
   const limit = step.action === "prefetch" && { timeoutMs: PREFETCH_MS };
-  return await doStep(
-    peers,
-    node,
-    { kind, operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 },
-    { signal, ...limit },
+  // The connection to a dead node takes minutes to fail, and no other refresh could begin when the node is back.
+  const over = new AbortController();
+  const either = AbortSignal.any([signal, over.signal]);
+  const lost = async (): Promise<never> => {
+    while (!either.aborted && !isDown(view().node(nodeId))) await sleep(clock, WATCH_MS, either);
+    throw invalid(`${nodeName(view(), nodeId)} is down`);
+  };
+  const request = { kind, operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 };
+  return await Promise.race([doStep(peers, node, request, { signal: either, ...limit }), lost()]).finally(
+    () => over.abort(),
   );
 }
 
