@@ -67,11 +67,14 @@ export class Mirror {
   /** It has the copy, and what is known of it. */
   readonly dir: string;
   readonly #source: string;
+  /** A backup can wait for an idle CPU. Any other copy is due at a time, also on a busy node. */
+  readonly #lowPriority: boolean;
   #progress: Progress | undefined;
 
   /** A source has one mirror for each `purpose`. */
   constructor({ dir }: Pick<Context, "dir">, source: string, purpose = "") {
     this.#source = source;
+    this.#lowPriority = purpose === "";
     this.dir = join(
       mirrorsIn(dir),
       createHash("sha256")
@@ -161,7 +164,9 @@ export class Mirror {
     await this.remove();
     mkdirSync(this.dir, { recursive: true, mode: 0o700 });
     // du fails if a file vanishes, and still has the sum
-    const { output } = await runProgram(context, ["du", "-sB1", this.#source], { lowPriority: true });
+    const { output } = await runProgram(context, ["du", "-sB1", this.#source], {
+      lowPriority: this.#lowPriority,
+    });
     const [before, after] = [0, Number.parseInt(String(output), 10) || 0].map((bytes) =>
       freeShare(this.dir, bytes),
     );
@@ -263,12 +268,12 @@ export class Mirror {
       return true;
     await removeTree(to);
     const command = ["cp", "-aT", "--reflink=auto", join(this.#source, path), to];
-    return (await runProgram(context, command, { lowPriority: isLive })).code === 0;
+    return (await runProgram(context, command, { lowPriority: isLive && this.#lowPriority })).code === 0;
   }
 
   async #rsync(context: Context, options: string[], isLive: boolean): Promise<boolean> {
     const command = [...RSYNC, ...options, `${this.#source}/`, `${this.path}/`];
-    const { code, errors } = await runProgram(context, command, { lowPriority: isLive });
+    const { code, errors } = await runProgram(context, command, { lowPriority: isLive && this.#lowPriority });
     if (code === 0) return true;
     if (isLive && [INCOMPLETE, VANISHED].includes(code))
       return code === VANISHED && !errors.includes("directory has vanished");

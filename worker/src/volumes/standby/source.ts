@@ -81,6 +81,6 @@ async function fingerprintOf(context: StepContext, paths: string[]): Promise<str
     hash.update(text);
   };
   const find = ["find", ...paths, "-printf", "%i %s %C@\\n", ...recent, "-printf", "!", "-quit"];
-  const { code } = await runProgram(context, find, { onOutput, lowPriority: true });
+  const { code } = await runProgram(context, find, { onOutput });
   return code === 0 && !isBusy ? hash.digest("hex") : "";
 }
