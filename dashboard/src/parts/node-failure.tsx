@@ -13,7 +13,9 @@ export function NodeFailureCard({ id }: { id: string }): JSX.Element {
   return (
     <Card title="If this node dies">
       {failure && !error ? (
-        <Facts of={[["Outcome", <strong>{failureSummary(failure)}</strong>], ...failureRows(failure).map(factOf)]} />
+        <Facts
+          of={[["Outcome", <strong>{failureSummary(failure)}</strong>], ...failureRows(failure).map(factOf)]}
+        />
       ) : (
         <Note>{error}</Note>
       )}

@@ -1,4 +1,3 @@
-import { NodeFailureCard } from "../parts/node-failure.tsx";
 import type { NodeSummary } from "@creel/shared/api/overview";
 import type { NodeUsage } from "@creel/shared/api/usage";
 import { missingTexts } from "@creel/shared/overview";
@@ -8,6 +7,7 @@ import { bytes, count, plural } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, Facts, labelList, Meter, Note, Page, Search, searched } from "../parts/basics.tsx";
 import { NONE, nameColumn, stateColumn } from "../parts/columns.tsx";
+import { NodeFailureCard } from "../parts/node-failure.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems, Why } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
