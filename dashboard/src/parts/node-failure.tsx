@@ -24,12 +24,14 @@ export function NodeFailureCard({ id }: { id: string }): JSX.Element {
 }
 
 function factOf({ subject, outcome, detail, fix }: FailureRow): [string, JSX.Element] {
+  const [kind = "", ...name] = subject.split(" ");
   return [
-    subject,
+    kind,
     <>
-      <strong>{outcome}</strong>
+      {name.join(" ")}: <strong>{outcome}</strong>
       {detail && ` (${detail})`}
-      {fix && <div>Fix: {fix}</div>}
+      {fix && <br />}
+      {fix && `Fix: ${fix}`}
     </>,
   ];
 }
