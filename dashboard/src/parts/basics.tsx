@@ -124,8 +124,8 @@ export function Facts({ of }: { of: [name: string, value: ComponentChildren][] }
     <dl class="facts">
       {of
         .filter(([, value]) => value)
-        .map(([name, value]) => (
-          <div key={name}>
+        .map(([name, value], i) => (
+          <div key={`${i} ${name}`}>
             <dt>{name}</dt>
             <dd>{value}</dd>
           </div>
