@@ -18,6 +18,8 @@ export interface Disruption {
   reason: string;
   /** Default: all errors. */
   only?: RegExp;
+  /** Only in visits that began while every node ran the previous release. */
+  beforeUpgrade?: boolean;
 }
 
 /** An acknowledged write. */
@@ -59,10 +61,14 @@ export interface Alert extends Problem {
 export type Usage = Record<"disk" | "memory" | "Raft log", number>;
 
 /** Visitors see no errors except those of a declared disruption. */
-export function failedVisits(visits: Visit[], allowed: Disruption[]): string[] {
-  const errors = visits
-    .flatMap(({ error }) => error ?? [])
-    .filter((error) => !allowed.some(({ only }) => only?.test(error) ?? true));
+export function failedVisits(visits: Visit[], allowed: Disruption[], upgradeBegan = 0): string[] {
+  const isAllowed = (error: string, began: number): boolean =>
+    allowed.some(
+      ({ only, beforeUpgrade }) => (only?.test(error) ?? true) && (!beforeUpgrade || began < upgradeBegan),
+    );
+  const errors = visits.flatMap(({ error, began }) =>
+    error === undefined || isAllowed(error, began) ? [] : [error],
+  );
   return counted(errors, visits.length);
 }
 

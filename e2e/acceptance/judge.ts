@@ -49,7 +49,7 @@ export async function judgeStep(
   const failed = visits.filter(({ error }) => error);
   for (const visit of failed)
     timeline.log(`a visit at ${new Date(visit.began).toISOString()} failed: ${visit.error}`);
-  world.report("visitors", failedVisits(visits, allowed));
+  world.report("visitors", failedVisits(visits, allowed, world.upgradeBegan));
   world.report("exit codes", wrongVersions(visits));
   const watched = samples.filter(({ at }) => at >= world.restoredAt + REPORT_WITHIN_MS);
   world.report("status", unreportedOutages(visits, watched, alerts));

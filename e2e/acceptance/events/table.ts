@@ -34,7 +34,7 @@ export interface Event {
   name: string;
   run(world: World): Promise<void>;
   /** The errors that the manual allows visitors to see. Default: none. */
-  disruption?: Disruption;
+  disruption?: Disruption | Disruption[];
   /** Something is broken meanwhile, so `status` and alerts may say so. A disruption implies this. */
   breaks?: boolean;
   /** The kinds of problems that are false alarms even so. */
@@ -52,6 +52,15 @@ export type Step = Event[];
 
 const STOPPED: Disruption = {
   reason: "services stop while their volumes are exchanged (docs/data/backups.md, docs/data/volumes.md)",
+};
+const MIXED_VERSIONS: Disruption = {
+  reason: "0.4.0 sends requests to both versions (docs/reference/version-compatibility.md)",
+  only: /status 404|socket\.io got 400/,
+};
+const OLD_STOP_FIRST: Disruption = {
+  reason: "0.4.0 refuses connections between services during a stop-first update",
+  only: /status 502/,
+  beforeUpgrade: true,
 };
 const NODE_DOWN: Disruption = {
   reason: "requests are lost with a node, and a database waits for its node (docs/cluster/node-failure.md)",
@@ -124,10 +133,7 @@ export function eventsFor(app: Application, nodes: number): Event[] {
     {
       name: "upgrade-during-release",
       run: (world) => interruptedRelease(world, /on probation/, () => upgrade(world)),
-      disruption: {
-        reason: "0.4.0 sends requests to both versions (docs/cluster/upgrade.md)",
-        only: /status 404|socket\.io got 400/,
-      },
+      disruption: app.stopsFirst ? [MIXED_VERSIONS, OLD_STOP_FIRST] : MIXED_VERSIONS,
       weight: 0,
     },
   ];
