@@ -43,32 +43,24 @@ fn apply(context: &Arc<PullContext>, layer: &Layer) -> Result<()> {
     let counter = context
         .progress
         .counter(layer_id(&layer.blob), "Extracting", layer.size);
+    let (pull, download) = (Arc::downgrade(context), Arc::clone(&layer.download));
     // Clients expect the progress of a layer's steps one after the other, so this one is shown after the download.
-    let follower = Follower::new(Arc::clone(&layer.download), |bytes| {
-        if context.cancellation.is_cancelled() {
+    let follower = Follower::new(Arc::clone(&download), move |bytes| {
+        if pull.upgrade().is_none_or(|pull| pull.cancellation.is_cancelled()) {
             return Err(io::Error::other("cancelled"));
         }
-        if layer.download.is_whole() {
+        if download.is_whole() {
             counter.set(bytes);
         }
         Ok(())
     });
-    let unpacked = creel_image::plain(follower)
-        .map_err(Error::from)
-        .and_then(|plain| {
-            let mut verified =
-                Verified::new(plain, layer.diff_id.clone()).map_err(|e| Error::io("start a thread", e))?;
-            let applied =
-                context
-                    .store
-                    .driver()
-                    .apply_layer(&layer.chain, layer.parent.as_ref(), &mut verified);
-            Ok(applied?)
-        });
-    match unpacked {
+    let mut verified =
+        Verified::new(follower, layer.diff_id.clone()).map_err(|e| Error::io("start a thread", e))?;
+    let driver = context.store.driver();
+    match driver.apply_layer(&layer.chain, layer.parent.as_ref(), &mut verified) {
         Ok(_) => Ok(()),
         // The download reports its own error, which explains this one.
         Err(_) if layer.download.is_failed() || context.cancellation.is_cancelled() => Err(Error::Cancelled),
-        Err(error) => Err(error),
+        Err(error) => Err(error.into()),
     }
 }
