@@ -4,10 +4,10 @@ import Fastify, { type FastifyInstance } from "fastify";
 import type { Caller } from "./access.ts";
 import type { EngineBackend, PlannedCluster } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
+import { FASTIFY_OPTIONS } from "./http/fastify-options.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
 import { RestTable } from "./http/rest-table.ts";
 import { serveRest } from "./http/serve-rest.ts";
-import { stripVersion } from "./http/version.ts";
 import { override } from "./override.ts";
 
 /** Runs requests through the regular handlers and their check, but on a copy of the cluster. So a plan fails with the same errors. */
@@ -21,7 +21,7 @@ export class PlanningApi {
     planned: PlannedCluster,
     handlers: readonly ((table: RestTable, context: ApiContext) => void)[],
   ) {
-    const app = Fastify({ logger: false, exposeHeadRoutes: false, rewriteUrl: stripVersion });
+    const app = Fastify({ ...FASTIFY_OPTIONS });
     parseJsonBodies(app);
     app.setErrorHandler((error, _request, reply) => {
       this.#error = error;

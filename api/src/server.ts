@@ -6,6 +6,7 @@ import { type Identify, LOCAL_ADMIN, type RestRoute } from "./access.ts";
 import type { ApiContext } from "./context.ts";
 import { registerHandlers } from "./handlers/mod.ts";
 import { answerClientError } from "./http/client-error.ts";
+import { FASTIFY_OPTIONS } from "./http/fastify-options.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
 import { adaptOldVersions } from "./http/old-versions.ts";
 import { lingerOnClose } from "./http/request-body.ts";
@@ -22,7 +23,7 @@ import { RestTable } from "./http/rest-table.ts";
 import { serveRest } from "./http/serve-rest.ts";
 import { PendingResponses } from "./http/shutdown.ts";
 import { Upgrades } from "./http/upgrade.ts";
-import { checkVersion, stripVersion, versionOf } from "./http/version.ts";
+import { checkVersion, versionOf } from "./http/version.ts";
 
 const HEADERS_TIMEOUT_MS = 15_000;
 /** As dockerd's: `docker build` sends the credentials for all registries, and build arguments, in headers and URL. */
@@ -51,9 +52,7 @@ export interface Api {
 /** Creates the Docker Engine REST API for a node's engine and its cluster. */
 export async function createApi(context: ApiContext): Promise<Api> {
   const app = Fastify({
-    logger: false,
-    exposeHeadRoutes: false,
-    rewriteUrl: stripVersion,
+    ...FASTIFY_OPTIONS,
     genReqId: newRequestId,
     routerOptions: { ignoreTrailingSlash: true, maxParamLength: MAX_PARAM_LENGTH },
     // never listens: `server` creates one for each listener

@@ -9,3 +9,8 @@ export function newId(random: Random): string {
   for (let i = 1; i < 25; i++) id += DIGITS.charAt(bytes[i]! % 36);
   return id;
 }
+
+/** Orders IDs. `localeCompare` would load 3 MB of collation tables. */
+export function compareIds(a: string, b: string): number {
+  return Number(a > b) - Number(a < b);
+}

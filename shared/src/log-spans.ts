@@ -1,7 +1,9 @@
 // Which times base backups and the pieces of their logs reach. Lists, restores and the retention all go by this.
+
 import type { Millis } from "./clock.ts";
 import type { BaseBackup, LogPiece } from "./gen/creel/cluster/v1/continuous.ts";
 import type { RepositorySnapshot } from "./gen/creel/cluster/v1/volumes.ts";
+import { compareIds } from "./ids.ts";
 
 /** A snapshot on which a log can be replayed. */
 export type Base = RepositorySnapshot & { base: BaseBackup };
@@ -20,7 +22,7 @@ export interface Span {
 /** Joins the pieces that touch each other. */
 export function joinPieces(pieces: LogPiece[]): LogPiece[] {
   const joined: LogPiece[] = [];
-  const sorted = pieces.toSorted((a, b) => a.chainId.localeCompare(b.chainId) || a.from - b.from);
+  const sorted = pieces.toSorted((a, b) => compareIds(a.chainId, b.chainId) || a.from - b.from);
   for (const { chainId, from, to, sure, until } of sorted) {
     const last = joined.at(-1);
     if (last?.chainId !== chainId || from > last.to) joined.push({ chainId, from, to, sure, until });

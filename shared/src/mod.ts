@@ -4,7 +4,7 @@ export { Backoff, backoff, retryOutOfSequence } from "./backoff.ts";
 export { type Clock, elapsed, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
 export type { DistributionProgress, EngineServices } from "./engine-services.ts";
 export * from "./errors/mod.ts";
-export { newId } from "./ids.ts";
+export { compareIds, newId } from "./ids.ts";
 export { append, dropOldest, isNonEmpty, maxOf, minOf, type NonEmpty } from "./lists.ts";
 export { createLogger, LOG_LEVELS, type Logger, redactSecrets, setLogLevel } from "./log.ts";
 export { loopFailureText } from "./loop-failure.ts";

@@ -1,6 +1,6 @@
 // A built image is in no registry. If only the dead node had it, the database would come back and its site would not.
 
-import { elapsed, messageOf } from "@creel/shared";
+import { compareIds, elapsed, messageOf } from "@creel/shared";
 import type { ContainerSpec, Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { digestOf } from "@creel/shared/image-reference";
@@ -73,7 +73,7 @@ function wantedCopies(view: StoreView): Map<string, { node: Node; container: Con
       return view
         .nodes()
         .filter((node) => acceptsTasks(node) && fitsSpec(task, node) && digestOf(task.container.image))
-        .sort((a, b) => Number(used.has(b.id)) - Number(used.has(a.id)) || a.id.localeCompare(b.id))
+        .sort((a, b) => Number(used.has(b.id)) - Number(used.has(a.id)) || compareIds(a.id, b.id))
         .slice(0, COPIES)
         .map((node) => ({ node, container: task.container }));
     });

@@ -1,5 +1,5 @@
 // The rule for services with members: a healthy one is stopped only while all others are healthy, and only one at a time.
-import { type Millis, maxOf } from "@creel/shared";
+import { compareIds, type Millis, maxOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { memberName } from "@creel/shared/members";
@@ -88,7 +88,7 @@ function readRoster(view: StoreView, service: Service): Roster {
 function drainOrder(view: StoreView, a: TaskRecord, b: TaskRecord): number {
   const [first, second] = [view.node(a.nodeId), view.node(b.nodeId)];
   if (!isDrained(first) || !isDrained(second)) return Number(isDrained(second)) - Number(isDrained(first));
-  return (first?.meta?.updatedAt ?? 0) - (second?.meta?.updatedAt ?? 0) || a.nodeId.localeCompare(b.nodeId);
+  return (first?.meta?.updatedAt ?? 0) - (second?.meta?.updatedAt ?? 0) || compareIds(a.nodeId, b.nodeId);
 }
 
 function reasonToStop(view: StoreView, service: Service, task: TaskRecord): Turn["reason"] | undefined {

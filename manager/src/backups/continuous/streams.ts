@@ -1,4 +1,5 @@
 // Which volumes have a stream of their log, when its chain ends, and which node receives it.
+import { compareIds } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import type { LogChain, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -88,9 +89,7 @@ export function receiverFor(
   const [best] = others
     .filter(isPossible)
     .map((node) => ({ id: node.id, rank: rank(node) }))
-    .sort(
-      (a, b) => a.rank.map((each, i) => each - (b.rank[i] ?? 0)).find(Boolean) ?? a.id.localeCompare(b.id),
-    );
+    .sort((a, b) => a.rank.map((each, i) => each - (b.rank[i] ?? 0)).find(Boolean) ?? compareIds(a.id, b.id));
   return best?.id ?? (synchronous && others.length > 0 ? "" : nodeId);
 }
 
