@@ -1,7 +1,9 @@
+import { invalid, messageOf } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { directoryOf } from "@creel/shared/kinds/users";
 import {
   ANY_HOST,
+  type LabelledRoute,
   nameCandidates,
   routeLabels,
   routesOf,
@@ -32,7 +34,7 @@ export function unlistedInRoutes(
     !scope.granted.hostname(host) &&
     (isOfOthers(host) || matchesHost(reserved, host) || reserved.map(wildcardOf).includes(host));
   const [ids, secrets] = [new Set(before.map(({ id }) => id)), new Set(before.flatMap(secretsOfRoute))];
-  const routes = routesOf(spec);
+  const routes = checkedRoutesOf(spec);
   const named = [...new Set(routes.flatMap(secretsOfRoute))].filter((name) => !secrets.has(name));
   return [
     ...(routes.some(({ id, host }) => !ids.has(id) && host === ANY_HOST)
@@ -43,6 +45,15 @@ export function unlistedInRoutes(
       .map(({ host }) => `the host ${host} of another stack${scope.granted.hint("hostname", host)}`),
     ...named.filter((name) => !mayMean(scope, spec, name)).map((name) => `the secret ${name}`),
   ];
+}
+
+/** A deployment has many services, so the error for an invalid label names this one. */
+function checkedRoutesOf(spec: ServiceSpec): LabelledRoute[] {
+  try {
+    return routesOf(spec);
+  } catch (error) {
+    throw invalid(`service ${spec.name}: ${messageOf(error)}`);
+  }
 }
 
 function wildcardOf(host: string): string {

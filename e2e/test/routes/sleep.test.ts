@@ -129,6 +129,7 @@ describe("a service that sleeps", () => {
     const project = new Project(fixture.lab, "idle").write({ "compose.yaml": JSON.stringify({ services }) });
     await project.ok("up", "--probation=0s");
     for (const key of keys) await asleep(`idle_${key}`);
+    assert.match((await project.run(["compose", "ps", "copy"])).stderr, /^Scaled to zero .*: copy$/m);
 
     const forward = project.start("port-forward", "forward", "0:80");
     try {

@@ -446,6 +446,11 @@ describe("what belongs to a stack", () => {
         "base",
       );
     await refused(other.creel, route("other_web"), /the host pr7.shop.example of another stack/);
+    await refused(
+      ci.creel,
+      create("shop_bad", "--label", "creel.http.port=80", "base"),
+      /service shop_bad: label creel.http.port/,
+    );
     await ci.creel.ok(...route("shop_site"));
     await ci.creel.ok("service", "rm", "shop_site");
 

@@ -24,7 +24,7 @@ export function ps(command: Command, bind: Bind): void {
 
 async function listTasks(context: Context, names: string[], o: PsOptions): Promise<void> {
   const stack = await projectOf(context, o);
-  const services = await findServices(context.client, stack, names);
+  const services = await findServices(context.client, stack, names, { status: true });
   if (services.length === 0) return context.warn(`Nothing found in stack: ${stack}`);
   if (o.services) {
     const keys = services.map(({ Spec }) => shortName(stack, Spec.Name));
@@ -39,6 +39,10 @@ async function listTasks(context: Context, names: string[], o: PsOptions): Promi
     o,
     ({ DesiredState }) => isAnyState || ["running", "ready"].includes(DesiredState),
   );
+  const asleep = services.flatMap(({ Spec, ServiceStatus }) =>
+    ServiceStatus?.Asleep ? shortName(stack, Spec.Name) : [],
+  );
+  if (asleep.length > 0) context.warn(`Scaled to zero until the next request: ${asleep.join(", ")}`);
 }
 
 /** Gives a command the project options. Its arguments then name only that project's services, and an empty list means all of them. */

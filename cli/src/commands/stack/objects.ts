@@ -45,8 +45,13 @@ export function shortName(stack: string, service: string): string {
 }
 
 /** Services of a stack by their short or full names; without names, all. */
-export async function findServices(client: Client, stack: string, names: string[]): Promise<Service[]> {
-  const found = await client.call("GET /services", { query: stackFilter(stack) });
+export async function findServices(
+  client: Client,
+  stack: string,
+  names: string[],
+  query: { status?: boolean } = {},
+): Promise<Service[]> {
+  const found = await client.call("GET /services", { query: { ...stackFilter(stack), ...query } });
   const all = found
     .filter(({ Spec }) => factsIn(Spec.Labels).runOf === undefined)
     .sort((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1));
