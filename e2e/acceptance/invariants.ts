@@ -140,6 +140,7 @@ export function falseAlarms(
   alerts: Alert[],
   since: number,
   kinds?: string[],
+  excused: Problem[] = [],
 ): string[] {
   // Alerts are batched, so one for an earlier problem may arrive late.
   const earlier = samples
@@ -150,7 +151,10 @@ export function falseAlarms(
     ...alerts.filter(
       ({ at, State, ID }) => at > since && State === "firing" && !earlier.some((each) => each.ID === ID),
     ),
-  ].filter(({ Kind }) => kinds?.includes(Kind) ?? true);
+  ].filter(
+    ({ ID, Kind }) =>
+      (kinds?.includes(Kind) ?? true) && !excused.some((each) => each.ID === ID && each.Kind === Kind),
+  );
   const line = ({ Kind, Summary, Causes = [] }: Problem): string =>
     `false alarm ${Kind}: ${[Summary, ...Causes].join("; ")}`;
   return [...new Map(reported.map((problem) => [problem.ID, line(problem)])).values()];

@@ -59,7 +59,11 @@ export async function judgeStep(
     const isBroken =
       !isIntact || failed.length > 0 || step.some(({ breaks, disruption }) => breaks || disruption);
     const kinds = isBroken ? step.flatMap(({ neverReports }) => neverReports ?? []) : undefined;
-    world.report("status", falseAlarms(samples, alerts, began, kinds));
+    // A leader of 0.4.0 may take restarts for a broken connection (docs/reference/version-compatibility.md).
+    const inherited = samples
+      .filter(({ at }) => at > began && at < world.leaderUpgradedAt)
+      .flatMap(({ problems }) => problems.filter(({ Kind }) => Kind === "node-unreachable"));
+    world.report("status", falseAlarms(samples, alerts, began, kinds, inherited));
   }
   timeline.print(
     `  ${visits.length} visits, ${failed.length} failed; ${audience.ledger.length} writes in the ledger`,

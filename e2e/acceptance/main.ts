@@ -9,6 +9,9 @@ import { type RunOptions, runAcceptance } from "./run.ts";
 const USAGE =
   "npm run acceptance -- [--seed N] [--minutes M] [--app NAME] [--nodes 1|3] [--events A,B+C] [--probation TIME] [--keep-going]";
 
+// The labs' fixture shortens the probation for other tests. This suite must see what users get.
+delete process.env.CREEL_PROBATION;
+
 function plan(): RunOptions[] {
   const text = { type: "string" } as const;
   const { values } = parseArgs({

@@ -70,6 +70,8 @@ export class World {
   restoredAt = 0;
   /** When the first node left the previous release. */
   upgradeBegan = 0;
+  /** When the leader did. */
+  leaderUpgradedAt = 0;
   readonly usage: Usage[] = [];
   /** Those of the current step. */
   readonly violations: Violation[] = [];

@@ -145,6 +145,7 @@ export async function upgrade(world: World): Promise<void> {
   world.upgradeBegan = Date.now();
   for (const node of [...world.lab.nodes.map(({ name }) => name).filter((name) => name !== last), last]) {
     world.timeline.print(`  install this checkout on ${node}`);
+    if (node === last) world.leaderUpgradedAt = Date.now();
     await install(world.lab, node, root, "creeld");
     await world.served();
   }

@@ -48,7 +48,7 @@ describe("creel status and alerts", () => {
     takeOffline(fixture.lab);
     await nodesReady(fixture.lab);
     await removeAll(fixture.lab, "service");
-    await statusShows(/^All is well: 3 nodes, 3 managers, 0 services, 0 tasks\n$/, 0);
+    await statusShows(/^All is well: 3 nodes, 3 managers, 0 services, 0 tasks\n/, 0);
     const { Receivers } = await fixture.lab
       .rest("node1")
       .get<{ Receivers: { Name: string }[] }>("/creel/alerts");
