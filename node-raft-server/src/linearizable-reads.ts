@@ -8,7 +8,7 @@ interface Waiter {
 
 interface Batch {
   waiters: Waiter[];
-  deadline: number;
+  startedAt: number;
   timer?: Timer;
   done: boolean;
 }
@@ -51,9 +51,7 @@ export class LinearizableReads {
     const batch = this.#requests.get(id);
     if (!batch) return;
     this.#removeRequests(batch);
-    batch.timer = this.#options.clock.after(Math.max(0, batch.deadline - elapsed(this.#options.clock)), () =>
-      this.#settle(batch, this.#timeoutError()),
-    );
+    this.#expireLater(batch);
     this.#options.whenApplied(index, () => this.#settle(batch, index));
     this.#start();
   }
@@ -81,7 +79,7 @@ export class LinearizableReads {
     this.#next = [];
     const batch: Batch = {
       waiters,
-      deadline: elapsed(this.#options.clock) + this.#options.timeoutMs(),
+      startedAt: elapsed(this.#options.clock),
       done: false,
     };
     this.#current = batch;
@@ -90,7 +88,7 @@ export class LinearizableReads {
 
   #request(batch: Batch): void {
     if (batch.done || this.#current !== batch) return;
-    if (elapsed(this.#options.clock) >= batch.deadline) {
+    if (this.#timeLeft(batch) === 0) {
       this.#removeRequests(batch);
       this.#settle(batch, this.#timeoutError());
       this.#start();
@@ -100,6 +98,18 @@ export class LinearizableReads {
     this.#requests.set(id, batch);
     batch.timer = this.#options.clock.after(this.#options.retryMs, () => this.#request(batch));
     this.#options.sendReadIndex(id);
+  }
+
+  /** The timeout grows during a read if members turn out to be slow. */
+  #timeLeft({ startedAt }: Batch): number {
+    return Math.max(0, startedAt + this.#options.timeoutMs() - elapsed(this.#options.clock));
+  }
+
+  #expireLater(batch: Batch): void {
+    batch.timer = this.#options.clock.after(Math.ceil(this.#timeLeft(batch)), () => {
+      if (this.#timeLeft(batch) > 0) this.#expireLater(batch);
+      else this.#settle(batch, this.#timeoutError());
+    });
   }
 
   #timeoutError(): CreelError {

@@ -77,7 +77,9 @@ class Server implements RaftServer {
       whenApplied: (index, done) => this.#stream.whenApplied(index, done),
       leader: () => this.#status?.leader ?? 0,
       retryMs: Math.max(this.#tickMs, this.#electionMs / 5),
-      timeoutMs: () => Math.max(this.#electionMs * READ_TIMEOUT_ELECTIONS, this.#pace.timeoutMs),
+      // Slow members delay a read twice: in the round of heartbeats, and until the log is applied.
+      timeoutMs: () =>
+        Math.max(this.#electionMs * READ_TIMEOUT_ELECTIONS, 2 * this.#pace.timeoutMs - this.#pace.minimumMs),
     });
     this.#transport = options.transport({
       deliver: (from, message, stall) => {
