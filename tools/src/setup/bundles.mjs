@@ -64,7 +64,8 @@ export async function bundleDaemon() {
     "api",
     "daemon",
   ]);
-  await bundle("creeld", inputs, "build/creeld/main.mjs", {
+  const http = "tools/src/setup/node-http.cjs";
+  await bundle("creeld", [...inputs, http], "build/creeld/main.mjs", {
     entryPoints: [
       "daemon/src/main.ts",
       "builder/src/solve/planner-thread.ts",
@@ -73,6 +74,9 @@ export async function bundleDaemon() {
     entryNames: "[name]",
     format: "esm",
     splitting: true,
+    alias: { "node:http": `./${http}` },
+    // With a single non-ASCII character in a comment, Node keeps the whole file in two bytes for each.
+    legalComments: "external",
     outExtension: { ".js": ".mjs" },
     // CommonJS libraries call require for Node's own modules.
     banner: {
