@@ -144,6 +144,8 @@ describe("a group of nodes over gRPC", () => {
     assert.equal(await codeOf(next.raft.remove(next.peer.id)), "not_leader");
     const third = await cluster.leader();
     assert.notEqual(third, next);
+    // a new leader refuses membership changes until it has applied its log
+    await third.raft.propose(Buffer.from("applied"));
     await third.raft.remove(next.peer.id);
     assert.deepEqual(
       third.raft.status().voters,
