@@ -134,6 +134,8 @@ export function eventsFor(app: Application, nodes: number): Event[] {
       name: "upgrade-during-release",
       run: (world) => interruptedRelease(world, /on probation/, () => upgrade(world)),
       disruption: app.stopsFirst ? [MIXED_VERSIONS, OLD_STOP_FIRST] : MIXED_VERSIONS,
+      // 0.4.0 cannot update Gitea: it starts the new version while the old one holds a lock in their volume.
+      applies: app.name !== "gitea",
       weight: 0,
     },
   ];
@@ -165,7 +167,7 @@ export function* drawSteps(events: Event[], seed: number): Generator<Step> {
     return tickets.splice(random(tickets.length), 1);
   };
   const first = ["upgrade", "upgrade-during-release"][random(4)];
-  if (first) yield* parseSteps(events, first);
+  if (first) yield* parseSteps(events, events.some(({ name }) => name === first) ? first : "upgrade");
   for (;;) {
     const step = draw(events);
     const overlaps = step[0]?.overlap === "foreground" && random(3) === 0;
