@@ -3,7 +3,8 @@ import type { Finding } from "../causes/finding.ts";
 import type { ServiceHealth } from "../status/services.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import { claimsOf } from "./claims.ts";
-import { changeBefore, routeFailure } from "./failures.ts";
+import { routeFailure } from "./failures.ts";
+import { changeBefore } from "./last-change.ts";
 
 /** For a site without tasks, or without the service of its authentication. The proxies' findings have waited already. */
 const ALERT_DELAY_MS = 30_000;
@@ -22,8 +23,8 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
     const { code, since, summary, detail } = failure;
     const lacking =
       code === "no-task" ? health.findings.find(({ ID }) => ID === `service/${service.id}`) : undefined;
-    // its tasks are stopped on purpose, as for a move of their volume
-    const isPending = lacking?.Severity === "pending";
+    // Its tasks are stopped on purpose, as for a move of their volume. Until their processes exit, no replica is missing.
+    const isPending = lacking ? lacking.Severity === "pending" : code === "no-task" && health.isOnHold;
     if (isPending && !failure.isOverdue) return [];
     const own = isPending ? undefined : lacking;
     const advice = () => changeBefore(view, service, since)?.text ?? [];

@@ -9,7 +9,8 @@ import { newCause } from "../causes/format.ts";
 import type { StoreView } from "../store/mod.ts";
 import { isPublicName, wantsAcme, wildcardText } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
-import { changeBefore, routeFailure } from "./failures.ts";
+import { routeFailure } from "./failures.ts";
+import { changeBefore } from "./last-change.ts";
 import { listRoutes } from "./list.ts";
 
 const EXPIRY_NOTICE_MS = 14 * 24 * 3_600_000;

@@ -32,6 +32,8 @@ export interface ServiceHealth {
   replicas: Replicas;
   findings: Finding[];
   state: ServiceState;
+  /** Its tasks may be stopped on purpose. */
+  isOnHold: boolean;
 }
 
 /** What a feature adds to `creel status`, and so to alerts. */
@@ -57,7 +59,7 @@ export interface StatusFacts extends Facts {
   sources: readonly StatusSource[];
 }
 
-/** `isOnHold`: its tasks may be stopped on purpose. */
+/** Judges one service for `creel status`. */
 export function serviceHealth(facts: StatusFacts, service: Service, isOnHold: boolean): ServiceHealth {
   const verdict = verdictOf(facts.view, service, facts.now);
   const { replicas } = verdict;
@@ -73,7 +75,7 @@ export function serviceHealth(facts: StatusFacts, service: Service, isOnHold: bo
     !judged && sleepsSoundly(facts.view, service)
       ? "asleep"
       : (judged?.state ?? stateOf)(service, replicas, own);
-  return { service, replicas, findings, state };
+  return { service, replicas, findings, state, isOnHold };
 }
 
 function stateOf(service: Service, { running }: Replicas, own?: Finding): ServiceState {

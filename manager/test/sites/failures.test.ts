@@ -2,6 +2,9 @@ import assert from "node:assert/strict";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import { Decider } from "../../src/alerts/decide.ts";
@@ -47,7 +50,7 @@ class Site extends Cluster {
       });
   }
 
-  deploy(image: string, replicas = 2): void {
+  deploy(image: string, replicas = 2, mounts: object[] = []): void {
     // nothing here answers the requests of a probation, and nodes without a proxy get none
     this.setProxies(false);
     const labels = {
@@ -58,7 +61,7 @@ class Site extends Cluster {
     const spec = ServiceSpec.fromPartial({
       name: "shop_web",
       labels,
-      task: { container: { image } },
+      task: { container: { image, mounts } },
       mode: { $case: "replicated", value: { replicas } },
     });
     const value = Deploy.fromPartial({
@@ -274,4 +277,58 @@ describe("a site that fails", () => {
     assert.match(lines.at(-2)!, WAY_BACK);
     assert.match(lines.at(-1)!, /^affected: shop\.internal is down/);
   });
+});
+
+describe("a site whose volume is restored", () => {
+  /** Its only task has been told to stop, and still runs. */
+  function restoring() {
+    const site = new Site();
+    site.deploy("web:2", 1);
+    site.deploy("web:2", 1, [{ type: "volume", source: "data", target: "/data" }]);
+    site.run(10_000);
+    const { id, nodeId } = site.live(site.web.id)[0]!;
+    const restore = Operation.fromPartial({
+      id: "1",
+      kind: "restore",
+      volumes: [{ name: "data" }],
+      fromNodeId: nodeId,
+      toNodeId: nodeId,
+      stoppedAt: site.now,
+    });
+    const enter = (phase: Phase) => {
+      site.apply(write([OPERATIONS.put({ ...restore, phase, phaseSince: site.now })]));
+      site.run(3_000);
+    };
+    site.lingering.add(id);
+    enter(Phase.PHASE_STOPPING);
+    assert.deepEqual(site.live(site.web.id), []);
+    return { site, enter };
+  }
+
+  it("is no problem, and no reason to roll back, while its task stops and is stopped", () => {
+    const { site } = restoring();
+    for (const ms of [0, 10_000, 180_000]) {
+      site.run(ms);
+      assert.deepEqual(
+        site.problems(),
+        ms ? ["pending replicas-missing: shop_web: 0 of 1 task running"] : [],
+      );
+      assert.doesNotMatch(site.why().join("\n"), /roll back/);
+      assert.match(site.why().join("\n"), /volume data is being restored/);
+      site.lingering.clear();
+    }
+  });
+
+  for (const [when, seconds, cause] of [
+    ["right afterwards on the restore", 0, /^a restore of data came just before it$/],
+    ["much later not on the restore", 600, /^deployment 4 of shop/],
+  ] as const)
+    it(`blames errors that begin ${when}`, async () => {
+      const { site, enter } = restoring();
+      site.lingering.clear();
+      enter(Phase.PHASE_SUCCEEDED);
+      await site.visit(seconds, 10, 0);
+      await site.visit(100, 0, 10);
+      assert.match(site.alerts()[0]!.at(-1)!, cause);
+    });
 });

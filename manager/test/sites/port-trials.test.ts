@@ -5,7 +5,7 @@ import type { ReachRequest } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import { verdictOf } from "../../src/causes/verdict.ts";
 import type { ControllerContext } from "../../src/controllers/controller.ts";
-import { changeBefore } from "../../src/sites/failures.ts";
+import { changeBefore } from "../../src/sites/last-change.ts";
 import { portTrials } from "../../src/sites/port-trials.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 import { HandClock } from "../support/hand-clock.ts";
