@@ -1,6 +1,6 @@
 // Earlier releases, built from their commits, and a node's change from one release to another.
 import { execFileSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
@@ -30,8 +30,10 @@ export function buildRelease(commit: string): string {
   // Only `npm test` builds without optimization. Its own scripts would install and start sshd, dockerd and other servers.
   for (const script of ["test.ts", "test-packages.ts"]) writeFileSync(join(dir, "tools", script), "");
   // Releases up to 0.4.0 get their Node from an install script, which npm 12 runs only if it is allowed.
-  writeFileSync(join(dir, ".npmrc"), "allow-scripts=node\n");
-  // Not through npm, which would export that setting to the nested `npm ci`, where it is refused.
+  // Not in .npmrc: npm would export the setting to that script's own `npm install`, which refuses it.
+  const manifest = join(dir, "package.json");
+  const settings = { ...JSON.parse(readFileSync(manifest, "utf8")), allowScripts: { node: true } };
+  writeFileSync(manifest, JSON.stringify(settings, null, 2));
   execFileSync("node", ["tools/setup.mjs", "test"], {
     cwd: dir,
     env: { ...process.env, ...QUICK_BUILD },
