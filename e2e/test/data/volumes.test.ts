@@ -238,7 +238,8 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
         name.includes("/"),
       );
     const before = packs();
-    await ok("backup", "run", "hurt");
+    const [backup] = JSON.parse(await ok("backup", "run", "--format=json", "hurt"));
+    assert.deepEqual([backup.Volumes, backup.State], [["hurt"], "succeeded"]);
     assert.match(await ok("backup", "verify", "hurt"), /backup \w{8} restores/);
     const added = packs()
       .filter((name) => !before.includes(name))
@@ -247,6 +248,8 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     for (const path of added) writeFileSync(path, Buffer.alloc(statSync(path).size));
     try {
       await fails(/hurt: verify failed/, "backup", "verify", "hurt");
+      const { code, stdout } = await run("backup", "verify", "--json", "hurt");
+      assert.deepEqual([code, JSON.parse(stdout)[0].State], [1, "failed"]);
       assert.match(await ok("volume", "ls", "--cluster"), /hurt .* verification failed/);
       const task = await ok("service", "ps", "-q", "hurt");
       await fails(/hurt: restore failed: .*the data is unchanged/, "backup", "restore", "hurt");

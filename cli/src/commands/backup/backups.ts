@@ -4,6 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { jsonOption } from "../../output/report.ts";
 import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 import { dataNames } from "./names.ts";
 
@@ -95,7 +96,7 @@ export function prune(command: Command, bind: Bind): void {
 }
 
 function withNames(command: Command): Command {
-  return followOptions(command).argument(
+  return jsonOption(followOptions(command), "print the operations as JSON").argument(
     "[volume...]",
     "volume names or directory paths (default: all service data and the cluster state)",
     dataNames,

@@ -3,10 +3,11 @@ import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { type JsonOptions, printReport } from "../../output/report.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 
 /** Options of commands that start operations. */
-export interface FollowOptions {
+export interface FollowOptions extends JsonOptions {
   detach?: boolean;
 }
 
@@ -26,8 +27,9 @@ export async function followOperations(
   operations: VolumeOperation[],
   o: FollowOptions = {},
 ): Promise<void> {
-  if (o.detach) return context.print(operations.map(({ ID }) => ID).join("\n"));
-  let failed = false;
+  if (o.detach) return printReport(context, o, operations, [operations.map(({ ID }) => ID).join("\n")]);
+  const ended: VolumeOperation[] = [];
+  const print = o.json ? context.warn : context.print;
   const bySubject = Map.groupBy(operations, subjectOf);
   for (const started of operations) {
     const { ID: id, From } = started;
@@ -41,10 +43,10 @@ export async function followOperations(
       afterwards: "the operation continues: see creel operation ls.",
       states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS, clock: context.client.clock }),
       show(now) {
-        if (!now.EndedAt && process.stdout.isTTY) lines.show(`${nameOf(now)}: ${now.Message}`, []);
+        if (!now.EndedAt && process.stdout.isTTY && !o.json) lines.show(`${nameOf(now)}: ${now.Message}`, []);
         else if (now.WaitsForMember && now.Message !== told) {
           told = now.Message;
-          context.print(`${nameOf(now)}: ${told}`);
+          print(`${nameOf(now)}: ${told}`);
         }
         return Boolean(now.EndedAt);
       },
@@ -56,9 +58,10 @@ export async function followOperations(
         ? `; its tasks were stopped for ${(operation.StoppedMs / 1000).toFixed(1)} s`
         : "";
     lines.clear();
-    if (State === "succeeded") context.print(`${subject}: ${operation.Message}${stood}`);
+    if (State === "succeeded") print(`${subject}: ${operation.Message}${stood}`);
     else context.warn(`${subject}: ${operation.Kind} failed: ${operation.Message}`);
-    failed ||= State !== "succeeded";
+    ended.push(operation);
   }
-  if (failed) throw new Exit(1);
+  printReport(context, o, ended, []);
+  if (ended.some(({ State }) => State !== "succeeded")) throw new Exit(1);
 }
