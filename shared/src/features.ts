@@ -170,6 +170,12 @@ const FEATURES: readonly Feature[] = [
     everywhere: true,
     service: (spec) => validRoutesOf(spec).some(needsRules),
   },
+  {
+    what: "the route label http2",
+    level: 4,
+    everywhere: true,
+    service: (spec) => validRoutesOf(spec).some(({ http2 }) => http2 !== undefined),
+  },
   { what: "apparmor=unconfined", level: 1, service: ({ task }) => task?.container?.apparmorDisabled },
 ];
 

@@ -31,6 +31,10 @@ export const ROUTE_KEYS: LabelRows = {
     "The upstream protocol: `http`; `h2c` for HTTP/2, which gRPC always uses; `https` for TLS without certificate verification.",
     "`http`",
   ],
+  http2: [
+    "`false`: disable HTTP/2 for HTTPS clients, on all paths of the host. Clients without HTTP/1.1, such as gRPC's, keep it.",
+    "`true`",
+  ],
   sticky: ["`true`: sticky sessions. A cookie sends each client to the same replica.", "`false`"],
   "basic-auth": [
     "Basic authentication: a secret with `USER:PASSWORD` lines, or the output of `htpasswd -nB USER`.",

@@ -35,6 +35,8 @@ export interface RouteOptions {
   h2c: boolean;
   /** Whether tasks are asked by HTTPS. */
   tls: boolean;
+  /** False: TLS clients of the host get HTTP/1.1 if they support it. Absent without the label. */
+  http2?: boolean;
   sticky: boolean;
   /** The name of a secret with users and passwords; empty: none. */
   basicAuth: string;
@@ -232,6 +234,7 @@ function readGroup(
     https: choice("https", "redirect", "optional", "off") ?? "redirect",
     h2c: protocol === "h2c",
     tls: protocol === "https",
+    ...(values.has("http2") && { http2: choice("http2", "true", "false") === "true" }),
     sticky: choice("sticky", "true", "false") === "true",
     basicAuth: read("basic-auth", "the name of a secret", secretName) ?? "",
     certificate: list("certificate", "the name of a secret", secretName) ?? [],

@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
+import { connect } from "node:tls";
 import { createGunzip, gunzipSync, zstdDecompressSync } from "node:zlib";
 import { creel, program } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -37,6 +38,7 @@ const ROUTES: Record<string, Record<string, string>> = {
     "response-header.Server": "",
   },
   moved: { redirects: "^/blog/(\\d+)$ /posts/$1 302\n^http://moved\\.(.*) https://plain.$1" },
+  git: { paths: "/repos", http2: "false" },
   packed: { compress: "true" },
   guarded: { "forward-auth": "http://side/verify", "forward-auth-headers": "Remote-User,Remote-Groups" },
   part: { hosts: "plain.internal", paths: "/admin", "forward-auth": "http://side:8000/garbage" },
@@ -101,6 +103,21 @@ describe("routes with rules", () => {
       (await ask(first(), "http://fields.internal/")).headers["strict-transport-security"],
       undefined,
     );
+  });
+
+  it("disable HTTP/2 for one host, except for clients that have nothing else", async () => {
+    await everywhere(fixture.lab, "https://git.internal/repos", 200, { ca });
+    for (const host of edge.addresses)
+      for (const [servername, offered, expected] of [
+        ["git.internal", "h2 http/1.1", "http/1.1"],
+        ["git.internal", "h2", "h2"],
+        ["plain.internal", "h2 http/1.1", "h2"],
+      ] as const) {
+        const socket = connect({ host, port: 443, ca, servername, ALPNProtocols: offered.split(" ") });
+        await once(socket, "secureConnect");
+        socket.end();
+        assert.equal(socket.alpnProtocol, expected, `${servername}, offered ${offered}`);
+      }
   });
 
   it("redirect by the first pattern that matches, and never to themselves", async () => {

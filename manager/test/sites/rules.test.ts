@@ -63,6 +63,15 @@ describe("the rules of routes", () => {
     assert.equal(sites.sent("b.example/").rules, undefined);
   });
 
+  it("refuse the label http2 with either value beside 0.4.0, which would drop the service's routes", () => {
+    const sites = new Sites();
+    const { status, description } = sites.view.node("w") ?? assert.fail();
+    sites.setNode("w", status, { ...(description ?? assert.fail()), featureLevel: 3 });
+    for (const http2 of ["true", "false"])
+      assert.throws(() => sites.add("a", { hosts: "a.example", http2 }), { code: "nodes_outdated" });
+    sites.add("a", { hosts: "a.example" });
+  });
+
   it("do not lead to a service of that name that another stack or an admin makes later", () => {
     const sites = new Sites();
     const asked = () => sites.sent("a.example/").rules?.forwardAuth?.serviceId;

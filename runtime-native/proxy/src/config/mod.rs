@@ -52,6 +52,7 @@ pub struct Route {
     pub redirect: String,
     pub https: Https,
     pub h2c: bool,
+    pub http2: Option<bool>,
     pub sticky: bool,
     pub basic_auth: bool,
     pub users: Vec<User>,

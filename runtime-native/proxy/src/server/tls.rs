@@ -32,20 +32,33 @@ impl ResolvesServerCert for ByName {
     }
 }
 
-fn server_config(proxy: &'static Proxy) -> Result<Arc<ServerConfig>, rustls::Error> {
+/// They differ in the order of ALPN protocols: a client gets the first one that it supports.
+struct Configs {
+    http2_first: Arc<ServerConfig>,
+    http1_first: Arc<ServerConfig>,
+}
+
+fn server_configs(proxy: &'static Proxy) -> Result<Configs, rustls::Error> {
     let mut config = ServerConfig::builder_with_provider(PROVIDER.clone())
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(ByName(proxy)));
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()];
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.ticketer = ring::Ticketer::new()?;
-    Ok(Arc::new(config))
+    let offering = |protocols: [&str; 3]| {
+        let mut config = config.clone();
+        config.alpn_protocols = protocols.map(Vec::from).into();
+        Arc::new(config)
+    };
+    Ok(Configs {
+        http2_first: offering(["h2", "http/1.1", "http/1.0"]),
+        http1_first: offering(["http/1.1", "h2", "http/1.0"]),
+    })
 }
 
 pub async fn accept(proxy: &'static Proxy, stream: TcpStream) -> Option<Box<TlsStream<TcpStream>>> {
-    static CONFIG: OnceLock<Option<Arc<ServerConfig>>> = OnceLock::new();
-    let config = CONFIG.get_or_init(|| server_config(proxy).ok()).clone()?;
+    static CONFIGS: OnceLock<Option<Configs>> = OnceLock::new();
+    let configs = CONFIGS.get_or_init(|| server_configs(proxy).ok()).as_ref()?;
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await.ok()?;
     let name = start.client_hello().server_name().map(str::to_owned);
     let is_settled = |table: &Table| {
@@ -55,5 +68,9 @@ pub async fn accept(proxy: &'static Proxy, stream: TcpStream) -> Option<Box<TlsS
     proxy
         .wait_for(Instant::now() + CERTIFICATE_WAIT, is_settled)
         .await;
+    let config = match proxy.table().prefers_http1(name.as_deref()) {
+        true => configs.http1_first.clone(),
+        false => configs.http2_first.clone(),
+    };
     start.into_stream(config).await.ok().map(Box::new)
 }

@@ -184,6 +184,12 @@ impl Table {
         Some(&routes.find(|route| route.config.https != Https::Off)?.config.host)
     }
 
+    /// The protocol is chosen before the path is known, so one route decides for its whole host.
+    pub fn prefers_http1(&self, name: Option<&str>) -> bool {
+        self.routes_of(name.unwrap_or(ANY_HOST).trim_end_matches('.'))
+            .any(|route| route.config.http2 == Some(false))
+    }
+
     pub fn certificate(&self, name: Option<&str>) -> Option<Arc<Certificate>> {
         self.certificates.get(self.certified_host(name)?).cloned()
     }
