@@ -7,6 +7,9 @@ import { checkDisk } from "../src/commands/doctor/disk.ts";
 import { report } from "../src/commands/doctor/doctor.ts";
 import type { Finding } from "../src/commands/doctor/finding.ts";
 import { checkKernel, type Kernel } from "../src/commands/doctor/kernel.ts";
+import { examineByApi } from "../src/commands/doctor/remote.ts";
+import { DaemonError } from "../src/error.ts";
+import type { Client } from "../src/rest/client.ts";
 
 const of = (findings: Finding[], name: string) => findings.find((each) => each.name === name)!;
 
@@ -72,6 +75,13 @@ describe("doctor", () => {
     assert.equal(of(checkDaemonClock(now, now), "daemon's clock").status, "ok");
     assert.equal(of(checkDaemon(new Error("is creeld running?"), "1", true), "creeld").status, "missing");
     assert.equal(of(checkDaemon(new Error("no cluster is selected"), "1", false), "creeld").status, "poor");
+  });
+  it("fails if a remote node's checks break off, but not if the node does not offer them", async () => {
+    const statuses = { 0: "missing", 500: "missing", 403: "unknown", 404: "unknown", 501: "unknown" };
+    for (const [code, expected] of Object.entries(statuses)) {
+      const client = { call: () => Promise.reject(new DaemonError(Number(code), "no")) } as unknown as Client;
+      assert.equal(of(await examineByApi(client), "machine").status, expected, code);
+    }
   });
   it("summarizes its findings", () => {
     const finding = (status: Finding["status"], means = ""): Finding => ({

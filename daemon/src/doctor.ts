@@ -24,11 +24,9 @@ export function machineExaminer(dataRoot: string, isActive: () => boolean): () =
       ];
       // It exits with 1 if something is missing.
       execFile(join(root, "bin/creel"), args, { timeout: TIMEOUT_MS }, (error, stdout) => {
-        if (stdout.endsWith("}\n")) resolve(stdout);
-        else
-          reject(
-            new CreelError("internal", { message: `creel doctor failed on this node: ${error?.message}` }),
-          );
+        if (stdout.endsWith("}\n")) return resolve(stdout);
+        const cause = error?.killed ? `timed out after ${TIMEOUT_MS / 1000} s` : error?.message;
+        reject(new CreelError("internal", { message: `creel doctor failed on this node: ${cause}` }));
       });
     }).then((text) => (JSON.parse(text) as { findings: Finding[] }).findings);
   return () => (running ??= examine().finally(() => (running = undefined)));

@@ -36,6 +36,18 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
     assert.ok(db?.includes(token) && html?.includes(token), `posts: ${db}; uploads: ${html}`);
   }
 
+  /** The checks may time out while the emulated machine starts its application. */
+  async function doctor(): Promise<{ hasPassed: boolean; output: string }> {
+    const attempt = async () => {
+      const result = await server.creel("doctor").then(
+        (output) => ({ hasPassed: true, output }),
+        (error: Error) => ({ hasPassed: false, output: error.message }),
+      );
+      return !result.output.includes("on this node: timed out") && result;
+    };
+    return await until("doctor finishes its checks", attempt, WAIT_MS, 10_000);
+  }
+
   /** The shares of docs/cluster/resources.md. */
   async function assertProcessLimits(): Promise<void> {
     const files = `/proc/sys/kernel/threads-max pids.max ${await taskOf("db")}*/pids.max`;
@@ -93,7 +105,9 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
   it("is told the command for ufw by cluster create and up, and then passes doctor", async () => {
     for (const output of outputs)
       assert.match(output, /ufw closes ports 80 and 443.*`ufw allow 80,443\/tcp`/);
-    assert.doesNotMatch(await server.creel("doctor"), /ufw (closes|blocks)|cannot (connect|reach)/);
+    const { hasPassed, output } = await doctor();
+    assert.ok(hasPassed, output);
+    assert.doesNotMatch(output, /ufw (closes|blocks)|cannot (connect|reach)/);
     assert.match(await server.creel("info -f", "{{.CgroupVersion}} {{.SecurityOptions}}"), /^2 .*apparmor/);
   });
 
@@ -144,7 +158,9 @@ describe("a server with Debian 13, systemd, cgroup v2, AppArmor and ufw", functi
         await server.creel("info -f", "{{.MemoryLimit}} {{.SwapLimit}} {{.CPUSet}} {{.PidsLimit}}"),
         "false false false true",
       );
-      await assert.rejects(server.creel("doctor"), /memory limits have no effect/);
+      const checked = await doctor();
+      assert.match(checked.output, /memory limits have no effect/);
+      assert.ok(!checked.hasPassed);
       const output = await server.creel("run --rm -m 32m --cpuset-cpus 0 busybox echo started");
       assert.match(output, /started\n.*memory limit capabilities.*\n.*Cpuset discarded/);
     });

@@ -17,7 +17,7 @@ import { checkFirewall, checkForwarding, checkRoutes } from "./firewall.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
 import { checkPrograms } from "./programs.ts";
-import { examineBySsh, unexamined } from "./remote.ts";
+import { examineByApi, examineBySsh, unexamined } from "./remote.ts";
 
 const DATA_ROOT = "/var/lib/creel";
 
@@ -71,11 +71,7 @@ async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding
   const machine = async (): Promise<Finding[]> => {
     if (client.host.socketPath !== undefined && process.platform === "linux")
       return await checkThisMachine(o.dataRoot ?? facts?.dataRoot ?? DATA_ROOT, facts?.isActive ?? false);
-    if (facts)
-      return await client.call("GET /creel/doctor").then(
-        ({ Findings }) => Findings,
-        (error: Error) => [unexamined("unknown", error.message, "run creel doctor on the node itself")],
-      );
+    if (facts) return await examineByApi(client);
     const found = client.host.ssh && !(daemon instanceof SshError) && (await examineBySsh(client.host.ssh));
     return found || [unexamined("missing", `${addressOf(client.host)} is not responding`, "see below")];
   };

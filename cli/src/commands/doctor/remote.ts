@@ -1,4 +1,6 @@
 import { text } from "node:stream/consumers";
+import { DaemonError, isRefusal } from "../../error.ts";
+import type { Client } from "../../rest/client.ts";
 import { SshProcess } from "../../ssh/process.ts";
 import { NODE_SOCKET, type SshTarget } from "../../ssh/target.ts";
 import type { Finding } from "./finding.ts";
@@ -9,6 +11,18 @@ const TIMEOUT_MS = 60_000;
 /** What stands in place of the findings about a machine that cannot be examined. */
 export function unexamined(status: Finding["status"], found: string, means: string): Finding {
   return { area: "nodes", name: "machine", status, found: `not checked: ${found}`, means };
+}
+
+/** Has creeld run the checks. It is a failure if they break off, but not if the daemon is too old or the user is no admin. */
+export function examineByApi(client: Client): Promise<Finding[]> {
+  return client.call("GET /creel/doctor").then(
+    ({ Findings }) => Findings,
+    (error: Error) => {
+      const isUnavailable = isRefusal(error) || (error instanceof DaemonError && error.status === 501);
+      const advice = "run creel doctor on the node itself";
+      return [unexamined(isUnavailable ? "unknown" : "missing", error.message, advice)];
+    },
+  );
 }
 
 /** Runs the checks on a machine whose creeld does not answer. Undefined if that fails, too. */
