@@ -2,7 +2,7 @@ import { apparmorChecks } from "./apparmor.ts";
 import { bfqChecks, defaultSchedulerChecks, withBfq } from "./block-io.ts";
 import { containerChecks } from "./containers.ts";
 import { dataRootChecks } from "./data-root.ts";
-import { deviceMapperChecks } from "./devicemapper.ts";
+import { deviceMapperChecks, storageSuiteCheck } from "./devicemapper.ts";
 import { failedInstallChecks, installedCheck, machineCheck, removalCheck } from "./install.ts";
 import { ociChecks } from "./oci.ts";
 import { oldKernelChecks } from "./old-kernel.ts";
@@ -36,6 +36,8 @@ const all: Item[] = [
       ...deviceMapperChecks,
       withService([...serviceChecks, ...restartChecks, rebootChecks, leaveCheck]),
       powerChecks,
+      // After the clusters, whose heartbeats time out if the machine is still busy with its writes.
+      storageSuiteCheck,
       removalCheck,
     ],
   },

@@ -51,5 +51,4 @@ export const deviceMapperChecks: Check[] = [
       }
     },
   },
-  storageSuiteCheck,
 ];
