@@ -4,7 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { systemClock } from "@creel/shared";
+import type { StepContext } from "../src/volumes/environment.ts";
 import { Mirror } from "../src/volumes/mirror.ts";
+import { rsyncLocally } from "../src/volumes/rsync.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
 const NAMES = ["a", "b", "#c", "d e", "new\nline", "ü"];
@@ -99,6 +101,22 @@ describe(`the mirror of a volume (seed ${SEED})`, () => {
     assert.deepEqual(treeOf(mirror.path), treeOf(source));
     assert.equal(changeTime(), before);
   });
+
+  for (const kind of ["backup", "move"])
+    it(`follows folders that become hard links just before the last pass of a ${kind}`, async () => {
+      for (const name of ["a", "z"]) fs.mkdirSync(join(source, name, "deep"), { recursive: true });
+      fs.writeFileSync(join(source, "file"), "content");
+      const mirror = new Mirror({ dir }, source);
+      await mirror.fill(context());
+      for (const name of ["a", "z"]) {
+        fs.rmSync(join(source, name), { recursive: true });
+        fs.linkSync(join(source, "file"), join(source, name));
+      }
+      const pass = { volume: "data", last: true };
+      if (kind === "backup") await mirror.finish(context());
+      else await rsyncLocally(context() as StepContext, pass, ["--delete"], source, mirror.path);
+      assert.deepEqual(treeOf(mirror.path), treeOf(source));
+    });
 
   it("writes nothing through a link that has become a folder", async () => {
     fs.symlinkSync(outside, join(source, "link"));

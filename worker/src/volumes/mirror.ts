@@ -13,6 +13,7 @@ import { OWN_ENTRIES } from "./mount-points.ts";
 import { patchFile } from "./patch.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
 import { freeShare } from "./room.ts";
+import { withAclRetry } from "./rsync.ts";
 
 /** The name of the stored folder in every snapshot of files. */
 export const DATA = "_data";
@@ -273,7 +274,9 @@ export class Mirror {
 
   async #rsync(context: Context, options: string[], isLive: boolean): Promise<boolean> {
     const command = [...RSYNC, ...options, `${this.#source}/`, `${this.path}/`];
-    const { code, errors } = await runProgram(context, command, { lowPriority: isLive && this.#lowPriority });
+    const { code, errors } = await withAclRetry(() =>
+      runProgram(context, command, { lowPriority: isLive && this.#lowPriority }),
+    );
     if (code === 0) return true;
     if (isLive && [INCOMPLETE, VANISHED].includes(code))
       return code === VANISHED && !errors.includes("directory has vanished");

@@ -20,14 +20,18 @@ export async function rsync(
   to: string,
 ): Promise<void> {
   refuseMounts(to);
-  const { fromAddr: addr, volume, offered } = request;
+  check(await withAclRetry(() => pull(context, request, options, to)), request, request.fromAddr);
+}
+
+async function pull(context: StepContext, request: Copy, options: string[], to: string): Promise<Ended> {
+  const { volume, offered } = request;
   const link = await openLink(context, request, (bytes) => {
     if (request.first && offered.bytes > 0)
       context.progress(`copying ${volume}: ${Math.min(99, Math.floor((100 * bytes) / offered.bytes))} %`);
   });
   try {
     const command = ["rsync", ...OPTIONS, "-e", link.shell, ...options, "source::data/", `${to}/`];
-    check(await runProgram(context, command, link.options), request, addr);
+    return await runProgram(context, command, link.options);
   } finally {
     link.close();
   }
@@ -42,11 +46,14 @@ export async function rsyncLocally(
   to: string,
 ): Promise<void> {
   refuseMounts(to);
-  check(
-    await runProgram(context, ["rsync", ...OPTIONS, "--timeout=0", ...options, `${from}/`, `${to}/`]),
-    request,
-    hostname(),
-  );
+  const command = ["rsync", ...OPTIONS, "--timeout=0", ...options, `${from}/`, `${to}/`];
+  check(await withAclRetry(() => runProgram(context, command)), request, hostname());
+}
+
+/** rsync fails to read the default ACL of a folder that it has just replaced with a hard link. A second run finds the link. */
+export async function withAclRetry(run: () => Promise<Ended>): Promise<Ended> {
+  const ended = await run();
+  return ended.code !== 0 && ended.errors.includes("[generator] get_acl:") ? await run() : ended;
 }
 
 type Pass = Pick<Copy, "volume" | "last">;
