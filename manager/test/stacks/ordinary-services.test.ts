@@ -55,6 +55,22 @@ describe("a release of a worker", () => {
       sim.runUntil(() => hasEnded(sim.last));
       assert.equal(sim.last.state, state, sim.last.error);
     });
+
+  it("has failed if it exits with 0 once and then keeps crashing, also just after a node was lost", () => {
+    const sim = new Cluster();
+    const worker = (image: string) => [service("worker", image, { update: { monitor: 30_000 } })];
+    sim.up(worker("worker:1"));
+    sim.start(worker("worker:2"));
+    sim.runUntil(() => sim.images("worker") === "worker:2");
+    const lost = sim.running("worker")[0]!.nodeId;
+    sim.kill(lost);
+    for (let exits = 0; exits < 20 && !hasEnded(sim.last); exits++) {
+      sim.runUntil(() => hasEnded(sim.last) || sim.running("worker").some(({ nodeId }) => nodeId !== lost));
+      sim.run(8_000);
+      for (const { id } of sim.running("worker")) sim.fail(id, Math.min(exits, 1));
+    }
+    assert.equal(sim.last.state, "failed");
+  });
 });
 
 describe("two versions on one volume", () => {

@@ -5,7 +5,15 @@ import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { spareReplicas } from "../../scaling/give-way.ts";
-import { isFinished, isLive, isReady, isRebooting, isUpdating } from "../../store/mod.ts";
+import {
+  hasFailed,
+  isFinished,
+  isLive,
+  isReady,
+  isRebooting,
+  isUpdating,
+  type TaskRecord,
+} from "../../store/mod.ts";
 import { failsAsBefore, lastNodeOutage } from "../excuses.ts";
 import { baselineTasks } from "../probes/baseline.ts";
 import { serviceIn } from "../round.ts";
@@ -59,7 +67,13 @@ export function capacityOf(subject: Subject, rollout: Rollout): Capacity {
 /** Whether each slot has a new task that is ready or has completed, or waits for capacity or for a recycled worker. */
 export function hasAllSlots({ service, rollout, ready, deferred, verdict: { progress } }: Subject): boolean {
   if (!rollout || (!startsBeside(rollout) && progress.outdated.length > 0)) return false;
-  const recycled = progress.tasks.filter((task) => isRecycled(service, task));
+  // After a crash, even one that a node's outage excuses, the slot needs a ready task and a whole probation again.
+  const crashed = progress.tasks.filter(hasFailed);
+  const hasCrashedSince = (task: TaskRecord): boolean =>
+    crashed.some(
+      (each) => progress.slotOf(each) === progress.slotOf(task) && each.createdAt > task.createdAt,
+    );
+  const recycled = progress.tasks.filter((task) => isRecycled(service, task) && !hasCrashedSince(task));
   const filled = new Set([...ready.fresh, ...deferred, ...recycled].map((task) => progress.slotOf(task)));
   return filled.size + progress.completed >= progress.wanted;
 }
