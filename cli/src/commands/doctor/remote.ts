@@ -13,7 +13,7 @@ export function unexamined(status: Finding["status"], found: string, means: stri
   return { area: "nodes", name: "machine", status, found: `not checked: ${found}`, means };
 }
 
-/** Has creeld run the checks. It is a failure if they break off, but not if the daemon is too old or the user is no admin. */
+/** Runs the checks through the API. A timeout or server error fails doctor; an older daemon or a denied request does not. */
 export function examineByApi(client: Client): Promise<Finding[]> {
   return client.call("GET /creel/doctor").then(
     ({ Findings }) => Findings,

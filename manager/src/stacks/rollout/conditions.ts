@@ -67,7 +67,7 @@ export function capacityOf(subject: Subject, rollout: Rollout): Capacity {
 /** Whether each slot has a new task that is ready or has completed, or waits for capacity or for a recycled worker. */
 export function hasAllSlots({ service, rollout, ready, deferred, verdict: { progress } }: Subject): boolean {
   if (!rollout || (!startsBeside(rollout) && progress.outdated.length > 0)) return false;
-  // After a crash, even one that a node's outage excuses, the slot needs a ready task and a whole probation again.
+  // A later crash restarts the probation, even if it does not fail the deployment because of a node outage.
   const crashed = progress.tasks.filter(hasFailed);
   const hasCrashedSince = (task: TaskRecord): boolean =>
     crashed.some(
