@@ -2,30 +2,46 @@ import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Hello } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { Presence, type PresenceOptions } from "../../src/dispatcher/presence.ts";
-import { isReady } from "../../src/store/mod.ts";
+import { isDown, isReady } from "../../src/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec } from "../support/specs.ts";
 
-describe("dispatcher/presence", () => {
-  it("makes a node ready that has timed out and come back while its first arrival was being written", async () => {
-    const [sim, clock] = [new Sim(), new HandClock()];
-    sim.cluster();
-    sim.nodes("a");
-    sim.service("w", aServiceSpec("w", 1));
-    sim.run(5_000);
-    const disk = Promise.withResolvers<void>();
-    const add = (action: Action) => disk.promise.then(() => void sim.apply(action)).then(() => []);
-    const presence = new Presence({
-      replica: { view: () => sim.view },
-      batcher: { add },
-      heartbeatPeriod: () => 1_000,
-      onSilent: () => {},
-      clock,
-      logger: { info: () => {} },
-    } as unknown as PresenceOptions);
-    presence.start(sim.view, false);
+/** A cluster of one node with one task. Writes commit once `disk` is resolved. */
+function leading() {
+  const [sim, clock] = [new Sim(), new HandClock()];
+  sim.cluster();
+  sim.nodes("a");
+  sim.service("w", aServiceSpec("w", 1));
+  sim.run(5_000);
+  const disk = Promise.withResolvers<void>();
+  const add = (action: Action) => disk.promise.then(() => void sim.apply(action)).then(() => []);
+  const presence = new Presence({
+    replica: { view: () => sim.view },
+    batcher: { add },
+    heartbeatPeriod: () => 1_000,
+    onSilent: () => {},
+    clock,
+    logger: { info: () => {} },
+  } as unknown as PresenceOptions);
+  presence.start(sim.view, false);
+  return { sim, clock, disk, presence };
+}
 
+describe("dispatcher/presence", () => {
+  it("holds back the assignments of a node that returns without containers, until the loops have seen it", async () => {
+    const { sim, clock, disk, presence } = leading();
+    disk.resolve();
+    clock.advance(3_000);
+    await presence.arrived("a", "10.0.0.1", Hello.create());
+    assert.deepEqual(sim.view.node("a")?.status?.survivors, { taskIds: [] });
+    assert.equal(isDown(sim.view.node("a")), false, "the tasks that it starts would be stopped");
+    sim.run(100);
+    assert.equal(sim.view.node("a")?.status?.survivors, undefined);
+  });
+
+  it("makes a node ready that has timed out and come back while its first arrival was being written", async () => {
+    const { sim, clock, disk, presence } = leading();
     const first = presence.arrived("a", "10.0.0.1", Hello.create());
     clock.advance(3_000);
     const second = presence.arrived("a", "10.0.0.1", Hello.create());
