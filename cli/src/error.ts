@@ -59,6 +59,11 @@ export function isRefusal(error: unknown): boolean {
   return error instanceof DaemonError && error.status > 0 && error.status < 500;
 }
 
+/** Whether the daemon refused the request, or the cluster is too old for it. */
+export function isRefusedOrUnsupported(error: unknown): boolean {
+  return isRefusal(error) || (error instanceof DaemonError && error.status === 501);
+}
+
 /** Ignores the error of a daemon that does not have the route. */
 export function unlessOlderDaemon(error: unknown): undefined {
   if (![404, 501].includes((error as { status?: number }).status ?? 0)) throw error;

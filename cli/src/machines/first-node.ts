@@ -1,7 +1,7 @@
 // The address of a cluster's only node was a guess. The next machines show which network the nodes share.
 import type { Node } from "@creel/shared/api/nodes";
 import { isPrivate, isPublic } from "@creel/shared/public-address";
-import { type DaemonError, isRefusal, unlessOlderDaemon } from "../error.ts";
+import { isRefusedOrUnsupported, unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { sshAddress } from "../ssh/address.ts";
 import { probe } from "./addresses.ts";
@@ -62,7 +62,7 @@ export async function encryptByDefault(cluster: Client): Promise<string[]> {
   try {
     await cluster.call("POST /swarm/update", { query: { version: Version.Index }, body });
   } catch (error) {
-    if (!isRefusal(error) && (error as DaemonError).status !== 501) throw error;
+    if (!isRefusedOrUnsupported(error)) throw error;
     return [(error as Error).message];
   }
   if ((await read()).Spec.NetworkConfig?.EncryptTraffic) return [];

@@ -1,5 +1,5 @@
 import { text } from "node:stream/consumers";
-import { DaemonError, isRefusal } from "../../error.ts";
+import { isRefusedOrUnsupported } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
 import { SshProcess } from "../../ssh/process.ts";
 import { NODE_SOCKET, type SshTarget } from "../../ssh/target.ts";
@@ -18,9 +18,8 @@ export function examineByApi(client: Client): Promise<Finding[]> {
   return client.call("GET /creel/doctor").then(
     ({ Findings }) => Findings,
     (error: Error) => {
-      const isUnavailable = isRefusal(error) || (error instanceof DaemonError && error.status === 501);
       const advice = "run creel doctor on the node itself";
-      return [unexamined(isUnavailable ? "unknown" : "missing", error.message, advice)];
+      return [unexamined(isRefusedOrUnsupported(error) ? "unknown" : "missing", error.message, advice)];
     },
   );
 }
