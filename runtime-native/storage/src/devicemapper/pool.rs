@@ -169,7 +169,7 @@ impl Pool {
             return Ok(());
         };
         // Returns its own blocks to the file system below the pool. If that fails, the pool still reuses them.
-        let _ = run("blkdiscard", &[&node, "--force"]);
+        let _ = run("blkdiscard", &[node.as_str(), "--force"]);
         dmsetup(&["remove", "--retry", &name])?;
         self.message(&format!("delete {id}"))
     }
