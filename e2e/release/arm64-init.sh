@@ -24,7 +24,8 @@ creeld >/creeld.log 2>&1 &
 (
   set -ex
   echo "result: $(uname -m)"
-  until creel version; do kill -0 $! && sleep 5 || exit; done
+  # Polling with the CLI would take half of the emulated CPU from the starting daemon.
+  until [ -S /run/creel/creel.sock ] && creel version; do kill -0 $! && sleep 5 || exit; done
   creel load -i /whoami.tar
   echo "result: $(creel run --rm --init --entrypoint /busybox -v /bin/busybox:/busybox whoami grep ^Seccomp: /proc/self/status)"
   creel swarm init --advertise-addr 192.0.2.1 --dispatcher-heartbeat 60s
@@ -33,5 +34,5 @@ creeld >/creeld.log 2>&1 &
   until [ "$(for _ in $(seq 12); do wget -qO- http://192.0.2.1:8080; done | grep -o '[0-9]-replica' | sort -u | tee /answered | wc -l)" = 3 ]; do sleep 5; done
   echo "result: $(xargs </answered)"
 )
-tail -30 /creeld.log
+tail -n 15 /var/lib/creel/engine.log /creeld.log
 poweroff -f
