@@ -8,7 +8,7 @@ import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { FEATURES, RoutingTable, type Served, serveFeatures } from "./all-features.ts";
 import { CertificateAuthority } from "./ca/service.ts";
 import { stuckText, verdictOf } from "./causes/verdict.ts";
-import { watchClock } from "./clock/clock-watch.ts";
+import { ClockWatch } from "./clock/clock-watch.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
 import type { ManagerParts } from "./feature.ts";
@@ -81,6 +81,7 @@ export class Manager {
   readonly #ca: CertificateAuthority;
   readonly #dispatcher: Dispatcher;
   readonly #orchestrator: Orchestrator;
+  readonly #clockWatch: ClockWatch;
   readonly #membershipReconciler: MembershipReconciler;
   readonly #removalCheck: RemovalCheck;
   readonly #startup: Startup;
@@ -130,8 +131,10 @@ export class Manager {
     };
     this.features = serveFeatures(parts);
     this.#dispatcher = new Dispatcher({ ...common, routing: new RoutingTable() });
+    this.#clockWatch = new ClockWatch({ replica, clock, logger, setWorking: this.#setWorking.bind(this) });
     this.#orchestrator = new Orchestrator({
       ...common,
+      hasClockJumped: () => this.#clockWatch.hasJumped,
       createControllers: () =>
         FEATURES.flatMap((feature) => Object.entries(feature.controllers?.(parts) ?? {})).map(
           ([name, controller]) => ({ name, controller }),
@@ -379,9 +382,7 @@ export class Manager {
     this.#setWorking(leading);
     if (!leading) return;
     this.#leadership = new AbortController();
-    const { clock, logger } = this.#options;
-    const setWorking = this.#setWorking.bind(this);
-    void watchClock({ replica: this.#replica, clock, logger, setWorking, signal: this.#leadership.signal });
+    void this.#clockWatch.run(this.#leadership.signal);
   }
 
   #setWorking(isWorking: boolean): void {

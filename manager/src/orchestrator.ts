@@ -1,4 +1,13 @@
-import { type Clock, CreelError, type Logger, messageOf, type Random, type Timer } from "@creel/shared";
+import {
+  type Clock,
+  CreelError,
+  isCreelError,
+  type Logger,
+  messageOf,
+  type Random,
+  sleep,
+  type Timer,
+} from "@creel/shared";
 import { allLoops } from "./all-loops.ts";
 import type { ControllerContext, NamedController } from "./controllers/controller.ts";
 import { ControllerRunner } from "./controllers/runner.ts";
@@ -14,6 +23,8 @@ const RETRY_MS = 200;
 export interface OrchestratorOptions {
   replica: Replica;
   createControllers(): NamedController[];
+  /** While this is true, the loops do not run. */
+  hasClockJumped(): boolean;
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -36,6 +47,8 @@ export class Orchestrator {
   #term = 0;
   #leading = false;
   #running = false;
+  /** Whether the last round's proposals may still be committed: they are under way, or have timed out. */
+  #isInDoubt = false;
   #pending: ChangeSet | undefined;
   #timer: Timer | undefined;
 
@@ -113,12 +126,16 @@ export class Orchestrator {
 
   async #runRounds(term: number): Promise<void> {
     while (term === this.#term && this.#pending) {
+      if (this.#isInDoubt) {
+        await this.#settleProposals(term);
+        continue;
+      }
       const changes = this.#pending;
       this.#pending = undefined;
-      const succeeded = await this.#runRound(changes);
+      const succeeded = !this.#options.hasClockJumped() && (await this.#runRound(changes, term));
       if (term !== this.#term) return;
       if (succeeded) continue;
-      await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve));
+      await sleep(this.#clock, RETRY_MS);
       if (term !== this.#term) return;
       const { index, time } = this.#replica.view();
       this.#pending = fullChange(index, time);
@@ -126,8 +143,22 @@ export class Orchestrator {
     if (term === this.#term) this.#running = false;
   }
 
+  /** Commits an empty entry. Earlier proposals are then applied or lost for good, so the next round does not repeat them. */
+  async #settleProposals(term: number): Promise<void> {
+    try {
+      await this.#replica.propose([]);
+      if (term === this.#term) this.#isInDoubt = false;
+    } catch (error) {
+      this.#log.warn(
+        { error: messageOf(error) },
+        "earlier actions of the loops are not committed yet; waiting",
+      );
+      await sleep(this.#clock, RETRY_MS);
+    }
+  }
+
   /** Returns false if a proposal failed; the next round must then cover the whole state. */
-  async #runRound(changes: ChangeSet): Promise<boolean> {
+  async #runRound(changes: ChangeSet, term: number): Promise<boolean> {
     this.#timer?.cancel();
     this.#timer = undefined;
     try {
@@ -137,10 +168,15 @@ export class Orchestrator {
       if (wakeAt !== undefined) {
         this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#askForRound());
       }
+      this.#isInDoubt = actions.length > 0;
       const results = await Promise.allSettled(
         splitIntoEntries(actions).map((entry) => this.#replica.propose(entry)),
       );
-      for (const result of results) if (result.status === "rejected") throw result.reason;
+      const errors = results.flatMap((result): unknown[] =>
+        result.status === "rejected" ? [result.reason] : [],
+      );
+      if (term === this.#term) this.#isInDoubt = errors.some((error) => isCreelError(error, "timeout"));
+      if (errors.length > 0) throw errors[0];
       return true;
     } catch (error) {
       this.#log.warn({ error: messageOf(error) }, "cannot propose the actions of the loops; retrying");
