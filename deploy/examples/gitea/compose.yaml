@@ -24,6 +24,8 @@ services:
     labels:
       creel.http.hosts: ${HOST:-gitea.internal}
       creel.http.port: "3000"
+      # Debian 12's git fails large pushes over HTTP/2.
+      creel.http.http2: "false"
 
   backup:
     image: *image
