@@ -276,6 +276,7 @@ describe("creel on one node", () => {
     const of = (name: string) => findings.find((each: { name: string }) => each.name === name);
     assert.equal(of("creeld").found, version);
     assert.equal(of("veth").status, "ok");
+    assert.equal(of("2377/tcp").found, "in use by Creel", "the node's port, not that of the CLI's machine");
     assert.match(
       of("file system").found,
       new RegExp(fixture.lab.socket("node1").replace(/\/creel\.sock$/, "")),

@@ -5,6 +5,7 @@ import { type Finding, finding } from "./finding.ts";
 export interface DaemonFacts {
   version: string;
   engineVersion: string | undefined;
+  hostname: string;
   dataRoot: string;
   driver: string;
   isActive: boolean;
@@ -21,6 +22,7 @@ export async function fetchDaemonFacts({ client }: Context): Promise<DaemonFacts
     return {
       version: info.ServerVersion,
       engineVersion: version.Components?.find(({ Name }) => Name === "creel-engine")?.Version,
+      hostname: info.Name,
       dataRoot: info.DockerRootDir,
       driver: info.Driver,
       isActive: info.Swarm.LocalNodeState === "active",

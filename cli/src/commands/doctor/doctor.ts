@@ -1,3 +1,4 @@
+import { hostname } from "node:os";
 import { VERSION } from "@creel/shared/version";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -68,8 +69,10 @@ async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding
   const { client } = context;
   const daemon = await fetchDaemonFacts(context);
   const facts = daemon instanceof Error ? undefined : daemon;
+  // a socket can lead to another machine: a lab's node, or one at the end of an SSH tunnel
+  const isElsewhere = facts !== undefined && facts.hostname !== hostname() && o.dataRoot === undefined;
   const machine = async (): Promise<Finding[]> => {
-    if (client.host.socketPath !== undefined && process.platform === "linux")
+    if (client.host.socketPath !== undefined && process.platform === "linux" && !isElsewhere)
       return await checkThisMachine(o.dataRoot ?? facts?.dataRoot ?? DATA_ROOT, facts?.isActive ?? false);
     if (facts) return await examineByApi(client);
     const found = client.host.ssh && !(daemon instanceof SshError) && (await examineBySsh(client.host.ssh));
