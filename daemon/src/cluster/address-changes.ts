@@ -27,8 +27,9 @@ export function withHeldAddresses(addresses: NodeAddresses, all = interfaceAddre
 /** The addresses with the successors of those that the node follows; undefined if none has changed. */
 export function followedAddresses(addresses: NodeAddresses): NodeAddresses | undefined {
   const { listen, advertise, dataPath, own, held = [] } = addresses;
-  const all = interfaceAddresses();
   const gone = held.filter(({ address, follows }) => follows && !isLocal(address));
+  if (gone.length === 0) return undefined;
+  const all = interfaceAddresses();
   const successors = new Map(gone.map((each) => [each.address, successorOf(each, all) ?? each.address]));
   const now = (address: string): string => successors.get(address) ?? address;
   if (gone.every(({ address }) => now(address) === address)) return undefined;

@@ -8,6 +8,7 @@ import {
   type InterfaceAddress,
   interfaceAddresses,
   isLocal,
+  localAddresses,
   machineId,
   type OwnAddress,
   ownAddress,
@@ -108,10 +109,19 @@ function externalAddresses(bridgeAddresses: ReadonlySet<string>): InterfaceAddre
   );
 }
 
-/** The addresses at which other machines may reach this one, that of the default route first. */
+/** A link that gains its carrier changes no route, and is noticed after this time. One that loses it keeps its addresses. */
+const RELIST_MS = 60_000;
+let listed: { routes: string; at: number; addresses: string[] } | undefined;
+
+/** The addresses at which other machines may reach this one, that of the default route first. May be polled. */
 export function machineAddresses(): string[] {
-  const all = [uplinkAddress() ?? [], externalAddresses(new Set())].flat();
-  return [...new Set(all.map(({ address }) => address))];
+  const [routes, at] = [[uplinkName(), ...localAddresses()].join(), performance.now()];
+  if (listed?.routes !== routes || at - listed.at > RELIST_MS) {
+    const all = [uplinkAddress() ?? [], externalAddresses(new Set())].flat();
+    const kept = listed?.routes === routes ? listed.addresses : [];
+    listed = { routes, at, addresses: [...new Set([...all.map(({ address }) => address), ...kept])] };
+  }
+  return listed.addresses;
 }
 
 /** The address of the default route's interface, or else any external one. */

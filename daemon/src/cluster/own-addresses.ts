@@ -16,7 +16,10 @@ export interface OwnAddress extends InterfaceAddress {
   follows: boolean;
 }
 
-/** Of the interfaces that are up. Link-local addresses are what a machine has while DHCP does not answer. */
+/**
+ * Of the interfaces that are up. Link-local addresses are what a machine has while DHCP does not answer.
+ * Do not poll this: it blocks the process on the kernel's RTNL lock, for seconds while many containers start or stop.
+ */
 export function interfaceAddresses(): InterfaceAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses
@@ -25,11 +28,15 @@ export function interfaceAddresses(): InterfaceAddress[] {
   );
 }
 
+/** The IPv4 addresses of all interfaces, from the routing tables, which can be read without a lock. */
+export function localAddresses(tables = readFileSync("/proc/net/fib_trie", "utf8")): string[] {
+  const leaves = tables.split("|-- ").filter((leaf) => leaf.includes("/32 host LOCAL"));
+  return leaves.map((leaf) => leaf.slice(0, leaf.indexOf("\n")));
+}
+
 /** Whether an interface of this machine has the address, also one whose cable is out. */
 export function isLocal(address: string): boolean {
-  if (interfaceAddresses().some((each) => each.address === address)) return true;
-  const routes = readFileSync("/proc/net/fib_trie", "utf8").replace(/\s+/g, " ");
-  return routes.includes(`-- ${address} /32 host LOCAL`);
+  return localAddresses().includes(address);
 }
 
 /** Records an address; nothing if no interface has it. */
