@@ -41,12 +41,6 @@ describe(`a cluster of ${NODES} nodes with ${REPLICAS} replicas`, function () {
   const status = () => fixture.lab.rest("node1").get<ClusterStatus>("/creel/status");
   const running = (service: string) => runningTasks(fixture.lab, "node1", service);
 
-  /** The nodes share a few cores, so their probes of each other can time out while tasks start. The warning then stays for 30 s. */
-  async function calmDown(): Promise<void> {
-    const isWell = async () => (await status()).Problems.length === 0;
-    note(`well after ${seconds(await timed(() => until("no problems", isWell, CALM_LIMIT_MS, POLL_MS)))}`);
-  }
-
   let restoreConntrack = () => {};
   after(() => restoreConntrack());
 
@@ -61,7 +55,6 @@ describe(`a cluster of ${NODES} nodes with ${REPLICAS} replicas`, function () {
   });
 
   it("runs an image of one node on all, and is well", async () => {
-    await calmDown();
     assert.equal(new Set((await running("agent")).map(({ NodeID }) => NodeID)).size, NODES);
     const { Healthy, Nodes, Tasks, Problems, Risks } = await status();
     assert.ok(Healthy, JSON.stringify(Problems));
@@ -86,7 +79,9 @@ describe(`a cluster of ${NODES} nodes with ${REPLICAS} replicas`, function () {
 
   it(`replaces the tasks of ${LOST} lost nodes, and says that exactly these are down`, async () => {
     const { lab } = fixture;
-    await calmDown();
+    // the nodes share a few cores, so their probes of each other can time out in the update; the warning then stays for 30 s
+    const isWell = async () => (await status()).Problems.length === 0;
+    note(`well after ${seconds(await timed(() => until("no problems", isWell, CALM_LIMIT_MS, POLL_MS)))}`);
     const lost = lab.nodes.slice(-LOST).map(({ name }) => name);
     const nodes = await nodesBy(lab, "node1");
     const lostIds = lost.map((name) => nodes.get(name)?.ID);
