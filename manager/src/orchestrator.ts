@@ -47,8 +47,8 @@ export class Orchestrator {
   #term = 0;
   #leading = false;
   #running = false;
-  /** Whether the last round's proposals may still be committed: they are under way, or have timed out. */
-  #isInDoubt = false;
+  /** Whether the last round's proposals may still be committed: they are in flight, or have timed out. */
+  #needsBarrier = false;
   #pending: ChangeSet | undefined;
   #timer: Timer | undefined;
 
@@ -126,8 +126,8 @@ export class Orchestrator {
 
   async #runRounds(term: number): Promise<void> {
     while (term === this.#term && this.#pending) {
-      if (this.#isInDoubt) {
-        await this.#settleProposals(term);
+      if (this.#needsBarrier) {
+        await this.#barrier(term);
         continue;
       }
       const changes = this.#pending;
@@ -144,15 +144,12 @@ export class Orchestrator {
   }
 
   /** Commits an empty entry. Earlier proposals are then applied or lost for good, so the next round does not repeat them. */
-  async #settleProposals(term: number): Promise<void> {
+  async #barrier(term: number): Promise<void> {
     try {
       await this.#replica.propose([]);
-      if (term === this.#term) this.#isInDoubt = false;
+      if (term === this.#term) this.#needsBarrier = false;
     } catch (error) {
-      this.#log.warn(
-        { error: messageOf(error) },
-        "earlier actions of the loops are not committed yet; waiting",
-      );
+      this.#log.warn({ error: messageOf(error) }, "cannot commit a barrier entry; retrying");
       await sleep(this.#clock, RETRY_MS);
     }
   }
@@ -168,14 +165,14 @@ export class Orchestrator {
       if (wakeAt !== undefined) {
         this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#askForRound());
       }
-      this.#isInDoubt = actions.length > 0;
+      this.#needsBarrier = actions.length > 0;
       const results = await Promise.allSettled(
         splitIntoEntries(actions).map((entry) => this.#replica.propose(entry)),
       );
       const errors = results.flatMap((result): unknown[] =>
         result.status === "rejected" ? [result.reason] : [],
       );
-      if (term === this.#term) this.#isInDoubt = errors.some((error) => isCreelError(error, "timeout"));
+      if (term === this.#term) this.#needsBarrier = errors.some((error) => isCreelError(error, "timeout"));
       if (errors.length > 0) throw errors[0];
       return true;
     } catch (error) {

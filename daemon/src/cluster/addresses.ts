@@ -110,18 +110,18 @@ function externalAddresses(bridgeAddresses: ReadonlySet<string>): InterfaceAddre
 }
 
 /** A link that gains its carrier changes no route, and is noticed after this time. One that loses it keeps its addresses. */
-const RELIST_MS = 60_000;
-let listed: { routes: string; at: number; addresses: string[] } | undefined;
+const CACHE_TTL_MS = 60_000;
+let cache: { key: string; at: number; addresses: string[] } | undefined;
 
-/** The addresses at which other machines may reach this one, that of the default route first. May be polled. */
+/** The addresses at which other machines may reach this one, that of the default route first. Cached, so it may be polled. */
 export function machineAddresses(): string[] {
-  const [routes, at] = [[uplinkName(), ...localAddresses()].join(), performance.now()];
-  if (listed?.routes !== routes || at - listed.at > RELIST_MS) {
+  const [key, at] = [[uplinkName(), ...localAddresses()].join(), performance.now()];
+  if (cache?.key !== key || at - cache.at > CACHE_TTL_MS) {
     const all = [uplinkAddress() ?? [], externalAddresses(new Set())].flat();
-    const kept = listed?.routes === routes ? listed.addresses : [];
-    listed = { routes, at, addresses: [...new Set([...all.map(({ address }) => address), ...kept])] };
+    const kept = cache?.key === key ? cache.addresses : [];
+    cache = { key, at, addresses: [...new Set([...all.map(({ address }) => address), ...kept])] };
   }
-  return listed.addresses;
+  return cache.addresses;
 }
 
 /** The address of the default route's interface, or else any external one. */

@@ -107,14 +107,14 @@ export class Presence {
     const hasTimedOut = this.#timedOut.has(nodeId);
     const isOutdated = hasTimedOut || this.#unconfirmed.has(nodeId) || !isReady(node);
     const wasLost = hasTimedOut || isDown(node) || node?.status?.survivors !== undefined;
-    // also without survivors: an order to stop its tasks may still be on its way into the log, and it would start them first
-    const awaitsLoops = wasLost && knowsOutlasting(view);
-    const taskIds = awaitsLoops ? survivorsOf(view, nodeId, hello) : [];
+    // Even if no task survived: a proposal to stop its tasks may be in flight, and the node would start them before it commits.
+    const holdsAssignments = wasLost && knowsOutlasting(view);
+    const taskIds = holdsAssignments ? survivorsOf(view, nodeId, hello) : [];
     const isRunning = ({ state }: TaskRecord) => state === TaskState.TASK_STATE_RUNNING;
     const waitForReport = taskIds.length > 0 || (isOutdated && view.recordsOnNode(nodeId).some(isRunning));
     if (waitForReport) this.#unconfirmed.add(nodeId);
     let status = waitForReport ? undefined : this.#ready(addr);
-    if (awaitsLoops)
+    if (holdsAssignments)
       status = {
         ...(status ?? this.#status(nodeId, NodeState.NODE_STATE_UNKNOWN, "it is back")),
         survivors: { taskIds },
