@@ -13,5 +13,6 @@ export { type CallOptions, createPromiseClient, type PromiseClient } from "./pro
 export { type Random, seededRandom, systemRandom } from "./random.ts";
 export { Semaphore } from "./semaphore.ts";
 export { inTurn } from "./slices.ts";
+export { replyTimeout } from "./timeout.ts";
 export type { Why, WhyCause, WhyCode } from "./why.ts";
 export { withTimeout } from "./with-timeout.ts";

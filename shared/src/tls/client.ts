@@ -10,6 +10,7 @@ import { CreelError } from "../errors/mod.ts";
 import { CONNECT_TIMEOUT_MS, type ExpectedPeer, mutualTlsCredentials, SERVER_NAME } from "./credentials.ts";
 import type { IdentitySource } from "./identity.ts";
 import { CHANNEL_OPTIONS } from "./server.ts";
+import { destroyWhenSilent } from "./silence.ts";
 
 /** A generated client's constructor. */
 export type ClientConstructor<C extends Client> = new (
@@ -18,12 +19,17 @@ export type ClientConstructor<C extends Client> = new (
   options?: Partial<ClientOptions>,
 ) => C;
 
+const PING_INTERVAL_MS = 2_000;
+const PING_TIMEOUT_MS = 3_000;
+/** grpc-js cannot send pings without a timeout. */
+const UNUSED_TIMEOUT_MS = 3_600_000;
+
 /** The keepalive pings detect a lost machine long before TCP times out. */
 const CLIENT_OPTIONS = {
   ...CHANNEL_OPTIONS,
   "grpc.ssl_target_name_override": SERVER_NAME,
-  "grpc.keepalive_time_ms": 2_000,
-  "grpc.keepalive_timeout_ms": 3_000,
+  "grpc.keepalive_time_ms": PING_INTERVAL_MS,
+  "grpc.keepalive_timeout_ms": PING_TIMEOUT_MS,
   "grpc.initial_reconnect_backoff_ms": 200,
   "grpc.max_reconnect_backoff_ms": 5_000,
   "grpc.enable_http_proxy": 0,
@@ -60,6 +66,22 @@ export function connect<C extends Client>(
   more: Partial<ClientOptions> = {},
 ): C & Disposable {
   return openClient(ctor, addr, mutualTlsCredentials(identity, expected), more);
+}
+
+/**
+ * Like {@link connect}, for one stream that stays open and is costly to open again. It detects a lost server as quickly, but
+ * survives a stall of this process, after which grpc-js would time out its ping before reading the reply.
+ */
+export function connectForStream<C extends Client>(
+  ctor: ClientConstructor<C>,
+  addr: string,
+  identity: IdentitySource,
+  expected: ExpectedPeer,
+): C & Disposable {
+  const credentials = mutualTlsCredentials(identity, expected, (socket) =>
+    destroyWhenSilent(socket, PING_INTERVAL_MS + PING_TIMEOUT_MS),
+  );
+  return openClient(ctor, addr, credentials, { "grpc.keepalive_timeout_ms": UNUSED_TIMEOUT_MS });
 }
 
 /** Whether a client that is kept has to be replaced: it would reject calls for as long as its next attempt to connect hangs. */

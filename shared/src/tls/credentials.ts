@@ -1,3 +1,4 @@
+import type { Socket } from "node:net";
 import { createSecureContext, type PeerCertificate, type SecureContextOptions } from "node:tls";
 import { ChannelCredentials, type VerifyOptions } from "@grpc/grpc-js";
 import { systemClock } from "../clock.ts";
@@ -31,9 +32,11 @@ type ConnectorArguments = Parameters<ChannelCredentials["_createSecureConnector"
 /** Uses the current certificate for each handshake, so that channels continue to work after a renewal. */
 class RenewableChannelCredentials extends ChannelCredentials {
   readonly #current: () => ChannelCredentials;
+  readonly #onConnected: ((socket: Socket) => void) | undefined;
 
-  constructor(current: () => ChannelCredentials) {
+  constructor(current: () => ChannelCredentials, onConnected?: (socket: Socket) => void) {
     super();
+    this.#onConnected = onConnected;
     this.#current = current;
   }
 
@@ -49,12 +52,14 @@ class RenewableChannelCredentials extends ChannelCredentials {
     const createConnector = () => this.#current()._createSecureConnector(...args);
     const first = createConnector();
     return {
-      connect(socket) {
+      connect: async (socket) => {
         // closing a channel would leave the socket of a handshake that hangs
         const timer = systemClock.after(CONNECT_TIMEOUT_MS, () => socket.destroy());
-        return createConnector()
+        const connection = await createConnector()
           .connect(socket)
           .finally(() => timer.cancel());
+        this.#onConnected?.(connection.socket);
+        return connection;
       },
       waitForReady: () => Promise.resolve(),
       getCallCredentials: () => first.getCallCredentials(),
@@ -85,16 +90,19 @@ export function verifyServer(clusterId: string | undefined, expected: ExpectedPe
   };
 }
 
-/** Mutual TLS between nodes of the cluster. The server must match `expected`. */
+/** Mutual TLS between nodes of the cluster. The server must match `expected`. `onConnected` gets each TLS socket. */
 export function mutualTlsCredentials(
   source: IdentitySource,
   expected: ExpectedPeer = {},
+  onConnected?: (socket: Socket) => void,
 ): ChannelCredentials {
-  return new RenewableChannelCredentials(() =>
-    ChannelCredentials.createFromSecureContext(
-      createSecureContext(contextOptions(source)),
-      verifyServer(source.current().clusterId, expected),
-    ),
+  return new RenewableChannelCredentials(
+    () =>
+      ChannelCredentials.createFromSecureContext(
+        createSecureContext(contextOptions(source)),
+        verifyServer(source.current().clusterId, expected),
+      ),
+    onConnected,
   );
 }
 

@@ -1,5 +1,13 @@
 export { issuerOf, nodeTlsInfo, publicKeyOf, subjectOf } from "./certificates.ts";
-export { type ClientConstructor, connect, hasFailed, LEADER_KEY, leaderOf, openClient } from "./client.ts";
+export {
+  type ClientConstructor,
+  connect,
+  connectForStream,
+  hasFailed,
+  LEADER_KEY,
+  leaderOf,
+  openClient,
+} from "./client.ts";
 export { type ExpectedPeer, oneWayTlsCredentials, unverifiedCredentials } from "./credentials.ts";
 export { Guests } from "./guests.ts";
 export {

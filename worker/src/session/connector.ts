@@ -5,7 +5,7 @@ import {
   type DispatcherMessage,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { connect, type IdentitySource, isReachable, leaderOf } from "@creel/shared/tls";
+import { connectForStream, type IdentitySource, isReachable, leaderOf } from "@creel/shared/tls";
 import type { DispatcherConnector } from "../dependencies.ts";
 
 const CONNECT_TIMEOUT_MS = 700;
@@ -16,7 +16,7 @@ export function dispatcherConnector(identity: IdentitySource): DispatcherConnect
     if (!(await isReachable(addr, CONNECT_TIMEOUT_MS))) {
       throw new CreelError("remote_unreachable", { addr, message: "no connection" });
     }
-    const client = connect(DispatcherClient, addr, identity, { role: NodeRole.NODE_ROLE_MANAGER });
+    const client = connectForStream(DispatcherClient, addr, identity, { role: NodeRole.NODE_ROLE_MANAGER });
     const stream = client.session();
     const listeners: ((error: Error | undefined, leader: string | undefined) => void)[] = [];
     let ended: { error: Error | undefined; leader: string | undefined } | undefined;

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, messageOf, type Random, type Timer } from "@creel/shared";
+import { type Clock, type Logger, messageOf, type Random, replyTimeout, type Timer } from "@creel/shared";
 import type {
   AgentMessage,
   Assignments,
@@ -202,6 +202,6 @@ export class SessionStream {
   /** Closes the stream after `ms`, unless it is called again before. */
   #closeAfter(ms: number): void {
     this.#timeout?.cancel();
-    this.#timeout = this.#options.clock.after(ms, () => this.close());
+    this.#timeout = replyTimeout(this.#options.clock, ms, () => this.close());
   }
 }
