@@ -1,6 +1,7 @@
 import {
   type Clock,
   CreelError,
+  elapsed,
   isCreelError,
   type Logger,
   messageOf,
@@ -360,7 +361,8 @@ export class Dispatcher implements SessionHandler {
         this.#needs ??= new Needs(view);
         if (node && session.open) session.sendNeeds(this.#needs.of(node));
         // the loop `returns` has yet to decide which of its tasks go on
-        if (!node?.status?.survivors) session.flush(view, this.#endpoints, this.#routing);
+        if (!node?.status?.survivors)
+          session.flush(view, this.#endpoints, this.#routing, elapsed(this.#clock));
       } catch (error) {
         this.#log.error(
           { node: session.nodeId, error: messageOf(error) },

@@ -1,4 +1,4 @@
-import type { Clock, Millis, Timer } from "@creel/shared";
+import { type Clock, elapsed, type Millis, type Timer } from "@creel/shared";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { SlotFinder } from "../loops/slots.ts";
@@ -8,8 +8,13 @@ import type { Endpoints } from "./endpoints.ts";
 
 /** Short, as the next task may have to wait for this one's end. The slowest of many nodes takes longer. */
 const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nodes), 10_000);
-/** A task whose replacement runs holds nothing up, so it also waits for nodes that are slow or reconnect. */
-const MAX_REPLACED_DELAY_MS = 30_000;
+/** A task whose replacement runs holds nothing up, so it also waits for nodes that reconnect. */
+const REPLACED_DELAY_MS = 30_000;
+/** It waits this much longer for a connected node that is slow, but not stuck. */
+const SLOW_NODE_EXTRA_MS = 90_000;
+/** A node is stuck if it takes longer than this to apply one message. */
+const STUCK_MS = 60_000;
+const RECHECK_MS = 5_000;
 
 type Tables = Pick<Endpoints, "table">;
 
@@ -24,6 +29,7 @@ interface Group {
 /** What matters of a node's session. */
 interface NodeSession {
   open: boolean;
+  applyingSince: Millis | undefined;
   tracker: Pick<AssignmentTracker, "hasApplied">;
 }
 
@@ -38,6 +44,13 @@ function isLeaving({ state, desiredState, taskNetworks }: TaskRecord): boolean {
     taskNetworks.length > 0 &&
     desiredState > TaskState.TASK_STATE_RUNNING
   );
+}
+
+/** Until when the tasks wait for the node with this session. */
+function deadlineOf({ until, isReplaced }: Group, session: NodeSession | undefined): Millis {
+  if (!isReplaced || !session?.open) return until;
+  const stuckAt = (session.applyingSince ?? Number.POSITIVE_INFINITY) + STUCK_MS;
+  return Math.min(Math.max(until, stuckAt), until + SLOW_NODE_EXTRA_MS);
 }
 
 /** The tasks on ready nodes in whose slots another task serves. Not those that write to a volume, whose next user may be waiting. */
@@ -62,7 +75,7 @@ export class DrainingTasks {
   #groups: Group[] = [];
   #successors: TaskRecord[] = [];
 
-  /** `onTimeout` is called when tasks have waited long enough. */
+  /** `onTimeout` is called when tasks may have waited long enough. */
   constructor(clock: Clock, onTimeout: () => void) {
     this.#clock = clock;
     this.#onTimeout = onTimeout;
@@ -87,7 +100,7 @@ export class DrainingTasks {
 
   #addReplaced(tasks: TaskRecord[], endpoints: Tables): void {
     for (const task of tasks) this.#replaced.set(task.id, task);
-    this.#addGroup(tasks, endpoints, MAX_REPLACED_DELAY_MS, true);
+    this.#addGroup(tasks, endpoints, REPLACED_DELAY_MS, true);
   }
 
   #addGroup(tasks: TaskRecord[], endpoints: Tables, delay: Millis, isReplaced: boolean): void {
@@ -97,9 +110,16 @@ export class DrainingTasks {
       for (const { networkId } of taskNetworks)
         versions.set(networkId, endpoints.table(networkId)?.version ?? 0);
     }
-    this.#groups.push({ tasks, versions, until: this.#clock.now() + delay, isReplaced });
+    const group: Group = { tasks, versions, until: elapsed(this.#clock) + delay, isReplaced };
+    this.#groups.push(group);
+    this.#checkAfter(delay, group);
+  }
+
+  #checkAfter(delay: Millis, group: Group): void {
     const timer = this.#clock.after(delay, () => {
       this.#timers.delete(timer);
+      if (!this.#groups.includes(group)) return;
+      this.#checkAfter(RECHECK_MS, group);
       this.#onTimeout();
     });
     this.#timers.add(timer);
@@ -133,14 +153,14 @@ export class DrainingTasks {
     onLate?: (nodeIds: string[]) => void,
   ): TaskRecord[] {
     if (this.#groups.length === 0) return [];
-    const [now, nodes] = [this.#clock.now(), view.nodes()];
+    const [now, nodes] = [elapsed(this.#clock), view.nodes()];
     const lacks = (node: Node, { versions, isReplaced }: Group): boolean => {
       const session = sessions.get(node.id);
       if (!session?.open) return isReplaced && isReady(node);
       return [...versions].some(([id, version]) => !session.tracker.hasApplied(id, version));
     };
     const released = this.#groups.filter(
-      (group) => group.until <= now || !nodes.some((node) => lacks(node, group)),
+      (group) => !nodes.some((node) => lacks(node, group) && now < deadlineOf(group, sessions.get(node.id))),
     );
     const late = nodes.filter((node) => released.some((group) => lacks(node, group)));
     if (late.length > 0) onLate?.(late.map(({ id }) => id));

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, invalid, type Logger, messageOf } from "@creel/shared";
+import { CreelError, invalid, type Logger, type Millis, messageOf } from "@creel/shared";
 import type {
   AgentMessage,
   AttachmentRefusal,
@@ -53,6 +53,7 @@ export class Session {
   readonly #log: Logger;
   #state: "new" | "joining" | "open" | "closed" = "new";
   #unacknowledged = 0;
+  #sentAt: Millis = 0;
   #unanswered = 0;
   #sentPeriod = 0;
   #sentRole: NodeRole | undefined;
@@ -85,6 +86,11 @@ export class Session {
     return this.#state === "open";
   }
 
+  /** When the assignments that the node has yet to acknowledge were sent, in the time given to `flush`. */
+  get applyingSince(): Millis | undefined {
+    return this.#unacknowledged === 0 ? undefined : this.#sentAt;
+  }
+
   /** Sends the first message, once the node is marked as ready. */
   begin(heartbeatPeriod: number, clusterId: string): void {
     if (this.#state !== "joining") return;
@@ -100,11 +106,12 @@ export class Session {
   }
 
   /** Sends changed assignments, unless the last ones are not acknowledged yet; `onAcknowledged` is called then. */
-  flush(view: StoreView, endpoints: Endpoints, routing: Routing): void {
+  flush(view: StoreView, endpoints: Endpoints, routing: Routing, now: Millis): void {
     if (!this.open || this.#unacknowledged !== 0) return;
     const assignments = this.tracker.next(view, endpoints, routing);
     if (!assignments) return;
     this.#unacknowledged = assignments.sequence;
+    this.#sentAt = now;
     this.#send({ kind: { $case: "assignments", value: assignments } });
   }
 

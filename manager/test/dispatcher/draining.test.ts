@@ -21,6 +21,7 @@ describe("dispatcher/draining", () => {
     id: `at-${applied}`,
     status: { state },
     open,
+    applyingSince: undefined as number | undefined,
     tracker: { hasApplied: (_: string, version: number) => applied >= version },
   });
   const viewOf = (tasks: TaskRecord[]) =>
@@ -52,15 +53,36 @@ describe("dispatcher/draining", () => {
     assert.ok(!draining.keepsRunning(task));
   });
 
-  it("a new leader holds only replaced tasks, for at most 30 s", () => {
+  it("a new leader holds only replaced tasks, and waits 30 s for a node without a session", () => {
     const clock = new HandClock();
     const draining = new DrainingTasks(clock, () => {});
     draining.resume(viewOf([task, replacement, { ...task, id: "alone", slot: 2 } as TaskRecord]), endpoints);
     clock.advance(29_900);
-    assert.deepEqual(release(draining, [node(6)]), []);
+    assert.deepEqual(release(draining, [node(6, false)]), []);
     clock.advance(200);
-    assert.deepEqual(release(draining, [node(6)]), [task]);
+    assert.deepEqual(release(draining, [node(6, false)]), [task]);
   });
+
+  for (const [what, nodeAt, seconds] of [
+    [
+      "is slow",
+      (now: number) => ({ ...node(now < 80_000 ? 6 : 7), applyingSince: now - (now % 40_000) }),
+      80,
+    ],
+    ["never catches up", (now: number) => ({ ...node(6), applyingSince: now }), 120],
+    ["gets stuck", () => ({ ...node(6), applyingSince: 0 }), 60],
+    ["has long been stuck", () => ({ ...node(6), applyingSince: -600_000 }), 30],
+  ] as const)
+    it(`a replaced task waits ${seconds} s for a connected node that ${what}`, () => {
+      const clock = new HandClock();
+      const releasedAt: number[] = [];
+      const draining = new DrainingTasks(clock, () => {
+        if (release(draining, [node(8), nodeAt(clock.now())]).length > 0) releasedAt.push(clock.now());
+      });
+      draining.add([task], viewOf([task, replacement]), endpoints, 2);
+      clock.advance(600_000);
+      assert.deepEqual([releasedAt, clock.waiting], [[seconds * 1000], 0]);
+    });
 
   it("a task waits until all connected nodes have removed its endpoint", () => {
     const draining = new DrainingTasks(new HandClock(), () => {});
