@@ -17,6 +17,7 @@ import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 import { exec } from "./exec.ts";
 import { DiskWatch } from "./full-disk.ts";
+import { latestListeners } from "./host-listeners.ts";
 import { RecentOomKills } from "./oom-kills.ts";
 import { isDataUnchanged } from "./unchanged-data.ts";
 import { volumeFacts } from "./volume-facts.ts";
@@ -62,13 +63,17 @@ export function workerEngine(
   const oomKills = new RecentOomKills(clock);
   const findVolume: Engine["findVolume"] = (name) =>
     client.volumes.inspect({ name }).catch(unless("no_such_volume"));
+  const certificateFields = cachedCertificateFields(facts);
+  const limit = { timeoutMs: 10_000 };
+  const hostListeners = latestListeners(
+    async () => (await networks.listListeners({}, limit)).listeners,
+    clock,
+  );
   return {
     async describe() {
-      const limit = { timeoutMs: 10_000 };
-      const [info, { listeners }, volumes] = await Promise.all([
+      const [info, listeners, volumes] = await Promise.all([
         engine.info({}, limit),
-        // an engine of an earlier release that is still running does not know this call
-        networks.listListeners({}, limit).catch(() => ({ listeners: [] })),
+        hostListeners(),
         client.volumes.list({ sizes: false, knownOfPlugins: true }, limit),
       ]);
       const named = await reportedVolumes(client, volumes.volumes);
@@ -92,8 +97,7 @@ export function workerEngine(
           ...describePlugins(info.plugins),
         ],
         clusterPlugins: clusterPlugins.length > 0 ? { plugins: clusterPlugins } : undefined,
-        certificate: new X509Certificate(facts.identity().certificate).raw,
-        tls: nodeTlsInfo(facts.identity()),
+        ...certificateFields(),
         port: facts.port,
         fullDisk: disk.check(info.dataRoot, clock.now()),
         oomKills: oomKills.list(),
@@ -165,6 +169,21 @@ export function workerEngine(
     watchContainers(onChange, signal, onUnresponsive) {
       void watch(client, oomKills, onChange, signal, onUnresponsive, clock, logger);
     },
+  };
+}
+
+/** The node is described every few seconds, and parsing and verifying its certificates takes milliseconds. */
+function cachedCertificateFields(facts: NodeFacts): () => Partial<NodeDescription> {
+  let cache: { key: string; fields: Partial<NodeDescription> } | undefined;
+  return () => {
+    const identity = facts.identity();
+    const key = identity.certificate + identity.root;
+    if (cache?.key !== key)
+      cache = {
+        key,
+        fields: { certificate: new X509Certificate(identity.certificate).raw, tls: nodeTlsInfo(identity) },
+      };
+    return cache.fields;
   };
 }
 

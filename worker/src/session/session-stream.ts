@@ -46,6 +46,8 @@ export interface SessionStreamOptions {
   logger: Logger;
   reporter: Reporter;
   handlers: SessionHandlers;
+  /** Resolves when the assignments of earlier streams are applied. */
+  earlierAssignments: Promise<void>;
   /** How long the manager may take to accept the stream. */
   acceptTimeoutMs: number;
   onAccepted(): void;
@@ -66,16 +68,18 @@ export class SessionStream {
   readonly #stream: DispatcherStream;
   readonly #options: SessionStreamOptions;
   #established = false;
+  #hasEnded = false;
   #heartbeatMs = DEFAULT_HEARTBEAT_MS;
   #heartbeat: Timer | undefined;
   #timeout: Timer | undefined;
-  #assigning: Promise<void> = Promise.resolve();
+  #assigning: Promise<void>;
   /** Sequence of the assignments that are to be acknowledged; 0: none. */
   #assignmentsAck = 0;
 
   constructor(stream: DispatcherStream, options: SessionStreamOptions) {
     this.#stream = stream;
     this.#options = options;
+    this.#assigning = options.earlierAssignments;
   }
 
   /** Whether the leader has confirmed the session. */
@@ -83,7 +87,7 @@ export class SessionStream {
     return this.#established;
   }
 
-  /** Resolves when the stream has ended and its last assignments are applied. */
+  /** Resolves when the stream has ended. */
   async run(hello: Hello): Promise<StreamEnd> {
     this.#closeAfter(this.#options.acceptTimeoutMs);
     this.#stream.onAccepted(() => {
@@ -96,6 +100,7 @@ export class SessionStream {
     this.#stream.onMessage((message) => this.#receive(message));
     this.send({ $case: "hello", value: hello });
     const end = await ended;
+    this.#hasEnded = true;
     this.#heartbeat?.cancel();
     this.#timeout?.cancel();
     return end;
@@ -181,8 +186,10 @@ export class SessionStream {
   #assign(assignments: Assignments): void {
     const { handlers, logger, onAssigned } = this.#options;
     this.#assigning = this.#assigning
-      .then(() => handlers.assign(assignments))
-      .then(() => {
+      .then(async () => {
+        // the next stream begins with all assignments
+        if (this.#hasEnded) return;
+        await handlers.assign(assignments);
         this.#assignmentsAck = assignments.sequence;
         onAssigned();
       })

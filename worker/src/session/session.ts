@@ -47,6 +47,8 @@ export class Session {
   #stream: SessionStream | undefined;
   #acceptTimeoutMs = MIN_ACCEPT_TIMEOUT_MS;
   #done: Promise<void> | undefined;
+  /** Resolves when the assignments of all ended streams are applied. The next stream does not wait for that to send heartbeats. */
+  #assigned: Promise<void> = Promise.resolve();
   #error = "";
   #batch: Timer | undefined;
   /** Counts changes of the node's description. */
@@ -65,6 +67,7 @@ export class Session {
     this.#stop.abort();
     this.#stream?.close();
     await this.#done;
+    await this.#assigned;
   }
 
   /** Closes the current stream. The next one is opened as soon as the engine describes the node. */
@@ -143,7 +146,10 @@ export class Session {
         leader: undefined,
       }));
       if (this.#stop.signal.aborted) return;
-      if (removal.isCertain({ established, error }, elapsed(clock))) this.#options.handlers.onRemoved();
+      if (removal.isCertain({ established, error }, elapsed(clock))) {
+        await this.#assigned;
+        this.#options.handlers.onRemoved();
+      }
       const unreachable = isCreelError(error, "remote_unreachable") && !established;
       if (established) backoff.reset();
       if (!unreachable) unreachableBackoff.reset();
@@ -174,6 +180,7 @@ export class Session {
     const stream = new SessionStream(connection, {
       ...this.#options,
       handlers: { ...handlers, onManagers: (addrs) => this.#setManagers(addrs) },
+      earlierAssignments: this.#assigned,
       acceptTimeoutMs: this.#acceptTimeoutMs,
       onAccepted: () => {
         this.#acceptTimeoutMs = MIN_ACCEPT_TIMEOUT_MS;
@@ -192,7 +199,7 @@ export class Session {
       tasks,
     });
     this.#stream = undefined;
-    await stream.assigned;
+    this.#assigned = stream.assigned;
     return { ...end, established: stream.established };
   }
 

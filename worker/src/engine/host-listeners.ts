@@ -1,0 +1,31 @@
+import type { Clock } from "@creel/shared";
+import type { HostListener } from "@creel/shared/gen/engine/v1/network.ts";
+
+const MAX_WAIT_MS = 1_000;
+
+/**
+ * Wraps the engine's call that lists the ports of the host's programs, which queues behind network changes. A new session
+ * needs the list and must not wait for those, so the previous list stands in if the call is slow or fails.
+ */
+export function latestListeners(
+  list: () => Promise<HostListener[]>,
+  clock: Clock,
+): () => Promise<HostListener[]> {
+  let latest: HostListener[] | undefined;
+  let pending: Promise<void> | undefined;
+
+  async function refresh(): Promise<void> {
+    // an engine of an earlier release that is still running does not know the call
+    latest = await list().catch(() => latest ?? []);
+    pending = undefined;
+  }
+
+  return async () => {
+    pending ??= refresh();
+    const timeout = Promise.withResolvers<void>();
+    const timer = latest && clock.after(MAX_WAIT_MS, timeout.resolve);
+    await Promise.race([pending, timeout.promise]);
+    timer?.cancel();
+    return latest ?? [];
+  };
+}

@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { CreelError, type Logger, seededRandom } from "@creel/shared";
+import { Assignments, type DispatcherMessage } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DispatcherStream } from "../src/dependencies.ts";
+import { Reporter } from "../src/reporter/reporter.ts";
+import { Session } from "../src/session/session.ts";
+import { steppedClock } from "./stepped-clock.ts";
+
+const ignore = () => {};
+
+/** A leader that answers Hello with one set of assignments. */
+function leaderStream(sequence: number) {
+  const sent: string[] = [];
+  let receive: (message: DispatcherMessage) => void = ignore;
+  let end: Parameters<DispatcherStream["onEnd"]>[0] = ignore;
+  const stream: DispatcherStream = {
+    send({ kind }) {
+      sent.push(kind?.$case ?? "");
+      if (kind?.$case !== "hello") return;
+      receive({ kind: { $case: "welcome", value: { heartbeatPeriod: 60_000, clusterId: "c" } } });
+      receive({ kind: { $case: "assignments", value: Assignments.fromPartial({ sequence, full: true }) } });
+    },
+    onAccepted: ignore,
+    onMessage(listener) {
+      receive = listener;
+    },
+    onEnd(listener) {
+      end = listener;
+    },
+    close: () => end(undefined, undefined),
+  };
+  return { ...stream, sent, fail: (error: Error) => end(error, undefined) };
+}
+
+describe("a worker that loses its session while it applies assignments", () => {
+  async function start() {
+    const { clock, pass } = steppedClock();
+    const streams: ReturnType<typeof leaderStream>[] = [];
+    const events: string[] = [];
+    const engine = Promise.withResolvers<void>();
+    const session = new Session({
+      managers: ["manager:2377"],
+      async connect() {
+        streams.push(leaderStream(streams.length + 1));
+        return streams.at(-1)!;
+      },
+      dataPathAddr: "",
+      clock,
+      random: seededRandom(1),
+      logger: { info: ignore, warn: ignore } as unknown as Logger,
+      reporter: new Reporter(ignore),
+      handlers: {
+        describe: async () => ({ description: NodeDescription.fromPartial({}), instance: "" }),
+        taskStates: async () => ({ running: [], completed: [] }),
+        async assign({ sequence }) {
+          events.push(`begin ${sequence}`);
+          await engine.promise;
+          events.push(`end ${sequence}`);
+        },
+        onRemoved: () => void events.push("removed"),
+        onManagers: ignore,
+        onRole: ignore,
+        onTrustedRoots: ignore,
+        onOpened: ignore,
+        onRefusal: ignore,
+      },
+    });
+    session.start();
+    await pass(1_000);
+    const after = async (action: () => unknown) => {
+      action();
+      await pass(2_000);
+    };
+    return { session, streams, events, after, finish: () => after(engine.resolve) };
+  }
+
+  it("sends heartbeats to the next leader at once, and then applies only the newest assignments", async () => {
+    const { streams, events, after, finish } = await start();
+    await after(streams[0]!.close);
+    assert.deepEqual(streams[1]?.sent, ["hello", "heartbeat"]);
+    await after(streams[1].close);
+    await finish();
+    assert.deepEqual(events, ["begin 1", "end 1", "begin 3", "end 3"]);
+    assert.deepEqual(streams[2]?.sent, ["hello", "heartbeat", "ack"]);
+  });
+
+  it("finishes them before it acts on its removal", async () => {
+    const { streams, events, after, finish } = await start();
+    await after(() => streams[0]!.fail(new CreelError("node_removed", { id: "n" })));
+    await finish();
+    assert.deepEqual(events.slice(0, 3), ["begin 1", "end 1", "removed"]);
+  });
+
+  it("finishes them before it stops", async () => {
+    const { session, events, after, finish } = await start();
+    await after(() => session.stop().then(() => events.push("stopped")));
+    await finish();
+    assert.deepEqual(events, ["begin 1", "end 1", "stopped"]);
+  });
+});
