@@ -9,10 +9,11 @@ import type { NodeConnector } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { hasLeft, isReady, type StoreView } from "../store/mod.ts";
+import { ProbeTargets } from "./targets.ts";
 
 /** A node takes up to three seconds for its paths. */
 const TIMEOUT_MS = 8_000;
-/** In larger clusters, a node connects to the managers and to the nodes that follow it in the list. */
+/** In larger clusters, a node reports on the managers and on the nodes that follow it in the list. */
 const MAX_TARGETS = 50;
 
 /** What one node has found on its paths to the others, by their ids. */
@@ -46,6 +47,7 @@ export interface Survey {
 /** Has the nodes try their paths, again and again. */
 export class Surveyor {
   readonly #peers: NodeConnector;
+  readonly #probeTargets = new ProbeTargets();
   /** These are still asked when they are down, as their answer tells why. */
   #lackingEngine = new Set<string>();
 
@@ -62,14 +64,16 @@ export class Surveyor {
     const nodes = view.nodes().filter((node) => !hasLeft(node) && nodeAddress(node) !== "");
     const isAsked = (id: string) => isReady(view.node(id)) || this.#lackingEngine.has(id);
     const survey: Survey = { reports: [], silent: [] };
+    this.#probeTargets.nextRound();
     const ask = async (node: Node, index: number) => {
       if (!isAsked(node.id)) return;
       const others = [...nodes.slice(index + 1), ...nodes.slice(0, index)];
       const targets = others.filter((other, i) => i < MAX_TARGETS || other.manager);
+      const probed = this.#probeTargets.of(node, targets);
       let reply: TryPathsReply;
       try {
         using peer = openNode<NodePathsServer>(this.#peers, NodePathsService, node, TIMEOUT_MS);
-        reply = await peer.calls.try({ addrs: targets.map(nodeAddress) });
+        reply = await peer.calls.try({ addrs: probed.map(nodeAddress) });
       } catch (error) {
         const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
         // an older release cannot try paths
@@ -78,10 +82,9 @@ export class Surveyor {
         survey.silent.push(node.id);
         return;
       }
-      survey.reports.push({
-        ...reportOf(node, targets, reply),
-        clockOffsetMs: reply.now && reply.now - clock.now(),
-      });
+      const report = reportOf(node, targets, reply, probed);
+      this.#probeTargets.recordFailures(node.id, [...report.unconnected, ...report.proxyBlocked]);
+      survey.reports.push({ ...report, clockOffsetMs: reply.now && reply.now - clock.now() });
       onReport(survey.reports);
     };
     await Promise.all(nodes.map(ask));
@@ -90,8 +93,13 @@ export class Surveyor {
   }
 }
 
-/** What a node's reply says about the paths to `targets`. */
-export function reportOf({ id }: Node, targets: Node[], reply: TryPathsReply): Report {
+/** What a node's reply says about the paths to `targets`. It was asked to connect to those in `probed`. */
+export function reportOf(
+  { id }: Node,
+  targets: Node[],
+  reply: TryPathsReply,
+  probed: Node[] = targets,
+): Report {
   // the best one counts, since a former node at the same address does not answer
   const overlay = new Map(
     reply.overlay.toSorted((a, b) => a.passed - b.passed).map((path) => [path.dataPathAddr, path]),
@@ -101,7 +109,7 @@ export function reportOf({ id }: Node, targets: Node[], reply: TryPathsReply): R
   const isUnconnected = (target: Node) => reply.unreachable.includes(nodeAddress(target));
   return {
     nodeId: id,
-    connected: those((target) => !isUnconnected(target)),
+    connected: those((target) => probed.includes(target) && !isUnconnected(target)),
     unconnected: those(isUnconnected),
     proxyBlocked: those((target) => reply.proxyBlocked.includes(nodeAddress(target))),
     overlayBlocked: those(({ dataPathAddr }) => {
