@@ -2,7 +2,8 @@ import { type Millis, minOf } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ProblemKind, Risk } from "@creel/shared/api/status";
 import type { Finding } from "../causes/finding.ts";
-import { isActive, operationsIn, replacementOf, replacesData } from "../locations/mod.ts";
+import { isActive, operationsIn, replacementOf, replacementText, replacesData } from "../locations/mod.ts";
+import type { ServiceHold } from "../status/services.ts";
 import type { StoreView } from "../store/mod.ts";
 import { streamProblems, waitingCommits } from "./continuous/status.ts";
 import { allHoldings, allRecordedHoldings } from "./inventory.ts";
@@ -59,11 +60,13 @@ function findingOf(problems: BackupProblem[], ID: string, Kind: ProblemKind, Sum
   ];
 }
 
-/** The ids of the services that may stand still because a user moves or restores their volumes. */
-export function servicesOnHold(view: StoreView): string[] {
+/** The services that may be stopped because a user moves or restores their volumes. */
+export function servicesOnHold(view: StoreView): ServiceHold[] {
   if (!operationsIn(view).some((operation) => isActive(operation) && replacesData(operation))) return [];
-  const held = allHoldings(view).filter(({ name }) => replacementOf(view, name));
-  return held.flatMap(({ services }) => services.map(({ id }) => id));
+  return allHoldings(view).flatMap(({ name, services }) => {
+    const operation = replacementOf(view, name);
+    return operation ? services.map(({ id }): ServiceHold => [id, replacementText(view, operation)]) : [];
+  });
 }
 
 /** The risk that volumes have data, and backups are not set up. */

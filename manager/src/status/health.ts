@@ -28,8 +28,8 @@ export interface Health extends StatusFacts {
 /** Runs all checks. */
 export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
   const { view, now, sources } = facts;
-  const onHold = new Set(sources.flatMap((source) => source.servicesOnHold?.(view) ?? []));
-  const services = view.services().map((service) => serviceHealth(facts, service, onHold.has(service.id)));
+  const onHold = new Map(sources.flatMap((source) => source.servicesOnHold?.(view) ?? []));
+  const services = view.services().map((service) => serviceHealth(facts, service, onHold.get(service.id)));
   const findings = withCommonCauses(view, raft.leaderId, [
     ...managerFindings(view, raft, now),
     ...nodeFindings(facts),

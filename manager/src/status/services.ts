@@ -36,14 +36,16 @@ export interface ServiceHealth {
   isOnHold: boolean;
 }
 
+/** A service whose tasks may be stopped on purpose. */
+export type ServiceHold = [serviceId: string, reason: string];
+
 /** What a feature adds to `creel status`, and so to alerts. */
 export interface StatusSource extends CauseSource {
   /** Problems that are listed before those of the services, as these may follow from them. */
   firstFindings?(facts: Facts, services: ServiceHealth[]): Finding[];
   findings?(facts: Facts, services: ServiceHealth[]): Finding[];
   risks?(view: StoreView): Risk[];
-  /** The ids of services whose tasks may be stopped on purpose. */
-  servicesOnHold?(view: StoreView): string[];
+  servicesOnHold?(view: StoreView): ServiceHold[];
   /** For a service that is not judged by its running replicas. */
   judge?(facts: Facts, service: Service, verdict: Verdict): Judgement | undefined;
 }
@@ -60,14 +62,18 @@ export interface StatusFacts extends Facts {
 }
 
 /** Judges one service for `creel status`. */
-export function serviceHealth(facts: StatusFacts, service: Service, isOnHold: boolean): ServiceHealth {
+export function serviceHealth(facts: StatusFacts, service: Service, holdReason?: string): ServiceHealth {
+  const isOnHold = holdReason !== undefined;
   const verdict = verdictOf(facts.view, service, facts.now);
   const { replicas } = verdict;
   const [judged] = facts.sources.flatMap((source) => source.judge?.(facts, service, verdict) ?? []);
   const own = judged
     ? judged.finding
     : (unfitFinding(facts, service) ?? replicaFinding(facts, service, verdict));
-  if (isOnHold && own?.Kind === "replicas-missing") own.Severity = "pending";
+  if (isOnHold && own?.Kind === "replicas-missing") {
+    own.Severity = "pending";
+    own.Summary += ` while ${holdReason}`;
+  }
   const findings = [own, updateFinding(facts, service, verdict, own)].filter((each) => each !== undefined);
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];

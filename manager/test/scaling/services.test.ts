@@ -81,7 +81,7 @@ class Scaling extends Cluster {
   }
 
   get problems(): string {
-    const health = serviceHealth(this.#facts, this.worker, false);
+    const health = serviceHealth(this.#facts, this.worker);
     const findings = [
       ...health.findings,
       ...FEATURES.flatMap((each) => each.findings?.(this.#facts, [health]) ?? []),

@@ -311,7 +311,11 @@ describe("a site whose volume is restored", () => {
       site.run(ms);
       assert.deepEqual(
         site.problems(),
-        ms ? ["pending replicas-missing: shop_web: 0 of 1 task running"] : [],
+        ms
+          ? [
+              "pending replicas-missing: shop_web: 0 of 1 task running while volume data is being restored on host-w",
+            ]
+          : [],
       );
       assert.doesNotMatch(site.why().join("\n"), /roll back/);
       assert.match(site.why().join("\n"), /volume data is being restored/);
