@@ -1,10 +1,15 @@
 import type { Socket } from "node:net";
-import { createSecureContext, type PeerCertificate, type SecureContextOptions } from "node:tls";
+import {
+  createSecureContext,
+  type PeerCertificate,
+  type SecureContext,
+  type SecureContextOptions,
+} from "node:tls";
 import { ChannelCredentials, type VerifyOptions } from "@grpc/grpc-js";
 import { systemClock } from "../clock.ts";
 import { CreelError } from "../errors/mod.ts";
 import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
-import { type IdentitySource, identityOfCertificate, roleName } from "./identity.ts";
+import { type Identity, type IdentitySource, identityOfCertificate, roleName } from "./identity.ts";
 
 /** The node or role that a server must have; connections to any other server fail. */
 export interface ExpectedPeer {
@@ -25,6 +30,9 @@ export function contextOptions(source: IdentitySource): SecureContextOptions {
   const { certificate, key, root } = source.current();
   return { cert: certificate, key, ca: root, minVersion: MIN_VERSION };
 }
+
+/** Creating a context parses the key and the certificates. A renewal makes a new identity. */
+const clientContexts = new WeakMap<Identity, SecureContext>();
 
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 type ConnectorArguments = Parameters<ChannelCredentials["_createSecureConnector"]>;
@@ -99,7 +107,9 @@ export function mutualTlsCredentials(
   return new RenewableChannelCredentials(
     () =>
       ChannelCredentials.createFromSecureContext(
-        createSecureContext(contextOptions(source)),
+        clientContexts.getOrInsertComputed(source.current(), () =>
+          createSecureContext(contextOptions(source)),
+        ),
         verifyServer(source.current().clusterId, expected),
       ),
     onConnected,
