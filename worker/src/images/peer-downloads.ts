@@ -26,6 +26,9 @@ const GROUP_SIZE = 24;
 const BUSY_TIMEOUT_MS = 40_000;
 const MIN_WAIT_MS = 50;
 const MAX_WAIT_MS = 1_000;
+/** Slow answers mean overloaded nodes, so the next query waits this many times as long as the last one took. */
+const SLOW_WAIT_FACTOR = 5;
+const MAX_SLOW_WAIT_MS = 3_000;
 /** Consecutive attempts without any data. */
 const MAX_FAILED_ATTEMPTS = 10;
 /** Assumed of a node whose answer is late. It may be slow because it is getting the blob, and will then pass it on. */
@@ -127,12 +130,15 @@ export class PeerDownloads {
     const since = elapsed(clock);
     const fairUntil = this.#wantedSince.getOrInsert(digest, since) + REST_MS;
     for (let tries = 1; ; tries++) {
+      const askedAt = elapsed(clock);
       const candidates = await this.#candidates(digest);
       const selected = selectSource(candidates, elapsed(clock) < fairUntil, random);
       if (typeof selected !== "string") return selected;
       if (selected === "absent" && !candidates.some(({ stat }) => stat === SILENT)) return "absent";
       if (elapsed(clock) - since >= BUSY_TIMEOUT_MS || signal.aborted) return "busy";
-      await sleep(clock, backoff(MIN_WAIT_MS, MAX_WAIT_MS, tries, 1.5) * (0.5 + random.next()), signal);
+      const slowWaitMs = Math.min(SLOW_WAIT_FACTOR * (elapsed(clock) - askedAt), MAX_SLOW_WAIT_MS);
+      const waitMs = Math.max(backoff(MIN_WAIT_MS, MAX_WAIT_MS, tries, 1.5), slowWaitMs);
+      await sleep(clock, waitMs * (0.5 + random.next()), signal);
     }
   }
 

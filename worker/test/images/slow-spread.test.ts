@@ -114,6 +114,20 @@ describe("a blob that one node has", () => {
     assert.equal((await spread(6, { ...FAST, store }, 1)).holders, 4);
   });
 
+  it("is asked for half as often if the nodes are slow to answer, which polling would make worse", async () => {
+    const queries = async (ms: number) => {
+      let count = 0;
+      const answer = () => {
+        count++;
+        return ms;
+      };
+      assert.equal((await spread(6, { ...FAST, transfer: 60_000, answer }, 1)).holders, 6);
+      return count;
+    };
+    const [quick, slow] = [await queries(0), await queries(400)];
+    assert.ok(slow < quick / 2, `${slow} queries, and ${quick} with quick answers`);
+  });
+
   it("reaches 49 others although each transfer takes 15 s", async () => {
     const { copies, holders } = await spread(50, { ...FAST, transfer: 15_000 }, 1);
     assert.equal(holders, 50, `sent: ${copies}`);
