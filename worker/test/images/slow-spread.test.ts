@@ -121,7 +121,7 @@ describe("a blob that one node has", () => {
         count++;
         return ms;
       };
-      assert.equal((await spread(6, { ...FAST, transfer: 60_000, answer }, 1)).holders, 6);
+      assert.equal((await spread(6, { ...FAST, transfer: 40_000, answer }, 1)).holders, 6);
       return count;
     };
     const [quick, slow] = [await queries(0), await queries(400)];
