@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { followedAddresses, lostAddress } from "../src/cluster/address-changes.ts";
-import { localAddresses } from "../src/cluster/own-addresses.ts";
+import { awaitsCarrier, localAddresses } from "../src/cluster/own-addresses.ts";
 import { publicAddresses } from "../src/cluster/public-addresses.ts";
 
 describe("a machine's own addresses", () => {
@@ -22,6 +22,20 @@ describe("a machine's own addresses", () => {
      /32 host LOCAL
 `;
     assert.deepEqual(localAddresses(tables), ["10.0.0.5", "127.0.0.1"]);
+  });
+
+  it("need listing again only if a link other than a container bridge has no carrier", () => {
+    const routes = [
+      "Iface Destination Gateway Flags RefCnt Use Metric Mask",
+      "eth1 0001000A 00000000 0001 0 0 0 00FFFFFF",
+      "creel0 000011AC 00000000 0001 0 0 0 0000FFFF",
+    ]
+      .join("\n")
+      .replaceAll(" ", "\t");
+    const awaits = (address: string) =>
+      awaitsCarrier([{ name: "eth0", address: "10.0.0.5" }], [address], routes);
+    const addresses = ["10.0.0.5", "172.17.0.201", "169.254.0.1", "10.0.1.5", "172.18.0.1"];
+    assert.deepEqual(addresses.filter(awaits), ["10.0.1.5", "172.18.0.1"]);
   });
 
   it("are polled without listing the interfaces each time, which blocks while containers start", () => {

@@ -5,6 +5,7 @@ import { invalid } from "@creel/shared";
 import { isContainerInterface } from "@creel/shared/container-interfaces";
 import { uplinkName } from "@creel/shared/firewall";
 import {
+  awaitsCarrier,
   type InterfaceAddress,
   interfaceAddresses,
   isLocal,
@@ -103,23 +104,28 @@ function toAddress(host: string, option: string): string {
   );
 }
 
-function externalAddresses(bridgeAddresses: ReadonlySet<string>): InterfaceAddress[] {
-  return interfaceAddresses().filter(
+function externalAddresses(
+  bridgeAddresses: ReadonlySet<string>,
+  listed: InterfaceAddress[] = interfaceAddresses(),
+): InterfaceAddress[] {
+  return listed.filter(
     ({ name, address }) => name !== "lo" && !isContainerInterface(name) && !bridgeAddresses.has(address),
   );
 }
 
 /** A link that gains its carrier changes no route, and is noticed after this time. One that loses it keeps its addresses. */
-const CACHE_TTL_MS = 60_000;
-let cache: { key: string; at: number; addresses: string[] } | undefined;
+const CARRIER_CHECK_MS = 60_000;
+let cache: { key: string; expiry: number; addresses: string[] } | undefined;
 
 /** The addresses at which other machines may reach this one, that of the default route first. Cached, so it may be polled. */
 export function machineAddresses(): string[] {
   const [key, at] = [[uplinkName(), ...localAddresses()].join(), performance.now()];
-  if (cache?.key !== key || at - cache.at > CACHE_TTL_MS) {
-    const all = [uplinkAddress() ?? [], externalAddresses(new Set())].flat();
+  if (cache?.key !== key || at > cache.expiry) {
+    const listed = interfaceAddresses();
+    const expiry = awaitsCarrier(listed) ? at + CARRIER_CHECK_MS : Number.POSITIVE_INFINITY;
+    const all = [uplinkAddress(new Set(), listed) ?? [], externalAddresses(new Set(), listed)].flat();
     const kept = cache?.key === key ? cache.addresses : [];
-    cache = { key, at, addresses: [...new Set([...all.map(({ address }) => address), ...kept])] };
+    cache = { key, expiry, addresses: [...new Set([...all.map(({ address }) => address), ...kept])] };
   }
   return cache.addresses;
 }
@@ -127,8 +133,9 @@ export function machineAddresses(): string[] {
 /** The address of the default route's interface, or else any external one. */
 export function uplinkAddress(
   bridgeAddresses: ReadonlySet<string> = new Set(),
+  listed: InterfaceAddress[] = interfaceAddresses(),
 ): InterfaceAddress | undefined {
-  const [uplink, found] = [uplinkName(), externalAddresses(bridgeAddresses)];
+  const [uplink, found] = [uplinkName(), externalAddresses(bridgeAddresses, listed)];
   return found.find(({ name }) => name === uplink) ?? found[0];
 }
 

@@ -1,6 +1,7 @@
 // The addresses that a node has on its machine's interfaces, and what becomes of them when the machine gets others.
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
+import { isContainerInterface } from "@creel/shared/container-interfaces";
 
 /** An IPv4 address of this machine. */
 export interface InterfaceAddress {
@@ -16,6 +17,8 @@ export interface OwnAddress extends InterfaceAddress {
   follows: boolean;
 }
 
+const isLinkLocal = (address: string): boolean => address.startsWith("169.254.");
+
 /**
  * Of the interfaces that are up. Link-local addresses are what a machine has while DHCP does not answer.
  * Do not poll this: it blocks the process on the kernel's RTNL lock, for seconds while many containers start or stop.
@@ -23,7 +26,7 @@ export interface OwnAddress extends InterfaceAddress {
 export function interfaceAddresses(): InterfaceAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses
-      .filter(({ family, address }) => family === "IPv4" && !address.startsWith("169.254."))
+      .filter(({ family, address }) => family === "IPv4" && !isLinkLocal(address))
       .map(({ address }) => ({ name, address })),
   );
 }
@@ -32,6 +35,26 @@ export function interfaceAddresses(): InterfaceAddress[] {
 export function localAddresses(tables = readFileSync("/proc/net/fib_trie", "utf8")): string[] {
   const leaves = tables.split("|-- ").filter((leaf) => leaf.includes("/32 host LOCAL"));
   return leaves.map((leaf) => leaf.slice(0, leaf.indexOf("\n")));
+}
+
+/** Whether an address is missing from `listed` because its link has no carrier. A bridge without containers does not count. */
+export function awaitsCarrier(
+  listed: InterfaceAddress[],
+  local: string[] = localAddresses(),
+  routes: string = readFileSync("/proc/net/route", "utf8"),
+): boolean {
+  const bridges = routes.split("\n").flatMap((line) => {
+    const [name = "", subnet = "", , , , , , mask = ""] = line.split("\t");
+    return isContainerInterface(name)
+      ? { subnet: Number.parseInt(subnet, 16), mask: Number.parseInt(mask, 16) }
+      : [];
+  });
+  const isOnBridge = (address: string): boolean => {
+    const bits = Buffer.from(address.split(".").map(Number)).readUInt32LE();
+    return bridges.some(({ subnet, mask }) => ((bits ^ subnet) & mask) === 0);
+  };
+  const known = new Set(listed.map(({ address }) => address));
+  return local.some((address) => !known.has(address) && !isLinkLocal(address) && !isOnBridge(address));
 }
 
 /** Whether an interface of this machine has the address, also one whose cable is out. */
