@@ -1,7 +1,7 @@
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isReady } from "../store/mod.ts";
 
-/** A worker connects to this many nodes by turns, so that its work does not grow with the cluster. */
+/** A worker connects to this many nodes in rotation, so that its work does not grow with the cluster. */
 const PER_ROUND = 10;
 /** A failed connection is tried again in each of this many rounds, which also confirms one that flaps. */
 const RETRY_ROUNDS = 6;
