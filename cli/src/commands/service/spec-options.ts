@@ -268,7 +268,7 @@ export function specOptions(command: Command): Command {
     command
       .option(
         `--${kind}-parallelism <n>`,
-        `maximum number of tasks ${what} at once (0 for all)`,
+        `maximum number of tasks ${what} at once (default: 1; 0 for all)`,
         parseWholeNumber,
       )
       .option(`--${kind}-delay <duration>`, "delay between batches of tasks", parseDuration)

@@ -76,6 +76,9 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
       Monitor: o[`${name}Monitor`],
       MaxFailureRatio: o[`${name}MaxFailureRatio`],
     });
+    // the API reads a missing parallelism as 0, which replaces all tasks at once
+    const config = result[key];
+    if (config && !spec[key]) config.Parallelism ??= 1;
   }
   merge(result, "EndpointSpec", { Ports: portsOf(spec.EndpointSpec?.Ports, o), Mode: o.endpointMode });
   return result;
