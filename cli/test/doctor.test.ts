@@ -75,6 +75,8 @@ describe("doctor", () => {
     assert.equal(of(checkDaemonClock(now, now), "daemon's clock").status, "ok");
     assert.equal(of(checkDaemon(new Error("is creeld running?"), "1", true), "creeld").status, "missing");
     assert.equal(of(checkDaemon(new Error("no cluster is selected"), "1", false), "creeld").status, "poor");
+    const hung = new DaemonError(503, "creel-engine has not responded");
+    assert.match(of(checkDaemon(hung, "1", true), "creeld").means, /^creeld is running/);
   });
   it("fails if a remote node's checks break off, but not if the node does not offer them", async () => {
     const statuses = { 0: "missing", 500: "missing", 403: "unknown", 404: "unknown", 501: "unknown" };

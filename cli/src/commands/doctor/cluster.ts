@@ -67,7 +67,7 @@ function checkNode({
       means: "upgrade it",
     };
   const found = error ?? `at ${Addr}/tcp and ${DataPath}/udp${BehindNAT ? ", behind NAT" : ""}`;
-  const means = `its outgoing connections were not tested: check that creeld is running there, and that ${Addr}/tcp is open to the nodes`;
+  const means = `its outgoing connections were not tested: check that creeld and creel-engine respond there, and that ${Addr}/tcp is open to the nodes`;
   return finding("nodes", name, error === undefined, found, "missing", means);
 }
 

@@ -1,4 +1,5 @@
 import type { Context } from "../../context.ts";
+import { DaemonError } from "../../error.ts";
 import { type Finding, finding } from "./finding.ts";
 
 /** What the daemon reports about itself. */
@@ -57,7 +58,10 @@ export function checkDaemon(facts: DaemonFacts | Error, own: string, isNode: boo
         name: "creeld",
         status: isNode ? "missing" : "poor",
         found: facts.message,
-        means: "start the daemon, or specify its address with -H",
+        means:
+          facts instanceof DaemonError && facts.status >= 400
+            ? "creeld is running, but returned this error"
+            : "start the daemon, or specify its address with -H",
       },
     ];
   }
