@@ -11,7 +11,7 @@ import { until } from "../../src/wait.ts";
 const PORT = 8080;
 const LATE_MS = 4_000;
 
-describe("an update that starts first, while a node learns of it late", () => {
+describe("an update, while a node learns of it late", () => {
   const fixture = useLab({ nodes: 5, managers: 3 });
   const run = (line: string) => creel(fixture.lab, "node1").ok(...line.split(" "));
   const containers = async () => (await fixture.lab.rest("node4").get<unknown[]>("/containers/json")).length;
@@ -57,4 +57,21 @@ describe("an update that starts first, while a node learns of it late", () => {
       await anotherLeader(lab, old === "node1" ? "node2" : "node1", old);
       await lab.restart(old);
     }));
+
+  it("loses none if it stops one of several replicas first", async () => {
+    await run("service update -q --replicas 2 --update-order stop-first --update-delay 10s web");
+    const traffic = new Traffic([fixture.lab.node("node5")], PORT);
+    const resume = suspend(fixture.lab, "node5", "creeld");
+    try {
+      await run("service update -d --force web");
+      await sleep(2 * LATE_MS);
+      await resume();
+      const state = () => run("service inspect -f {{.UpdateStatus.State}} web");
+      await until("the update's end", async () => (await state()).trim() === "completed");
+    } finally {
+      await resume();
+      await traffic.stop();
+    }
+    assert.deepEqual(traffic.failures.slice(0, 3), []);
+  });
 });

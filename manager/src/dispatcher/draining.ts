@@ -8,6 +8,8 @@ import type { Endpoints } from "./endpoints.ts";
 
 /** Short, as the next task may have to wait for this one's end. The slowest of many nodes takes longer. */
 const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nodes), 10_000);
+/** While other replicas serve, waiting costs only time. By default, a node that stalls for longer is marked down. */
+const REDUNDANT_DELAY_MS = 15_000;
 /** A task whose replacement runs holds nothing up, so it also waits for nodes that reconnect. */
 const REPLACED_DELAY_MS = 30_000;
 /** It waits this much longer for a connected node that is slow, but not stuck. */
@@ -53,13 +55,25 @@ function deadlineOf({ until, isReplaced }: Group, session: NodeSession | undefin
   return Math.min(Math.max(until, stuckAt), until + SLOW_NODE_EXTRA_MS);
 }
 
-/** The tasks on ready nodes in whose slots another task serves. Not those that write to a volume, whose next user may be waiting. */
+/** Whether a task may be held for long. Not if it writes to a volume, whose next user may be waiting. */
+function mayLinger(view: StoreView, { spec, nodeId }: TaskRecord): boolean {
+  return writtenVolumes(spec.container?.mounts).length === 0 && isReady(view.node(nodeId));
+}
+
+/** The tasks that may linger, and whose services have another replica that serves. Members cannot stand in for each other. */
+function redundantOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
+  const candidates = tasks.filter((task) => !task.spec.members && mayLinger(view, task));
+  return [...Map.groupBy(candidates, ({ serviceId }) => serviceId)].flatMap(([serviceId, own]) =>
+    view.recordsOfService(serviceId).some(acceptsTraffic) ? own : [],
+  );
+}
+
+/** The tasks that may linger, and in whose slots another task serves. */
 function replacedOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
   const finder = new SlotFinder(view);
   return tasks.filter((task) => {
-    if (writtenVolumes(task.spec.container?.mounts).length > 0) return false;
     const service = view.service(task.serviceId);
-    return service && isReady(view.node(task.nodeId)) && finder.slotOf(service, task).some(acceptsTraffic);
+    return service && mayLinger(view, task) && finder.slotOf(service, task).some(acceptsTraffic);
   });
 }
 
@@ -85,7 +99,11 @@ export class DrainingTasks {
   add(tasks: TaskRecord[], view: StoreView, endpoints: Tables, nodes: number): void {
     this.#addReplaced(replacedOf(view, tasks), endpoints);
     const others = tasks.filter((task) => !this.keepsRunning(task));
-    this.#addGroup(others, endpoints, maxDelayMs(nodes), false);
+    const redundant = new Set(redundantOf(view, others));
+    const byDelay = Map.groupBy(others, (task) =>
+      redundant.has(task) ? REDUNDANT_DELAY_MS : maxDelayMs(nodes),
+    );
+    for (const [delay, group] of byDelay) this.#addGroup(group, endpoints, delay, false);
   }
 
   /** Goes on holding the replaced tasks that the leader before this one may have held. */

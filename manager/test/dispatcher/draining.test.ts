@@ -84,6 +84,17 @@ describe("dispatcher/draining", () => {
       assert.deepEqual([releasedAt, clock.waiting], [[seconds * 1000], 0]);
     });
 
+  it("a task waits 15 s while another replica serves, but a member does not", () => {
+    const clock = new HandClock();
+    const member = { ...task, id: "member", spec: { members: {} } } as TaskRecord;
+    const draining = new DrainingTasks(clock, () => {});
+    draining.add([task, member], viewOf([task, { ...replacement, slot: 2 } as TaskRecord]), endpoints, 2);
+    clock.advance(14_900);
+    assert.deepEqual(release(draining, [node(6)]), [member]);
+    clock.advance(200);
+    assert.deepEqual(release(draining, [node(6)]), [task]);
+  });
+
   it("a task waits until all connected nodes have removed its endpoint", () => {
     const draining = new DrainingTasks(new HandClock(), () => {});
     draining.add([task], viewOf([]), endpoints, 2);
