@@ -33,7 +33,13 @@ describe("a service's spec", () => {
     });
     assert.deepEqual(spec.TaskTemplate.Networks, [{ Target: "id-of-back" }]);
     assert.deepEqual(spec.TaskTemplate.Resources, { Limits: { MemoryBytes: 10 } });
-    assert.deepEqual(spec.UpdateConfig, { Order: "start-first" });
+    assert.deepEqual(spec.UpdateConfig, { Order: "start-first", Parallelism: 1 });
+  });
+
+  it("replaces one task at a time, unless a parallelism was given", async () => {
+    const spec = await change(bare(), { rollbackDelay: 5, updateParallelism: 0 });
+    assert.deepEqual(spec.RollbackConfig, { Delay: 5, Parallelism: 1 });
+    assert.deepEqual((await change(spec, { updateDelay: 5 })).UpdateConfig, { Delay: 5, Parallelism: 0 });
   });
 
   it("refers to secrets and configs with their files", async () => {
