@@ -3,8 +3,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { creel } from "../../src/cli.ts";
-import { pidOf, timed } from "../../src/faults.ts";
+import { timed } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
+import { suspend } from "../../src/partial-faults.ts";
 import { until } from "../../src/wait.ts";
 
 const [LEADER, WORKER] = ["node1", "node2"];
@@ -15,10 +16,7 @@ describe("a worker's session when creeld stalls", () => {
     readFileSync(join(fixture.lab.dir, WORKER, "creeld.log"), "utf8").split(message).length - 1;
   const ends = () => count("session with the manager ended");
 
-  function shell(node: string, script: string): void {
-    const pid = String(pidOf(fixture.lab, node, "creeld"));
-    assert.equal(fixture.lab.exec(node, ["sh", "-c", script, "sh", pid]).code, 0);
-  }
+  const freeze = (node: string) => suspend(fixture.lab, node, "creeld");
   const setHeartbeat = async (period: string) => {
     await creel(fixture.lab).ok("swarm", "update", "--dispatcher-heartbeat", period);
     await delay(2_000);
@@ -27,7 +25,9 @@ describe("a worker's session when creeld stalls", () => {
   it("survives a stall of the worker that is longer than its timeout for the leader's reply", async () => {
     await setHeartbeat("6s");
     const before = ends();
-    shell(WORKER, "kill -STOP $1; sleep 10; kill -CONT $1");
+    const resume = freeze(WORKER);
+    await delay(10_000);
+    await resume();
     await delay(5_000);
     assert.equal(ends(), before);
   });
@@ -35,10 +35,12 @@ describe("a worker's session when creeld stalls", () => {
   it("survives a stall of the worker while a keepalive ping is in flight", async () => {
     await setHeartbeat("60s");
     const before = ends();
-    shell(LEADER, "kill -STOP $1; sleep 2.1");
-    shell(WORKER, "kill -STOP $1");
-    shell(LEADER, "kill -CONT $1");
-    shell(WORKER, "sleep 6; kill -CONT $1");
+    const resumeLeader = freeze(LEADER);
+    await delay(2_100);
+    const resumeWorker = freeze(WORKER);
+    await resumeLeader();
+    await delay(6_000);
+    await resumeWorker();
     await delay(8_000);
     assert.equal(ends(), before);
   });
@@ -46,9 +48,9 @@ describe("a worker's session when creeld stalls", () => {
   it("ends within seconds if the leader hangs, however long the heartbeat period is", async () => {
     await setHeartbeat("50s");
     const [before, opened] = [ends(), count("session with the leader established")];
-    shell(LEADER, "kill -STOP $1");
+    const resume = freeze(LEADER);
     const took = await timed(() => until("the session's end", async () => ends() > before));
-    shell(LEADER, "kill -CONT $1");
+    await resume();
     assert.ok(took < 8_000, `${took} ms`);
     await until("a new session", async () => count("session with the leader established") > opened);
   });

@@ -1,4 +1,4 @@
-import type { Clock } from "@creel/shared";
+import { type Clock, unless, withTimeout } from "@creel/shared";
 import type { HostListener } from "@creel/shared/gen/engine/v1/network.ts";
 
 const MAX_WAIT_MS = 1_000;
@@ -22,10 +22,8 @@ export function latestListeners(
 
   return async () => {
     pending ??= refresh();
-    const timeout = Promise.withResolvers<void>();
-    const timer = latest && clock.after(MAX_WAIT_MS, timeout.resolve);
-    await Promise.race([pending, timeout.promise]);
-    timer?.cancel();
+    if (latest) await withTimeout(clock, MAX_WAIT_MS, "listing ports", pending).catch(unless("timeout"));
+    else await pending;
     return latest ?? [];
   };
 }
