@@ -133,5 +133,6 @@ function reservations({ description }: Node, tasks: TaskRecord[]): WhyCause[] {
 }
 
 function exampleTasks(view: StoreView, tasks: TaskRecord[]): { tasks: string[]; count: number } {
-  return { tasks: tasks.slice(0, TASKS_NAMED).map((task) => taskName(view, task)), count: tasks.length };
+  const names = new Set(tasks.map((task) => taskName(view, task)));
+  return { tasks: [...names].slice(0, TASKS_NAMED), count: tasks.length };
 }
