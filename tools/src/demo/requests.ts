@@ -31,6 +31,8 @@ export function requestWhoami(
       res.on("data", (chunk: string) => (text += chunk));
       res.on("error", reject);
       res.on("end", () => {
+        if (res.statusCode !== 200)
+          return reject(new Error(`status ${res.statusCode} from ${address}:${port}`));
         const fields = text
           .trim()
           .split("\n")
