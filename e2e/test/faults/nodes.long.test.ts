@@ -144,12 +144,14 @@ describe("nodes that are lost, disconnected and return", () => {
     }
   });
 
-  it("connections to a lost node's tasks are aborted, directly and through the virtual address", async () => {
+  it("connections to a lost node's replaced tasks are aborted, directly and through the virtual address", async () => {
     const { lab } = fixture;
     const cli = on("node1");
+    await cli.ok("node", "update", "--label-add=pin=yes", "node4");
     await cli.ok(
-      ..."service create -q --name pinned --network app --constraint node.hostname==node4 whoami".split(" "),
+      ..."service create -q --name pinned --network app --constraint node.labels.pin==yes whoami".split(" "),
     );
+    await cli.ok("node", "update", "--label-add=pin=yes", "node2");
     const [task] = await tasks("pinned");
     const client = await cli.ok("ps", "-q", "-f", "name=client.");
     const slowRequests = [addressOf(task!), "pinned"].map((host) =>
@@ -160,6 +162,8 @@ describe("nodes that are lost, disconnected and return", () => {
         const sockets = await cli.ok("exec", client, "busybox", "netstat", "-tn");
         return sockets.match(/:8080 +ESTABLISHED/g)?.length === 2;
       });
+      // as in a power failure, the node's kernel must not get to close the connections
+      lab.cut("node4");
       await lab.kill("node4");
       for (const { stderr } of await Promise.all(slowRequests))
         assert.match(stderr, /error getting response/);

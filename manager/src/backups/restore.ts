@@ -7,8 +7,11 @@ import { type Feature, requireFeatures } from "@creel/shared/features";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { concerns, Locations, replacementOf } from "../locations/mod.ts";
+import { mountsFolder } from "../locations/folder-homes.ts";
+import { concerns, dataVolumes, Locations, replacementOf } from "../locations/mod.ts";
+import { fallbackTasksOn } from "../loops/lost-tasks.ts";
 import { acceptsTasks, isReady, type StoreView } from "../store/mod.ts";
+import { nodeName } from "../task-texts.ts";
 import { isSystemPath } from "./folders.ts";
 import { type Holding, holdingText } from "./holding.ts";
 import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
@@ -77,6 +80,7 @@ function operationOf(
 ): Operation {
   const volumes = plans.toSorted((a, b) => Number(!a.replay) - Number(!b.replay));
   if (volumes[1]?.replay) requireFeatures([SEVERAL_REPLAYS], view.nodes());
+  if (!request.AcceptLoss && fromNodeId) refuseServing(view, volumes, fromNodeId);
   if (!request.AcceptLoss) requireNewest(volumes, "to restore it anyway, add --accept-loss");
   return Operation.fromPartial({
     kind: "restore",
@@ -87,6 +91,20 @@ function operationOf(
     replay: volumes[0]?.replay,
     onlyIfLost: request.OnlyIfLost ?? undefined,
   });
+}
+
+/** A node that is marked down may still be serving the original. */
+function refuseServing(view: StoreView, volumes: Planned[], nodeId: string): void {
+  const tasks = fallbackTasksOn(view, nodeId);
+  const used = volumes.find(({ name }) =>
+    tasks.some((task) =>
+      isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name),
+    ),
+  );
+  if (!used) return;
+  throw refusal(
+    `${nodeName(view, nodeId)} is running and still gets traffic for ${holdingText(used.name)}, so a restore would lose newer data: restart creeld there, or add --accept-loss`,
+  );
 }
 
 /** The volumes whose logs the request may replay. */

@@ -16,6 +16,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeDescription, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
 import type { AuthenticatedCall, Caller } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
@@ -189,8 +190,9 @@ export class Dispatcher implements SessionHandler {
         if (all || [...tables].some((id) => session.tracker.hasNetwork(id))) this.#pending.add(session);
       }
     }
-    // draining tasks may have waited for a node that is now down
-    if (this.#pending.size > 0 || changes.nodes.size > 0) this.#schedule();
+    // draining tasks may have waited for a node that is now down or unreachable
+    if (this.#pending.size + changes.nodes.size + changesOf(NODE_TROUBLES, changes).length > 0)
+      this.#schedule();
   }
 
   /** A hold of connections ends without a change of the store. */

@@ -2,7 +2,7 @@ import { type Clock, elapsed, type Millis, type Timer } from "@creel/shared";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { SlotFinder } from "../loops/slots.ts";
-import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { acceptsTraffic, isReady, mayStillServe, type StoreView, type TaskRecord } from "../store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 
@@ -12,10 +12,14 @@ const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nod
 const REDUNDANT_DELAY_MS = 15_000;
 /** A task whose replacement runs holds nothing up, so it also waits for nodes that reconnect. */
 const REPLACED_DELAY_MS = 30_000;
-/** It waits this much longer for a connected node that is slow, but not stuck. */
-const SLOW_NODE_EXTRA_MS = 90_000;
+/** Its longest wait, for a node that is slow but not stuck, or lost but running. */
+const REPLACED_LIMIT_MS = 120_000;
 /** A node is stuck if it takes longer than this to apply one message. */
 const STUCK_MS = 60_000;
+/** A node that is down but running still forwards connections by its old tables. It is waited for this long after it went down. */
+const LOST_NODE_MS = 120_000;
+/** The longest wait for such a node without a running replacement. After a minute, the restart loop would start that anyway. */
+const REDUNDANT_LIMIT_MS = 50_000;
 const RECHECK_MS = 5_000;
 
 type Tables = Pick<Endpoints, "table">;
@@ -25,6 +29,8 @@ interface Group {
   /** The versions of the networks' endpoint tables from which the tasks are missing. */
   versions: Map<string, number>;
   until: Millis;
+  /** How far a slow or lost node can extend `until`. Without it, the tasks wait only for connected nodes. */
+  limit: Millis | undefined;
   isReplaced: boolean;
 }
 
@@ -49,10 +55,10 @@ function isLeaving({ state, desiredState, taskNetworks }: TaskRecord): boolean {
 }
 
 /** Until when the tasks wait for the node with this session. */
-function deadlineOf({ until, isReplaced }: Group, session: NodeSession | undefined): Millis {
+function deadlineOf({ until, limit = until, isReplaced }: Group, session: NodeSession | undefined): Millis {
   if (!isReplaced || !session?.open) return until;
   const stuckAt = (session.applyingSince ?? Number.POSITIVE_INFINITY) + STUCK_MS;
-  return Math.min(Math.max(until, stuckAt), until + SLOW_NODE_EXTRA_MS);
+  return Math.min(Math.max(until, stuckAt), limit);
 }
 
 /** Whether a task may be held for long. Not if it writes to a volume, whose next user may be waiting. */
@@ -100,10 +106,9 @@ export class DrainingTasks {
     this.#addReplaced(replacedOf(view, tasks), endpoints);
     const others = tasks.filter((task) => !this.keepsRunning(task));
     const redundant = new Set(redundantOf(view, others));
-    const byDelay = Map.groupBy(others, (task) =>
-      redundant.has(task) ? REDUNDANT_DELAY_MS : maxDelayMs(nodes),
-    );
-    for (const [delay, group] of byDelay) this.#addGroup(group, endpoints, delay, false);
+    const urgent = others.filter((task) => !redundant.has(task));
+    this.#addGroup([...redundant], endpoints, REDUNDANT_DELAY_MS, REDUNDANT_LIMIT_MS);
+    this.#addGroup(urgent, endpoints, maxDelayMs(nodes));
   }
 
   /** Goes on holding the replaced tasks that the leader before this one may have held. */
@@ -118,17 +123,25 @@ export class DrainingTasks {
 
   #addReplaced(tasks: TaskRecord[], endpoints: Tables): void {
     for (const task of tasks) this.#replaced.set(task.id, task);
-    this.#addGroup(tasks, endpoints, REPLACED_DELAY_MS, true);
+    this.#addGroup(tasks, endpoints, REPLACED_DELAY_MS, REPLACED_LIMIT_MS);
   }
 
-  #addGroup(tasks: TaskRecord[], endpoints: Tables, delay: Millis, isReplaced: boolean): void {
+  #addGroup(tasks: TaskRecord[], endpoints: Tables, delay: Millis, maxDelay?: Millis): void {
     if (tasks.length === 0) return;
     const versions = new Map<string, number>();
     for (const { taskNetworks } of tasks) {
       for (const { networkId } of taskNetworks)
         versions.set(networkId, endpoints.table(networkId)?.version ?? 0);
     }
-    const group: Group = { tasks, versions, until: elapsed(this.#clock) + delay, isReplaced };
+    const now = elapsed(this.#clock);
+    const isReplaced = tasks.every((task) => this.keepsRunning(task));
+    const group: Group = {
+      tasks,
+      versions,
+      until: now + delay,
+      limit: maxDelay && now + maxDelay,
+      isReplaced,
+    };
     this.#groups.push(group);
     this.#checkAfter(delay, group);
   }
@@ -172,9 +185,13 @@ export class DrainingTasks {
   ): TaskRecord[] {
     if (this.#groups.length === 0) return [];
     const [now, nodes] = [elapsed(this.#clock), view.nodes()];
-    const lacks = (node: Node, { versions, isReplaced }: Group): boolean => {
+    const isLost = (node: Node): boolean =>
+      mayStillServe(view, node) && Math.abs(this.#clock.now() - (node.status?.since ?? 0)) < LOST_NODE_MS;
+    if (nodes.some(isLost)) for (const group of this.#groups) group.until = group.limit ?? group.until;
+    const lacks = (node: Node, { versions, limit }: Group): boolean => {
       const session = sessions.get(node.id);
-      if (!session?.open) return isReplaced && isReady(node);
+      const isExpected = isReady(node) || isLost(node) || node.status?.survivors !== undefined;
+      if (!session?.open) return limit !== undefined && isExpected;
       return [...versions].some(([id, version]) => !session.tracker.hasApplied(id, version));
     };
     const released = this.#groups.filter(

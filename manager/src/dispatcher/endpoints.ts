@@ -12,10 +12,11 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL } from "@creel/shared/stack";
 import { expandName, taskName } from "@creel/shared/task-template";
+import { affectedLostTasks, backendTasks, dependentServices, isAbandoned } from "../loops/lost-tasks.ts";
 import { heldUntil } from "../loops/replacement.ts";
+import { SlotFinder } from "../loops/slots.ts";
 import {
   acceptsTraffic,
-  addressedTasks,
   type ChangeSet,
   changesOf,
   hasMemberCheck,
@@ -206,6 +207,10 @@ export class Endpoints {
         services.add(task.serviceId);
       }
     }
+    const finder = new SlotFinder(view);
+    const lost = affectedLostTasks(view, changes);
+    for (const task of lost) this.#setTask(task, view, finder);
+    for (const id of dependentServices(view, lost)) services.add(id);
     for (const id of services) {
       const previous = changes.services.get(id)?.before;
       const service = view.service(id);
@@ -260,8 +265,9 @@ export class Endpoints {
     }
   }
 
-  #setTask(task: TaskRecord, view: StoreView): void {
-    const node = holdsAddresses(task) ? view.node(task.nodeId) : undefined;
+  #setTask(task: TaskRecord, view: StoreView, finder?: SlotFinder): void {
+    const node =
+      holdsAddresses(task) && !isAbandoned(view, task, finder) ? view.node(task.nodeId) : undefined;
     const vtep = node?.dataPathAddr ?? "";
     for (const { networkId, address } of task.attachments()) {
       const key = keyOf(node, view.network(networkId));
@@ -286,7 +292,7 @@ export class Endpoints {
     this.#holds.delete(service.id);
     const networks = networksOf(service);
     if (networks.size === 0) return;
-    const serving = addressedTasks(view, service);
+    const serving = backendTasks(view, service);
     // a starting member may ask its service's address whether there are others
     const until = serving.length === 0 && !hasMembers(service) ? heldUntil(view, service) : undefined;
     const hold = until !== undefined && now < until;

@@ -10,6 +10,7 @@ import type { RaftServer } from "node-raft-server";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { type ChangeSet, isDown, isDrained, isShuttingDown, type StoreView } from "../store/mod.ts";
 import { betterLeader, cutOffNodes, healthierLeader, pathFaults, raftFaults, stallFaults } from "./faults.ts";
+import { withReachability } from "./reachability.ts";
 import { type Report, Surveyor } from "./survey.ts";
 import { FaultHistory } from "./troubles.ts";
 
@@ -86,7 +87,8 @@ export class PathController implements Controller {
     const needsWrite = raft.commit === this.#earlierCommit && stalls.some(({ diskMs }) => diskMs > 0);
     this.#earlierCommit = raft.commit;
     const valid = faults.filter(({ nodeId, peerId }) => wasThere(nodeId) && wasThere(peerId));
-    const writes = changesTo(view, this.#history.judge(view, valid, cutOffNodes(view, survey), at, leaderId));
+    const troubles = this.#history.judge(view, valid, cutOffNodes(view, survey), at, leaderId);
+    const writes = changesTo(view, withReachability(troubles, asked, survey, at));
     if (writes.length > 0 || needsWrite) await context.propose([write(writes)]);
   }
 
@@ -109,6 +111,7 @@ function changesTo(view: StoreView, wanted: NodeTrouble[]): ObjectWrite[] {
   const stored = view.of(NODE_TROUBLES);
   const essence = (trouble: NodeTrouble | undefined): unknown => [
     trouble?.confirmed,
+    trouble?.answersPings,
     trouble?.symptoms.map(({ kind, peerIds, seconds }) => [kind, peerIds, seconds]),
   ];
   const isStored = (trouble: NodeTrouble): boolean =>

@@ -9,6 +9,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { newCause, nodeName } from "../causes/format.ts";
 import { shortList } from "../causes/placement.ts";
 import { nodeAddress, peerHost } from "../grpc/addresses.ts";
+import { fallbackTasksOn } from "../loops/lost-tasks.ts";
 import { hasLeft, isReady, type StoreView } from "../store/mod.ts";
 
 const DEFAULT_DATA_PATH_PORT = 4789;
@@ -31,9 +32,16 @@ export function troubleCauses(view: StoreView, node: Node): WhyCause[] {
     if (kind === SymptomKind.SYMPTOM_CUT_OFF) return !isReady(node);
     return trouble.confirmed || (kind === SymptomKind.SYMPTOM_ENGINE && !isReady(node));
   };
-  return trouble.symptoms
-    .filter(isShown)
-    .map((symptom) => newCause("half-there", trouble.since, symptomText(view, node, symptom)));
+  const texts = trouble.symptoms.filter(isShown).map((symptom) => symptomText(view, node, symptom));
+  return [...texts, ...fallbackText(view, node)].map((text) => newCause("half-there", trouble.since, text));
+}
+
+function fallbackText(view: StoreView, node: Node): string[] {
+  const services = new Set(fallbackTasksOn(view, node.id).map(({ group }) => group.serviceName));
+  if (services.size === 0) return [];
+  return [
+    `${hostnameOf(node)} still responds to pings, so traffic for ${shortList([...services].sort())} still goes there: check creeld on it before you restore or remove anything`,
+  ];
 }
 
 function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }: Symptom): string {
@@ -52,7 +60,7 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }
     case SymptomKind.SYMPTOM_PINGS:
       return `a firewall has begun to drop pings between ${name} and ${peers}, so they avoid each other's tasks: ${PING_ADVICE}`;
     case SymptomKind.SYMPTOM_ENGINE:
-      return `creeld runs on ${name}, but its creel-engine is not responding: see engine.log in its data root, or kill the engine so that creeld restarts it`;
+      return `creeld runs on ${name}, but its creel-engine is not responding: see engine.log in its data root, and if creel ps still fails there, kill the engine so that creeld restarts it`;
     case SymptomKind.SYMPTOM_LARGE_PACKETS:
       return `large packets are lost between containers on ${name} and on ${peers}: to find the path MTU, run creel doctor --cluster`;
     case SymptomKind.SYMPTOM_CLUSTER_PORT_IN:

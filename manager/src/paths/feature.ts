@@ -25,7 +25,7 @@ function halfThereFindings({ view }: Facts): Finding[] {
     .list()
     .flatMap(({ id, since, confirmed, symptoms }): Finding[] => {
       const node = view.node(id);
-      if (!node || !isReady(node)) return [];
+      if (!node || !isReady(node) || symptoms.length === 0) return [];
       const severity = symptoms.some(isOnOverlay) ? "critical" : "warning";
       return [
         {

@@ -26,6 +26,8 @@ export interface Report {
   /** Those from which no packet of the overlay has come back for a while, or only small ones. */
   overlayBlocked: string[];
   largeLost: string[];
+  /** Those from which any packet of the overlay arrives. */
+  overlayReached: string[];
   /** Those whose packets arrive, but which have stopped answering pings. */
   pingsLost: string[];
   /** Those with which it shares an encrypted network, and those of them from which nothing has come back there. */
@@ -116,6 +118,10 @@ export function reportOf(
       const path = overlay.get(dataPathAddr);
       // if only the way there is broken, the other node reports that it hears nothing
       return path?.passed === 0 ? !path.isHeard : path?.wasSilent === true;
+    }),
+    overlayReached: those(({ dataPathAddr }) => {
+      const { passed = 0, isHeard = false } = overlay.get(dataPathAddr) ?? {};
+      return passed > 0 || isHeard;
     }),
     pingsLost: those(({ dataPathAddr }) => {
       const { passed, isHeard = false, wasSilent = false } = overlay.get(dataPathAddr) ?? {};

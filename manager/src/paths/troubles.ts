@@ -55,7 +55,8 @@ export class FaultHistory {
       const mayBeLost = at - (this.#unconnectedSince.get(node.id) ?? -Infinity) < MIN_SPAN_MS;
       const isLasting = known?.confirmed || (lasts(faults) && !mayBeLost);
       const confirmed = flaps.length > 0 || (recent.length > 0 && isLasting);
-      if (!confirmed && known?.confirmed && isNewLeader && isReady(node)) return [known];
+      if (!confirmed && known?.confirmed && isNewLeader && isReady(node))
+        return [{ ...known, answersPings: undefined }];
       // the next fault is judged by itself
       if (!confirmed && known?.confirmed)
         this.#faults = this.#faults.filter(({ nodeId, peerId }) => nodeId !== node.id && peerId !== node.id);
@@ -63,7 +64,9 @@ export class FaultHistory {
       const shown = confirmed ? recent : recent.filter((fault) => fault.at === at && isOnOverlay(fault));
       const lost = cutOff.filter(({ nodeId }) => nodeId === node.id);
       const symptoms = symptomsOf([...shown, ...flaps, ...lost]);
-      const since = known?.since ?? minOf([at, ...[...faults, ...flaps].map((fault) => fault.at)]);
+      const since = known?.symptoms.length
+        ? known.since
+        : minOf([at, ...[...faults, ...flaps].map((fault) => fault.at)]);
       return symptoms.length > 0 ? [{ id: node.id, meta: undefined, since, confirmed, symptoms }] : [];
     });
   }

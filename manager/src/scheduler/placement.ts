@@ -1,5 +1,6 @@
 import type { Millis } from "@creel/shared";
 import type { GenericResource, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { dataVolumes } from "../locations/mod.ts";
 import type { StoreView, TaskRecord } from "../store/mod.ts";
 import { type Explanation, explain, noSuitableNode } from "./explanation.ts";
 import type { NodeInfo } from "./node-info.ts";
@@ -55,4 +56,10 @@ export function explainTask(view: StoreView, task: Task, now: Millis): Explanati
 /** Whether the task's node is still one that has its data, and no move or restore holds its volumes. */
 export function suitsData(view: StoreView, task: TaskRecord): boolean {
   return new VolumePlacement(view).nodesFor(task)?.ids.has(task.nodeId) ?? true;
+}
+
+/** Whether the task has data, and a move or restore is replacing it or has put it on another node. */
+export function hasDataElsewhere(view: StoreView, task: TaskRecord): boolean {
+  const hasData = dataVolumes(view, task).length > 0 || new VolumePlacement(view).hasNodePaths(task);
+  return hasData && !suitsData(view, task);
 }

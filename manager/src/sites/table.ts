@@ -13,10 +13,10 @@ import {
 } from "@creel/shared/kinds/routes";
 import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
+import { affectedLostTasks, backendTasks, dependentServices } from "../loops/lost-tasks.ts";
 import { holdSeconds } from "../loops/replacement.ts";
 import {
   acceptsTraffic,
-  addressedTasks,
   backendsInSleep,
   type ChangeSet,
   hasMembers,
@@ -58,6 +58,7 @@ export class RoutingTable {
     const services = new Set<string>();
     for (const { before, after } of changes.tasks.values()) services.add((after ?? before).serviceId);
     for (const id of replannedServices(changes)) services.add(id);
+    for (const id of dependentServices(view, affectedLostTasks(view, changes))) services.add(id);
     for (const id of services) {
       const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
       if (service) this.#set(`backends/${id}`, { $case: "backends", value: backendsOf(service, view) });
@@ -130,12 +131,14 @@ function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boole
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
-  const serving = addressedTasks(view, service);
+  const serving = backendTasks(view, service);
   const { counting, keptTask, abort } = updatePlanOf(view, service);
   const active = new Set(serving);
   // of members, those without traffic must not get any
   const listed =
-    serving.length === 0 || abort || hasMembers(service) ? serving : records.filter(acceptsTraffic);
+    serving.length === 0 || !serving.every(acceptsTraffic) || abort || hasMembers(service)
+      ? serving
+      : records.filter(acceptsTraffic);
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
   const ports = listed.every(isNew) ? {} : earlierPorts(service);
   const mayStandBy = listed.length > serving.length && nodesWithout(STANDBY, view.nodes()).length === 0;

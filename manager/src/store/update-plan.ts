@@ -59,10 +59,11 @@ export function readyTasks(
   view: StoreView,
   service: Service,
   plan = updatePlanOf(view, service),
+  isEligible: (task: TaskRecord) => boolean = acceptsTraffic,
 ): ReadyTasks {
   const ready = view
     .recordsOfService(service.id)
-    .filter((task) => acceptsTraffic(task) && task.id !== plan.keptTask);
+    .filter((task) => isEligible(task) && task.id !== plan.keptTask);
   const old = ready.filter(({ specVersion }) => specVersion !== service.specVersion);
   const current = ready.filter(({ specVersion }) => specVersion === service.specVersion);
   if (!plan.needsClearance || old.length === 0) return { old, fresh: current, withheld: [] };
@@ -75,9 +76,13 @@ export function readyTasks(
 }
 
 /** The tasks that get new requests and connections. If the planned version has no ready task, the other one serves. */
-export function servingTasks(view: StoreView, service: Service): TaskRecord[] {
+export function servingTasks(
+  view: StoreView,
+  service: Service,
+  isEligible?: (task: TaskRecord) => boolean,
+): TaskRecord[] {
   const plan = updatePlanOf(view, service);
-  const { old, fresh } = readyTasks(view, service, plan);
+  const { old, fresh } = readyTasks(view, service, plan, isEligible);
   if (plan.traffic === "both" || old.length === 0 || fresh.length === 0) return [...old, ...fresh];
   return plan.traffic === "old" ? old : fresh;
 }

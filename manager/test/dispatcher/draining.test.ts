@@ -19,7 +19,8 @@ describe("dispatcher/draining", () => {
   const endpoints = { table: () => ({ version: 7 }) } as unknown as Endpoints;
   const node = (applied: number, open = true, state: NodeState = NodeState.NODE_STATE_READY) => ({
     id: `at-${applied}`,
-    status: { state },
+    status: { state, since: 0 },
+    answersPings: false,
     open,
     applyingSince: undefined as number | undefined,
     tracker: { hasApplied: (_: string, version: number) => applied >= version },
@@ -37,7 +38,7 @@ describe("dispatcher/draining", () => {
     onLate?: (ids: string[]) => void,
   ) =>
     draining.release(
-      { nodes: () => nodes } as unknown as StoreView,
+      { nodes: () => nodes, of: () => new Map(nodes.map((each) => [each.id, each])) } as unknown as StoreView,
       new Map(nodes.map((each) => [each.id, each])),
       onLate,
     );
@@ -52,6 +53,22 @@ describe("dispatcher/draining", () => {
     assert.deepEqual(release(draining, [node(7), node(0, false, NodeState.NODE_STATE_DOWN)]), [task]);
     assert.ok(!draining.keepsRunning(task));
   });
+
+  for (const [what, others, downFor, seconds] of [
+    ["a replaced task", [replacement], 0, 120],
+    ["a replaced task", [replacement], 80, 40],
+    ["one of two replicas", [{ ...replacement, slot: 2 } as TaskRecord], 0, 50],
+    ["the only task", [], 0, 0],
+  ] as const)
+    it(`${what} waits ${seconds} s for a running node that has been down for ${downFor} s`, () => {
+      const clock = new HandClock();
+      const draining = new DrainingTasks(clock, () => {});
+      const lost = { ...node(6, false, NodeState.NODE_STATE_DOWN), answersPings: true };
+      clock.advance(downFor * 1000);
+      draining.add([task], viewOf([task, ...others]), endpoints, 2);
+      while (release(draining, [node(7), lost]).length === 0 && clock.now() < 600_000) clock.advance(1000);
+      assert.equal(clock.now() / 1000 - downFor, seconds);
+    });
 
   it("a new leader holds only replaced tasks, and waits 30 s for a node without a session", () => {
     const clock = new HandClock();

@@ -41,14 +41,9 @@ export class StopChecker {
 
   #note({ kind }: Action): void {
     if (kind?.$case === "setDesiredState" && kind.value.state > TaskState.TASK_STATE_RUNNING) {
-      for (const id of kind.value.taskIds)
-        if (!this.#orders.has(id))
-          this.#orders.set(id, {
-            cause: kind.value.cause?.kind,
-            hadStarted: this.#starts.has(id),
-            isOvertaken: false,
-          });
+      this.#noteStops(kind.value.taskIds, kind.value.cause?.kind);
     } else if (kind?.$case === "resumeTasks") {
+      this.#noteStops(kind.value.replacementIds, kind.value.cause?.kind);
       for (const id of kind.value.taskIds) {
         const order = this.#orders.get(id);
         // the store skips a task that a user's change has removed meanwhile
@@ -58,6 +53,12 @@ export class StopChecker {
     } else if (["putService", "removeService", "putNode"].includes(kind?.$case ?? "")) {
       for (const order of this.#orders.values()) order.isOvertaken = true;
     }
+  }
+
+  #noteStops(ids: string[], cause: CauseKind | undefined): void {
+    for (const id of ids)
+      if (!this.#orders.has(id))
+        this.#orders.set(id, { cause, hadStarted: this.#starts.has(id), isOvertaken: false });
   }
 
   #onStop(machine: string, container: Container): void {

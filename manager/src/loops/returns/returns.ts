@@ -13,6 +13,7 @@ import {
 } from "../../store/mod.ts";
 import { newCause } from "../actions.ts";
 import type { Loop } from "../loop.ts";
+import { fallbackTasks } from "../lost-tasks.ts";
 import { byAge, SlotFinder } from "../slots.ts";
 
 /**
@@ -56,7 +57,7 @@ function mayGoOn(view: StoreView, node: Node, task: TaskRecord): boolean {
   return isCurrent && fitsSpec(task.spec, node) && suitsData(view, task);
 }
 
-/** The tasks that wait for a node to take the task's place; undefined if the slot is not the task's to take back. */
+/** The task's replacements, which are not ready yet; undefined if the slot is not the task's to take back. */
 function waitingReplacements(
   view: StoreView,
   finder: SlotFinder,
@@ -67,7 +68,10 @@ function waitingReplacements(
   const rivals = finder
     .slotOf(service, task)
     .filter((other) => other !== task && (isWanted(other) || byAge(other, task) > 0));
-  if (rivals.some(({ state }) => state >= TaskState.TASK_STATE_ASSIGNED)) return undefined;
+  const assigned = rivals.filter(({ state }) => state >= TaskState.TASK_STATE_ASSIGNED);
+  if (assigned.some(({ nodeId }) => nodeId === task.nodeId)) return undefined;
+  // stopping a task that gets the traffic would leave a gap until its replacement is ready
+  if (assigned.length > 0 && !fallbackTasks(view, service).includes(task)) return undefined;
   const waiting = rivals.filter(isWanted);
   // a numbered slot without a wanted task is not needed any more, or may get one in this round
   return waiting.length > 0 || isPerNode(service) ? waiting : undefined;

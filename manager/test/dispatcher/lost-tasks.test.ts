@@ -1,0 +1,257 @@
+import assert from "node:assert/strict";
+import { TryPathsReply } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
+import {
+  Availability,
+  NodeState,
+  type ServiceSpec,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Deployment, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { contentValue, DEPLOYMENTS, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { LEASES } from "@creel/shared/kinds/failover";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { Endpoints } from "../../src/dispatcher/endpoints.ts";
+import { withReachability } from "../../src/paths/reachability.ts";
+import { reportOf } from "../../src/paths/survey.ts";
+import { RoutingTable } from "../../src/sites/table.ts";
+import { occupiesNode } from "../../src/store/mod.ts";
+import { adoptVolume } from "../../src/volumes/requests.ts";
+import { Sim } from "../support/sim.ts";
+import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
+
+function spec({ name = "app", volume = "data", image = "app:1", replicas = 1, labels = {}, task = {} } = {}) {
+  const mounts = volume ? [{ type: "volume", source: volume, target: "/data" }] : [];
+  return aServiceSpec(name, replicas, {
+    labels: { "creel.http.hosts": `${name}.example`, "creel.http.port": "80", ...labels },
+    task: aTaskSpec({ container: { image, mounts }, networks: [{ target: "net" }], ...task }),
+  });
+}
+
+/** Services that have started on n1, and where the traffic of `app` has gone after each change. */
+class Cluster extends Sim {
+  readonly seen: string[] = [];
+  readonly #endpoints = new Endpoints();
+  readonly #routing = new RoutingTable();
+
+  constructor(...specs: ServiceSpec[]) {
+    super();
+    this.onApply = (view, changed) => {
+      this.#endpoints.apply(changed, view);
+      this.#routing.apply(changed, view);
+      this.#look();
+    };
+    this.cluster();
+    this.apply(putNode(aNode("n1", { dataPathAddr: "192.0.2.1" })), putNetwork(aNetwork("net", "net")));
+    for (const each of specs) this.service(each.name, each);
+    this.run(20_000);
+    this.apply(putNode(aNode("n2", { dataPathAddr: "192.0.2.2" })));
+    this.seen.splice(0, this.seen.length - 1);
+  }
+
+  #table() {
+    return this.#endpoints.table("net")?.delta("client", undefined);
+  }
+
+  #look(): void {
+    const backends = this.#table()?.set.find(({ id }) => id === "app")?.backends ?? [];
+    const tasks = this.view
+      .recordsOfService("app")
+      .filter(
+        (task) =>
+          occupiesNode(task) && backends.some(({ address }) => address === task.attachments()[0]?.address),
+      );
+    const route = this.#routing.entries.get("backends/app")?.kind;
+    const proxied = route?.$case === "backends" ? route.value.tasks.map(({ id }) => id) : [];
+    assert.deepEqual([proxied, backends.length], [tasks.map(({ id }) => id).sort(), tasks.length]);
+    const state = tasks.map(({ nodeId }) => nodeId).join() || "none";
+    if (this.seen.at(-1) !== state) this.seen.push(state);
+  }
+
+  /** Whether open connections to tasks on n1 are kept. */
+  get keepsConnections(): boolean {
+    return this.#table()!.setPeers.some(({ vtep }) => vtep === "192.0.2.1");
+  }
+
+  loseN1(): this {
+    this.kill("n1");
+    this.run(20_000);
+    return this;
+  }
+
+  ping(isAnswered: boolean): void {
+    const overlay = [{ dataPathAddr: "192.0.2.1", mtu: 1450, passed: isAnswered ? 1450 : 0 }];
+    const reports = [
+      reportOf(this.view.node("n2")!, this.view.nodes(), TryPathsReply.fromPartial({ overlay })),
+    ];
+    const troubles = withReachability([], this.view, { reports, silent: [] }, this.now);
+    this.apply(write(troubles.map((trouble) => NODE_TROUBLES.put(trouble))));
+  }
+
+  reconnect(): void {
+    const survivors = { taskIds: this.view.recordsOnNode("n1").map(({ id }) => id) };
+    this.setNode("n1", {
+      state: NodeState.NODE_STATE_UNKNOWN,
+      message: "",
+      addr: "",
+      since: this.now,
+      survivors,
+    });
+    this.run(1_000);
+    this.revive("n1");
+    this.run(60_000);
+  }
+
+  adopt(name: string): void {
+    this.apply(...adoptVolume({ name, nodeId: "n2" }, { view: this.view } as never).actions);
+  }
+}
+
+describe("a service's only task, on a node that is down,", () => {
+  it("gets traffic without a gap until the node is back", () => {
+    const sim = new Cluster(spec()).loseN1();
+    sim.ping(true);
+    sim.reconnect();
+    assert.deepEqual(sim.seen, ["n1"]);
+  });
+
+  it("gets none while the node ignores pings, but keeps its connections", () => {
+    const sim = new Cluster(spec()).loseN1();
+    sim.ping(false);
+    assert.ok(sim.keepsConnections);
+    sim.ping(true);
+    assert.deepEqual(sim.seen, ["n1", "none", "n1"]);
+  });
+
+  it("gets traffic until its replacement runs, and not again after that", () => {
+    const sim = new Cluster(spec({ volume: "" })).loseN1();
+    sim.fail(sim.live("app")[0]!.id);
+    sim.run(20_000);
+    assert.deepEqual(sim.seen, ["n1", "n2", "none", "n2"]);
+  });
+
+  it("loses its connections once it is replaced and unreachable", () => {
+    const sim = new Cluster(spec({ volume: "" })).loseN1();
+    assert.ok(sim.keepsConnections);
+    sim.ping(false);
+    assert.ok(!sim.keepsConnections);
+  });
+
+  it("stays if the node is back before a replacement is ready", () => {
+    const sim = new Cluster(spec({ volume: "" }));
+    const before = sim.live("app").map(({ id }) => id);
+    sim.brokenNodes.set("n2", TaskState.TASK_STATE_STARTING);
+    sim.loseN1().reconnect();
+    assert.deepEqual([sim.seen, sim.live("app").map(({ id }) => id)], [["n1"], before]);
+  });
+
+  it("is disconnected before its replacement starts, with creel.drain=stop-first", () => {
+    const sim = new Cluster(spec({ volume: "", labels: { "creel.drain": "stop-first" } })).loseN1();
+    assert.deepEqual([sim.seen, sim.keepsConnections], [["n1", "none", "n2"], false]);
+  });
+
+  it("gets traffic while an update waits for the node", () => {
+    const sim = new Cluster(spec()).loseN1();
+    sim.service("app", spec({ image: "app:2" }));
+    sim.run(20_000);
+    assert.deepEqual(sim.seen, ["n1"]);
+  });
+
+  it("gets none after a newer version has run", () => {
+    const global = (image: string) =>
+      ({ ...spec({ volume: "", image }), mode: { $case: "global", value: {} } }) as const;
+    const sim = new Cluster(global("app:1")).loseN1();
+    sim.service("app", global("app:2"));
+    sim.run(60_000);
+    sim.fail(sim.live("app")[0]!.id);
+    assert.deepEqual(sim.seen.slice(-2), ["n2", "none"]);
+  });
+
+  it("is disconnected as soon as its volume is on another node", () => {
+    const sim = new Cluster(spec()).loseN1();
+    sim.adopt("data");
+    assert.deepEqual([sim.seen, sim.keepsConnections], [["n1", "none"], false]);
+  });
+
+  const lease = (volume: string) => (sim: Cluster) =>
+    sim.apply(
+      write([LEASES.put(Lease.fromPartial({ id: "l", nodeId: "n1", volumes: [volume], state: "held" }))]),
+    );
+  const reasons: Record<string, (sim: Cluster) => unknown> = {
+    "the node is drained": (sim) => sim.availability("n1", Availability.AVAILABILITY_DRAIN),
+    "its service is scaled to 0": (sim) => sim.service("app", spec({ replicas: 0 })),
+    "its volume has automatic failover": lease("data"),
+    "a database beside it has automatic failover": lease("rows"),
+    "a database beside it has moved": (sim) => sim.adopt("rows"),
+    "another node has taken the address": (sim) => {
+      sim.apply(putNode(aNode("n3", { dataPathAddr: "192.0.2.1" })));
+      sim.ping(true);
+    },
+  };
+  for (const [what, change] of Object.entries(reasons))
+    it(`gets no traffic if ${what}`, () => {
+      const sim = new Cluster(spec(), spec({ name: "db", volume: "rows" })).loseN1();
+      assert.deepEqual(sim.seen, ["n1"]);
+      change(sim);
+      sim.run(5_000);
+      assert.deepEqual(sim.seen, ["n1", "none"]);
+    });
+
+  it("gets no traffic as a member", () => {
+    assert.deepEqual(new Cluster(spec({ task: { members: {} } })).loseN1().seen, ["n1", "none"]);
+  });
+});
+
+describe("a stateless task beside its database, on a node that is down,", () => {
+  const labels = { "com.docker.stack.namespace": "s" };
+
+  function lose(optional = false): Cluster {
+    const [app, db] = [spec({ volume: "", labels }), spec({ name: "db", labels })];
+    const sim = new Cluster(app, db);
+    const services = [{ spec: app, dependsOn: [{ service: "db", optional }] }, { spec: db }];
+    const content = contentValue("s", StackContent.fromPartial({ services }));
+    const deployment = Deployment.fromPartial({
+      id: "s/1",
+      stack: "s",
+      state: "completed",
+      content: content.id,
+    });
+    sim.apply(write([STACK_VALUES.put(content), DEPLOYMENTS.put(deployment)]));
+    return sim.loseN1();
+  }
+
+  it("keeps the traffic, because its replacement cannot reach the database", () => {
+    const sim = lose();
+    assert.equal(sim.live("app")[0]?.nodeId, "n2");
+    sim.reconnect();
+    assert.deepEqual([sim.seen, sim.live("app").map(({ nodeId }) => nodeId)], [["n1"], ["n1"]]);
+  });
+
+  for (const [variable, seen] of [
+    ["DATABASE_URL=postgres://app:secret@db/app", ["n1"]],
+    ["DSN=app:secret@tcp(db:3306)/app", ["n1"]],
+    ["DB_HOST=db", ["n1"]],
+    ["DB_HOST=db.example.com", ["n1", "n2"]],
+    ["DATABASE_URL=postgres://db:secret@elsewhere/db", ["n1", "n2"]],
+    ["SESSION_STORE=db", ["n1", "n2"]],
+  ] as const)
+    it(`${seen.length > 1 ? "hands over" : "keeps it"} with only ${variable}`, () => {
+      const app = spec({ task: { container: { image: "app:1", env: [variable] } } });
+      assert.deepEqual(new Cluster(app, spec({ name: "db" })).loseN1().seen, seen);
+    });
+
+  it("hands over if the dependency is optional", () => assert.deepEqual(lose(true).seen, ["n1", "n2"]));
+
+  const reasons: Record<string, (sim: Cluster) => unknown> = {
+    "the node ignores pings": (sim) => sim.ping(false),
+    "the database has moved": (sim) => sim.adopt("data"),
+    "its service is updated": (sim) => sim.service("app", spec({ volume: "", labels, image: "app:2" })),
+  };
+  for (const [what, change] of Object.entries(reasons))
+    it(`hands over at once if ${what}`, () => {
+      const sim = lose();
+      change(sim);
+      assert.deepEqual(sim.seen, ["n1", "n2"]);
+    });
+});
