@@ -8,6 +8,8 @@ import { type Place, usersOf } from "./volume.ts";
 
 const MAX_QUEUED = 100;
 const LOOK_MS = 500;
+/** The engine ends a pause this long after its limit, in case creeld hangs. */
+const ENGINE_MARGIN_MS = 2_000;
 const RESUME_RETRY_MS = 1_000;
 const RESUME_ATTEMPTS = 600;
 
@@ -61,9 +63,9 @@ async function pauseFor(
   // first, so that the next creeld resumes them if this one dies
   if (paused) writeFileSync(journalOf(context), running.join("\n"));
   try {
-    for (const id of running) await engine.containers.pause({ id });
+    for (const id of running) await engine.containers.pauseFor({ id, limitMs: limitMs + ENGINE_MARGIN_MS });
     await watched(context, LOOK_MS, check, (inner) => work(inner, paused));
-    await confirm();
+    await check();
   } finally {
     await resumePaused(context);
   }

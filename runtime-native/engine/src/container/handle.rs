@@ -1,7 +1,7 @@
 //! A container as the engine holds it in memory.
 
 use std::collections::VecDeque;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Duration;
 
@@ -43,6 +43,8 @@ pub struct Container {
     pub(crate) restart_delays: Mutex<Backoff>,
     /// Whether it is being stopped only to be started again.
     pub(crate) restart_requested: AtomicBool,
+    /// Counts its pauses, so that the time limit of one does not end the next.
+    pub(crate) pauses: AtomicU64,
     /// Set once the first definition is synced to disk. Later ones are synced as they are written.
     definition_synced: tokio::sync::OnceCell<()>,
 }
@@ -102,6 +104,7 @@ impl Container {
             forwarder: Mutex::new(None),
             restart_delays: Mutex::new(RESTART_DELAYS),
             restart_requested: AtomicBool::new(false),
+            pauses: AtomicU64::new(0),
             definition_synced: tokio::sync::OnceCell::new(),
         }
     }

@@ -59,6 +59,13 @@ impl containers_server::Containers for Service<Containers> {
         empty()
     }
 
+    async fn pause_for(&self, request: Request<proto::PauseForRequest>) -> Reply<proto::Empty> {
+        let (containers, request) = (self.0.clone(), request.into_inner());
+        let limit = std::time::Duration::from_millis(request.limit_ms);
+        run(async move { containers.pause_for(&request.id, limit).await }).await?;
+        empty()
+    }
+
     async fn unpause(&self, request: Request<proto::ContainerRef>) -> Reply<proto::Empty> {
         let (containers, id) = (self.0.clone(), request.into_inner().id);
         run(async move { containers.unpause(&id).await }).await?;

@@ -41,6 +41,31 @@ async fn unrecorded_operations_are_undone() {
     assert_eq!(engine.leftovers(), Vec::<String>::new());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_limited_pause_ends_without_its_caller() {
+    let mut engine = TestEngine::start().await;
+    engine.create("db", spec(&["sleep", "600"])).await.unwrap();
+    engine.start_container("db").await.unwrap();
+    let db = || proto::ContainerRef { id: "db".into() };
+    let limited = |limit_ms| proto::PauseForRequest {
+        id: "db".into(),
+        limit_ms,
+    };
+    engine.containers().pause_for(limited(100)).await.unwrap();
+    until("it resumes", || async { engine.status("db").await == "running" }).await;
+
+    engine.containers().pause_for(limited(3_000)).await.unwrap();
+    engine.containers().unpause(db()).await.unwrap();
+    engine.containers().pause_for(limited(600_000)).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(3_500)).await;
+    assert_eq!(engine.status("db").await, "paused", "the earlier limit is void");
+
+    engine.kill();
+    engine.spawn().await;
+    assert_eq!(engine.status("db").await, "running");
+    engine.remove("db").await.unwrap();
+}
+
 /// Random numbers below a bound, from a seed that is printed.
 fn seeded() -> impl FnMut(u64) -> u64 {
     let seed = std::env::var("CREEL_TEST_SEED")

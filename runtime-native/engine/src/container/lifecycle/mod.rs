@@ -6,6 +6,7 @@ pub mod exit;
 mod lease;
 pub mod orphans;
 mod out_of_memory;
+mod pause;
 mod plugin;
 pub mod remove;
 pub mod restart;

@@ -366,7 +366,7 @@ impl Containers {
             .or_warn("save a container's state");
     }
 
-    /// Resumes a container that was frozen for a commit, or whose pause was not recorded; corrects the state if its processes
+    /// Resumes a container that was frozen temporarily, or whose pause was not recorded; corrects the state if its processes
     /// are not frozen.
     async fn resume_if_needed(&self, container: &Container, shim: &Shim, now: ContainerState) {
         let frozen = now == ContainerState::Paused;

@@ -1,10 +1,9 @@
-//! Stops, signals, pauses and resizes containers.
+//! Stops, signals and resizes containers.
 
 use std::sync::Arc;
 
 use std::time::Duration;
 
-use creel_failure::OrWarn;
 use creel_shim::client::{Shim, ShimError};
 use creel_shim::protocol::FailureKind;
 use tokio::sync::watch;
@@ -232,43 +231,6 @@ impl Containers {
         Ok(canceled)
     }
 
-    /// Freezes a container's processes.
-    pub async fn pause(&self, reference: &str) -> Result<()> {
-        self.freeze(reference, false).await
-    }
-
-    /// Freezes a container's processes. If that is only for a commit, an engine that restarts meanwhile resumes them.
-    pub(crate) async fn freeze(&self, reference: &str, to_commit: bool) -> Result<()> {
-        let container = self.index.find(reference)?;
-        let _operation = container.operation.lock().await;
-        let shim = self.shim_in(&container, Status::Running)?;
-        shim.pause().await.map_err(shim_error)?;
-        let noted = container.update(|state| {
-            state.status = Status::Paused;
-            state.paused_to_commit = to_commit;
-        });
-        if let Err(error) = noted {
-            shim.resume().await.or_warn("resume a container");
-            container
-                .update(|state| state.status = Status::Running)
-                .or_warn("save a container's state");
-            return Err(error);
-        }
-        self.emit_container(&container, "pause", []);
-        Ok(())
-    }
-
-    /// Resumes a container's processes.
-    pub async fn unpause(&self, reference: &str) -> Result<()> {
-        let container = self.index.find(reference)?;
-        let _operation = container.operation.lock().await;
-        let shim = self.shim_in(&container, Status::Paused)?;
-        shim.resume().await.map_err(shim_error)?;
-        container.update(|state| state.status = Status::Running)?;
-        self.emit_container(&container, "unpause", []);
-        Ok(())
-    }
-
     /// Sets the size of a container's terminal.
     pub async fn resize(&self, reference: &str, width: u32, height: u32) -> Result<()> {
         let container = self.index.find(reference)?;
@@ -292,7 +254,7 @@ impl Containers {
         Ok(())
     }
 
-    fn shim_in(&self, container: &Container, wanted: Status) -> Result<Arc<Shim>> {
+    pub(super) fn shim_in(&self, container: &Container, wanted: Status) -> Result<Arc<Shim>> {
         let status = container.status();
         match container.shim() {
             Some(shim) if status == wanted => Ok(shim),

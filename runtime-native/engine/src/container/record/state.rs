@@ -73,7 +73,7 @@ pub struct State {
     pub restart_count: i32,
     /// A person stopped it, so its restart policy does not start it again.
     pub manually_stopped: bool,
-    /// Paused by the engine for the time of a commit.
+    /// Paused only temporarily, for a commit or a backup.
     pub paused_to_commit: bool,
     /// Whether the removal in progress also removes its anonymous volumes.
     pub remove_volumes: bool,
