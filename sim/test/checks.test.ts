@@ -72,10 +72,19 @@ describe("the checks", () => {
     const slots = new SlotChecker(log, fail);
     const both = [machine("node1", ["t1"]), machine("node2", ["t2"])];
     const apart = [machine("node1", ["t1"]), machine("node2", ["t2"], false)];
-    for (let now = 0; now <= 100_000; now += 1_000) slots.check(apart, true, now);
+    for (let now = -100_000; now < 0; now += 1_000) slots.check(apart, true, now);
     for (let now = 0; now <= 30_000; now += 1_000) slots.check(both, true, now);
     assert.deepEqual(failures, []);
     slots.check(both, true, 31_000);
     assert.match(failures[0]!, /slot s\/1 has had two running tasks for 31 s: t1 on node1, t2 on node2/);
+  });
+
+  it("allow them two more minutes while a third node is disconnected", () => {
+    const { failures, fail, log } = setUp();
+    log.entry("node1", 5, 2, tasks("t1", "t2"));
+    const slots = new SlotChecker(log, fail);
+    const machines = [machine("node1", ["t1"]), machine("node2", ["t2"]), machine("node3", [], false)];
+    for (let now = 0; now <= 151_000; now += 1_000) slots.check(machines, true, now);
+    assert.match(failures[0]!, /for 151 s/);
   });
 });

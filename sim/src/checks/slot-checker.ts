@@ -6,6 +6,8 @@ import type { Machine } from "../machine.ts";
  * stopped, and the old task's grace period.
  */
 const ALLOWED_MS = 30_000;
+/** The old task also waits up to this long for a disconnected machine, whose load balancer may still lead to it. */
+const DRAIN_MS = 120_000;
 
 /** Checks that no slot has two running tasks for longer than allowed. */
 export class SlotChecker {
@@ -13,6 +15,7 @@ export class SlotChecker {
   readonly #fail: (what: string) => void;
   /** The time at which two tasks were first seen running, by slot and tasks. */
   readonly #duplicates = new Map<string, number>();
+  #lastDisconnected = 0;
 
   constructor(log: LogChecker, fail: (what: string) => void) {
     this.#log = log;
@@ -20,6 +23,7 @@ export class SlotChecker {
   }
 
   check(machines: Machine[], hasLeader: boolean, now: number): void {
+    if (machines.some(({ connected }) => !connected)) this.#lastDisconnected = now;
     const running = new Map<string, { task: string; machine: Machine }[]>();
     for (const machine of machines) {
       for (const task of machine.engine.running()) {
@@ -41,7 +45,8 @@ export class SlotChecker {
       seen.add(key);
       const since = this.#duplicates.get(key) ?? now;
       this.#duplicates.set(key, since);
-      if (now - since > ALLOWED_MS) {
+      const waited = Math.min(Math.max(0, this.#lastDisconnected - since), DRAIN_MS);
+      if (now - since > waited + ALLOWED_MS) {
         const list = controllable.map(({ task, machine }) => `${task.slice(0, 6)} on ${machine.name}`);
         this.#fail(
           `slot ${slot} has had two running tasks for ${(now - since) / 1000} s: ${list.join(", ")}`,
