@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
+import { creel } from "../../src/cli.ts";
 import { ids, nodeState, runningTasks, Traffic } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
@@ -92,6 +93,7 @@ describe("a node that is marked down while its containers run", function () {
         await node2Is("down");
         await statusSays(/node2 still responds to pings, so traffic for shop_front, shop_site/);
         assert.match(await project.sh("client", "wget -qO- http://site:8080/"), /^client: /m);
+        assert.match(await project.fails("restart", "front"), /could not connect to shop_site/);
       });
       assert.deepEqual(await tasks(), before);
     });
@@ -115,8 +117,12 @@ describe("a node that is marked down while its containers run", function () {
         "http://site:8080/slow/200000",
       );
       await statusSays(/node2 still responds to pings/);
-      assert.match(await project.fails("backup", "restore", "--lost"), /still gets traffic.*--accept-loss/);
-      await run("backup restore --lost --accept-loss");
+      for (const availability of ["active", "drain"]) {
+        await run(`node update --availability ${availability} node2`);
+        assert.match(await project.fails("backup", "restore", "--lost"), /still running.*--accept-loss/);
+      }
+      assert.match(await run("backup restore --lost --accept-loss"), /may write to the old data/);
+      await statusSays(/may write to the old data of shop_site/);
       assert.match(await request, /error getting response/);
       const [task] = await runningTasks(fixture.lab, "node1", "shop_site");
       const addresses = (await project.sh("client", "nslookup tasks.site; true")).match(
@@ -127,5 +133,11 @@ describe("a node that is marked down while its containers run", function () {
     } finally {
       await resume();
     }
+    await node2Is("ready");
+    const node2 = creel(fixture.lab, "node2");
+    await until("its tasks stop", async () => (await node2.ok("ps", "-q")) === "", WAIT_MS);
+    await node2.ok("container", "prune", "-f");
+    await node2.ok("volume", "prune", "-af");
+    assert.match(await node2.ok("volume", "ls", "-q"), /^shop_data$/m, "the original is kept");
   });
 });

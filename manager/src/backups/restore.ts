@@ -8,9 +8,8 @@ import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { mountsFolder } from "../locations/folder-homes.ts";
-import { concerns, dataVolumes, Locations, replacementOf } from "../locations/mod.ts";
-import { fallbackTasksOn } from "../loops/lost-tasks.ts";
-import { acceptsTasks, isReady, type StoreView } from "../store/mod.ts";
+import { concerns, dataVolumes, failsOver, Locations, replacementOf } from "../locations/mod.ts";
+import { acceptsTasks, isReady, type StoreView, unmanagedTasks } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { isSystemPath } from "./folders.ts";
 import { type Holding, holdingText } from "./holding.ts";
@@ -93,17 +92,18 @@ function operationOf(
   });
 }
 
-/** A node that is marked down may still be serving the original. */
+/** A node that is marked down may still be serving the original, unless its failover lease stops the writers. */
 function refuseServing(view: StoreView, volumes: Planned[], nodeId: string): void {
-  const tasks = fallbackTasksOn(view, nodeId);
-  const used = volumes.find(({ name }) =>
+  const tasks = unmanagedTasks(view, nodeId);
+  const unfenced = volumes.filter(({ name }) => !failsOver(view, name, { nodeId }));
+  const used = unfenced.find(({ name }) =>
     tasks.some((task) =>
       isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name),
     ),
   );
   if (!used) return;
   throw refusal(
-    `${nodeName(view, nodeId)} is running and still gets traffic for ${holdingText(used.name)}, so a restore would lose newer data: restart creeld there, or add --accept-loss`,
+    `${nodeName(view, nodeId)} is still running, and has newer data in ${holdingText(used.name)}: restart creeld there; to give that data up, power the machine off or add --accept-loss`,
   );
 }
 

@@ -6,7 +6,7 @@ import { FAILOVERS } from "@creel/shared/kinds/failover";
 import { serviceImages } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
-import { dataMounts, isActive, isTemplate, replacesData } from "../locations/mod.ts";
+import { dataMounts, isActive, isTemplate, leavesOriginals, replacesData } from "../locations/mod.ts";
 import { replicasIn, ruleInForce, scalesToZero } from "../scaling-rule.ts";
 import { type ChangeSet, changesOf, isJob, nextTask, type StoreView } from "../store/mod.ts";
 
@@ -31,6 +31,7 @@ export class Needs {
       ...services.flatMap((service) => volumesOf(view, service)),
       ...arrivingVolumes(view),
       ...volumesLeftBehind(view),
+      ...originalsOfRestores(view),
     ];
     this.#images = serviceImages(
       services.filter((each) => maySleep(each) || isJob(each)).map(({ spec }) => spec),
@@ -116,6 +117,18 @@ function volumesLeftBehind(view: StoreView): Need[] {
     .map(({ fromNodeId, volumes }) => ({
       sleeper: "",
       namesOn: ({ id }) => (id === fromNodeId ? volumes.map(({ kept }) => kept) : []),
+    }));
+}
+
+/** For as long as the restore is on record, which is at least as long as it could otherwise be undone. */
+function originalsOfRestores(view: StoreView): Need[] {
+  return view
+    .of(OPERATIONS)
+    .list()
+    .filter(leavesOriginals)
+    .map(({ fromNodeId, volumes }) => ({
+      sleeper: "",
+      namesOn: ({ id }) => (id === fromNodeId ? volumes.map(({ name }) => name) : []),
     }));
 }
 

@@ -8,6 +8,7 @@ export {
   ended,
   isActive,
   isHolding,
+  leavesOriginals,
   notStartedText,
   operationsIn,
   replacedCopies,

@@ -36,6 +36,11 @@ export function replacementOf(view: StoreView, name: string): Operation | undefi
     .find((operation) => isActive(operation) && replacesData(operation) && concerns(operation, name));
 }
 
+/** Whether a restore has left the original volumes on another node, with the writes since their backup. */
+export function leavesOriginals({ kind, fromNodeId, toNodeId }: Operation): boolean {
+  return kind === "restore" && fromNodeId !== "" && fromNodeId !== toNodeId;
+}
+
 /** Whether no task may use the operation's volumes now. */
 export function isHolding({ phase }: Operation): boolean {
   return phase >= Phase.PHASE_STOPPING && phase <= Phase.PHASE_SWITCHING;

@@ -1,6 +1,6 @@
 // Which services a service needs at run time, as far as its configuration says.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { contentOf, currentDeployment, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { nameCandidates } from "@creel/shared/route-labels";
 import { type StoreView, stackOf } from "../store/mod.ts";
 
@@ -26,7 +26,10 @@ export function areRelated(a: Service, b: Service): boolean {
 
 /** Those in `depends_on`, and those that its environment or arguments name as hosts. `required: false` overrides both. */
 function directlyRequired(view: StoreView, service: Service): Service[] {
-  const deployment = deploymentsOf(view, stackOf(service)).findLast(({ state }) => state === "completed");
+  const stack = stackOf(service);
+  const deployment =
+    currentDeployment(view, stack) ??
+    deploymentsOf(view, stack).findLast(({ state }) => state === "completed");
   const { services } = contentOf(view, deployment?.content ?? "");
   const declared = services.find(({ spec }) => spec.name === service.spec.name)?.dependsOn ?? [];
   return [...declared.map((each) => each.service), ...namedHosts(service.spec)]

@@ -1,5 +1,5 @@
 // A lost task was running when its node was marked down. Its container may still run: the node has not been told to stop it.
-import { append, type Millis, minOf } from "@creel/shared";
+import { append, minOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { LEASES } from "@creel/shared/kinds/failover";
@@ -46,6 +46,11 @@ export function fallbackTasksOn(view: StoreView, nodeId: string): TaskRecord[] {
   return servicesOf(view, view.recordsOnNode(nodeId).filter(isLost))
     .flatMap((service) => fallbackTasks(view, service))
     .filter((task) => task.nodeId === nodeId);
+}
+
+/** The lost tasks that the service depends on, because their services have no others. */
+export function lostDependencies(view: StoreView, service: Service): TaskRecord[] {
+  return requiredServices(view, service).flatMap((each) => readyOrLost(view, each).filter(isLost));
 }
 
 /** Whether open connections to the task must be aborted: their writes would be lost, or they would hang while a replacement runs. */
@@ -113,8 +118,9 @@ function readyOrLost(view: StoreView, service: Service): TaskRecord[] {
  * such a database, returns its tasks from before the loss. An update overrides this.
  */
 function reachingDependencies(view: StoreView, service: Service): TaskRecord[] {
-  const lostAt = dependencyLostAt(view, service);
-  if (lostAt === undefined || isExclusive(service) || isUpdating(service)) return [];
+  const lost = lostDependencies(view, service);
+  if (lost.length === 0 || isExclusive(service) || isUpdating(service)) return [];
+  const lostAt = minOf(lost.map(({ stoppedBy }) => stoppedBy?.at ?? 0));
   const isKnown = (task: TaskRecord): boolean =>
     task.createdAt < lostAt && task.specVersion === service.specVersion;
   const finder = new SlotFinder(view);
@@ -122,14 +128,6 @@ function reachingDependencies(view: StoreView, service: Service): TaskRecord[] {
     !finder.slotOf(service, task).some((other) => other !== task && isKnown(other) && acceptsTraffic(other));
   const standIns = servingTasks(view, service, (task) => mayServe(view, service, task) && isLastKnown(task));
   return [...addressedTasks(view, service), ...standIns].filter(isKnown);
-}
-
-/** Since when a required dependency of the service has had only lost tasks. */
-function dependencyLostAt(view: StoreView, service: Service): Millis | undefined {
-  const times = requiredServices(view, service)
-    .flatMap((dependency) => readyOrLost(view, dependency).filter(isLost))
-    .flatMap(({ stoppedBy }) => stoppedBy?.at ?? []);
-  return times.length > 0 ? minOf(times) : undefined;
 }
 
 function mayServe(view: StoreView, service: Service, task: TaskRecord): boolean {

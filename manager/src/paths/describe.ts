@@ -10,7 +10,8 @@ import { newCause, nodeName } from "../causes/format.ts";
 import { shortList } from "../causes/placement.ts";
 import { nodeAddress, peerHost } from "../grpc/addresses.ts";
 import { fallbackTasksOn } from "../loops/lost-tasks.ts";
-import { hasLeft, isReady, type StoreView } from "../store/mod.ts";
+import { hasDataElsewhere } from "../scheduler/mod.ts";
+import { hasLeft, isReady, type StoreView, type TaskRecord, unmanagedTasks } from "../store/mod.ts";
 
 const DEFAULT_DATA_PATH_PORT = 4789;
 /** More addresses than this do not fit into a cause. */
@@ -33,15 +34,26 @@ export function troubleCauses(view: StoreView, node: Node): WhyCause[] {
     return trouble.confirmed || (kind === SymptomKind.SYMPTOM_ENGINE && !isReady(node));
   };
   const texts = trouble.symptoms.filter(isShown).map((symptom) => symptomText(view, node, symptom));
-  return [...texts, ...fallbackText(view, node)].map((text) => newCause("half-there", trouble.since, text));
+  return [...unmanagedText(view, node), ...texts].map((text) => newCause("half-there", trouble.since, text));
 }
 
-function fallbackText(view: StoreView, node: Node): string[] {
-  const services = new Set(fallbackTasksOn(view, node.id).map(({ group }) => group.serviceName));
-  if (services.size === 0) return [];
-  return [
-    `${hostnameOf(node)} still responds to pings, so traffic for ${shortList([...services].sort())} still goes there: check creeld on it before you restore or remove anything`,
-  ];
+function unmanagedText(view: StoreView, node: Node): string[] {
+  const running = unmanagedTasks(view, node.id);
+  if (running.length === 0) return [];
+  const names = (tasks: TaskRecord[]): string =>
+    shortList([...new Set(tasks.map(({ group }) => group.serviceName))].sort());
+  const state = `${hostnameOf(node)} still responds to pings`;
+  const stale = running.filter((task) => hasDataElsewhere(view, task));
+  if (stale.length > 0)
+    return [
+      `${state}, and its published ports may write to the old data of ${names(stale)}: power it off, or restart creeld there`,
+    ];
+  const serving = fallbackTasksOn(view, node.id);
+  const effect =
+    serving.length > 0
+      ? `traffic for ${names(serving)} still goes there`
+      : "its containers probably still run";
+  return [`${state}, so ${effect}: check creeld on it before you restore or remove anything`];
 }
 
 function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }: Symptom): string {

@@ -5,12 +5,22 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import { hasLeft, isDown, isDrained, isReady, isRebooting, type StoreView } from "../store/mod.ts";
+import {
+  hasLeft,
+  isDown,
+  isDrained,
+  isReady,
+  isRebooting,
+  type StoreView,
+  unmanagedTasks,
+} from "../store/mod.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
 import { clusterName } from "./cluster-name.ts";
 
 /** Nodes that are lost together are found within this time, and make one message. */
 const ALERT_DELAY_MS = 5_000;
+/** A node that shuts down hands over its tasks within this time. Older moves belong to an earlier outage. */
+const HANDOVER_MS = 60_000;
 /** For a manager that Raft misses while its node is not down: it may be restarting. */
 const MANAGER_ALERT_DELAY_MS = 60_000;
 
@@ -43,7 +53,8 @@ export function clusterSubject(view: StoreView): Subject {
 export function nodeFindings(facts: Facts): Finding[] {
   const { view, now } = facts;
   return view.nodes().flatMap((node): Finding[] => {
-    if (hasLeft(node) || (isDrained(node) && !isReady(node))) return [];
+    const isSwitchedOff = isDrained(node) && !isReady(node) && unmanagedTasks(view, node.id).length === 0;
+    if (hasLeft(node) || isSwitchedOff) return [];
     const Subject = nodeSubject(node);
     const findings: Finding[] = [];
     if (!isReady(node)) {
@@ -61,7 +72,10 @@ export function nodeFindings(facts: Facts): Finding[] {
           // apart, so that many tasks do not push out the cause
           return [
             ...causeLines(why, ({ code }) => code === "node-state" || code === "half-there").reverse(),
-            ...causeLines(why, ({ code }) => code === "moved").reverse(),
+            ...causeLines(
+              why,
+              ({ code, at }) => code === "moved" && at >= (node.status?.since ?? 0) - HANDOVER_MS,
+            ).reverse(),
           ];
         },
       });

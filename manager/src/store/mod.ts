@@ -30,7 +30,7 @@ export {
 } from "./node-state.ts";
 export { isPreview } from "./preview-state.ts";
 export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./published-ports.ts";
-export { answersPings, mayStillServe } from "./reachability.ts";
+export { answersPings, mayStillServe, unmanagedTasks } from "./reachability.ts";
 export {
   isGlobal,
   isJob,

@@ -12,6 +12,7 @@ import { write } from "@creel/shared/kind";
 import { contentValue, DEPLOYMENTS, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { checkLostDependencies } from "../../src/control/lost-dependencies.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { withReachability } from "../../src/paths/reachability.ts";
 import { reportOf } from "../../src/paths/survey.ts";
@@ -19,7 +20,15 @@ import { RoutingTable } from "../../src/sites/table.ts";
 import { occupiesNode } from "../../src/store/mod.ts";
 import { adoptVolume } from "../../src/volumes/requests.ts";
 import { Sim } from "../support/sim.ts";
-import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
+import {
+  aNetwork,
+  aNode,
+  aServiceSpec,
+  aTaskSpec,
+  putNetwork,
+  putNode,
+  putService,
+} from "../support/specs.ts";
 
 function spec({ name = "app", volume = "data", image = "app:1", replicas = 1, labels = {}, task = {} } = {}) {
   const mounts = volume ? [{ type: "volume", source: volume, target: "/data" }] : [];
@@ -240,6 +249,21 @@ describe("a stateless task beside its database, on a node that is down,", () => 
       const app = spec({ task: { container: { image: "app:1", env: [variable] } } });
       assert.deepEqual(new Cluster(app, spec({ name: "db" })).loseN1().seen, seen);
     });
+
+  it("can be scaled, but is not replaced by an update until the node is drained", () => {
+    const sim = lose();
+    sim.ping(true);
+    const update = (change: Partial<ServiceSpec>) => {
+      const app = sim.view.service("app")!;
+      const actions = [putService({ ...app, spec: { ...app.spec, ...change } })];
+      checkLostDependencies({ actions, id: "app", warnings: [] }, sim.view);
+    };
+    const { task, mode } = spec({ volume: "", image: "app:2", replicas: 3 });
+    update({ mode });
+    assert.throws(() => update({ task }), /new tasks of app could not connect to db/);
+    sim.availability("n1", Availability.AVAILABILITY_DRAIN);
+    update({ task });
+  });
 
   it("hands over if the dependency is optional", () => assert.deepEqual(lose(true).seen, ["n1", "n2"]));
 

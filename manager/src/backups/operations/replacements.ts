@@ -6,6 +6,7 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { nodeAddress } from "../../grpc/addresses.ts";
 import { concerns, ended, Locations, operationsIn } from "../../locations/mod.ts";
 import type { StoreView } from "../../store/mod.ts";
+import { unmanagedTasks } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
 import { holdingText } from "../holding.ts";
 import { holdingsNamed, recordedHoldings } from "../inventory.ts";
@@ -182,7 +183,11 @@ export async function release(work: Work): Promise<void> {
       : "the new copy could not be confirmed";
     if (problem) notes.push(`${from} keeps its old copy (${problem})`);
   } else if (left) {
-    notes.push(`${from} keeps its volume, which no service uses any more`);
+    notes.push(
+      unmanagedTasks(work.view, fromNodeId).length > 0
+        ? `${from} is still running, and its published ports may write to the old data: power it off, or restart creeld there`
+        : `${from} keeps its volume, which no service uses any more`,
+    );
   }
   const done =
     kind === "move"

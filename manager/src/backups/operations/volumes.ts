@@ -6,7 +6,7 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import { UNDO_MS } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
-import { concerns, isActive, operationsIn, replacesData } from "../../locations/mod.ts";
+import { concerns, isActive, leavesOriginals, operationsIn, replacesData } from "../../locations/mod.ts";
 import { type DueStep, Performer } from "../../runner/performer.ts";
 import { type ChangeSet, changesOf, isReady } from "../../store/mod.ts";
 import type { Holding } from "../holding.ts";
@@ -178,7 +178,9 @@ async function forgetOld({ view, clock, propose }: ControllerContext): Promise<v
     .filter(
       (each) =>
         !isActive(each) &&
-        each.phaseSince + (each.kind === "restore" && each.kept ? UNDO_MS : KEPT_MS) < clock.now(),
+        each.phaseSince +
+          ((each.kind === "restore" && each.kept) || leavesOriginals(each) ? UNDO_MS : KEPT_MS) <
+          clock.now(),
     )
     .filter(({ cleanupNodeIds }) => !cleanupNodeIds.some((id) => view().node(id)));
   if (old.length > 0) await propose([write(old.map(({ id }) => OPERATIONS.remove(id)))]);

@@ -119,7 +119,7 @@ function laterStandby({ view }: Catalog, { snapshot, at }: Reach): Newer[] {
   return [
     {
       at: copy.time,
-      cause: `its standby copy is newer, but can only be restored on ${nodeName(view, copy.nodeId)} while that is up`,
+      cause: `its standby copy is newer, but can only be restored on ${nodeName(view, copy.nodeId)} while that is up, and not with --to`,
     },
   ];
 }
