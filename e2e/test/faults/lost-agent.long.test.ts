@@ -33,6 +33,7 @@ const services = {
     command: "busybox nc -ll -p 8080 -e busybox nc site 8080",
     ports: ["8082:8080"],
     depends_on: ["site"],
+    secrets: ["key"],
     deploy: { placement: placement("node.labels.spare != true") },
   },
   api: { image: "whoami", ports: ["8081:8080"], deploy: { placement: placement("node.hostname == node1") } },
@@ -56,8 +57,9 @@ describe("a node that is marked down while its containers run", function () {
   before(async () => {
     takeOffline(fixture.lab);
     await loadTestImages(fixture.lab);
-    const compose = JSON.stringify({ services, volumes: { data: {} } });
-    project = new Project(fixture.lab, "shop").write({ "compose.yaml": compose });
+    const compose = JSON.stringify({ services, volumes: { data: {} }, secrets: { key: { external: true } } });
+    project = new Project(fixture.lab, "shop").write({ "compose.yaml": compose, key: "first" });
+    await run("secret create key key");
     await run("node update --label-add=spare=true node1");
     await run("up -q");
     await run("node update --label-rm=spare node1");
@@ -93,7 +95,12 @@ describe("a node that is marked down while its containers run", function () {
         await node2Is("down");
         await statusSays(/node2 still responds to pings, so traffic for shop_front, shop_site/);
         assert.match(await project.sh("client", "wget -qO- http://site:8080/"), /^client: /m);
-        assert.match(await project.fails("restart", "front"), /could not connect to shop_site/);
+        for (const line of [
+          "restart front",
+          "up --no-deps --force-recreate front",
+          "secret rotate key --from compose.yaml",
+        ])
+          assert.match(await project.fails(...line.split(" ")), /could not connect to shop_site/);
       });
       assert.deepEqual(await tasks(), before);
     });

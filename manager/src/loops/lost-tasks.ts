@@ -125,7 +125,11 @@ function reachingDependencies(view: StoreView, service: Service): TaskRecord[] {
     task.createdAt < lostAt && task.specVersion === service.specVersion;
   const finder = new SlotFinder(view);
   const isLastKnown = (task: TaskRecord): boolean =>
-    !finder.slotOf(service, task).some((other) => other !== task && isKnown(other) && acceptsTraffic(other));
+    !finder
+      .slotOf(service, task)
+      .some(
+        (other) => isKnown(other) && (acceptsTraffic(other) || (isLost(other) && isSuccessor(other, task))),
+      );
   const standIns = servingTasks(view, service, (task) => mayServe(view, service, task) && isLastKnown(task));
   return [...addressedTasks(view, service), ...standIns].filter(isKnown);
 }
