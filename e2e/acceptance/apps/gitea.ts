@@ -17,6 +17,9 @@ const tagOf = (release: number): string => (release % 2 === 1 ? "1.25.4" : "1.25
 /** Every token becomes an issue. A push starts Gitea's program three times, so only some also become a commit. */
 const isPushed = (token: string): boolean => crc32(token) % 8 === 0;
 
+/** Previews publish no ports. */
+const hasSsh = ({ origin }: Visitor): boolean => !origin.startsWith("https://pr-");
+
 function mistypeDatabase(checkout: Checkout, tag: string): void {
   checkout.replace("compose.yaml", /(?<=gitea\/gitea:).*/, tag);
   checkout.replace("compose.yaml", "DB_TYPE: sqlite3", "DB_TYPE: sqlite");
@@ -43,7 +46,7 @@ async function sshUrl(visitor: Visitor): Promise<string> {
 }
 
 async function storedTokens(visitor: Visitor): Promise<string[]> {
-  const commits = new Set(await fetchSubjects(await sshUrl(visitor)));
+  const commits = hasSsh(visitor) ? new Set(await fetchSubjects(await sshUrl(visitor))) : undefined;
   const titles = new Set<string>();
   // The newest come first, so an issue that is created meanwhile makes one repeat, and hides none.
   for (let page = 1; ; page++) {
@@ -52,7 +55,8 @@ async function storedTokens(visitor: Visitor): Promise<string[]> {
       `repos/${REPOSITORY}/issues?limit=50&page=${page}`,
     );
     for (const { title } of issues) titles.add(title);
-    if (issues.length < 50) return [...titles].filter((token) => !isPushed(token) || commits.has(token));
+    if (issues.length < 50)
+      return [...titles].filter((token) => !commits || !isPushed(token) || commits.has(token));
   }
 }
 
@@ -106,7 +110,7 @@ export const gitea: Application = {
     return release;
   },
   async write(visitor, token) {
-    if (isPushed(token)) await pushBranch(await sshUrl(visitor), token);
+    if (hasSsh(visitor) && isPushed(token)) await pushBranch(await sshUrl(visitor), token);
     await create(visitor, `repos/${REPOSITORY}/issues`, { title: token });
   },
   async read(site) {
