@@ -112,6 +112,7 @@ function changesTo(view: StoreView, wanted: NodeTrouble[]): ObjectWrite[] {
   const essence = (trouble: NodeTrouble | undefined): unknown => [
     trouble?.confirmed,
     trouble?.answersPings,
+    trouble?.answersPings && trouble.testedStatus,
     trouble?.symptoms.map(({ kind, peerIds, seconds }) => [kind, peerIds, seconds]),
   ];
   const isStored = (trouble: NodeTrouble): boolean =>

@@ -17,7 +17,7 @@ export function withReachability(
     const result = pingResult(view, node, survey);
     if (result === undefined) continue;
     const trouble = byId.get(node.id) ?? NodeTrouble.fromPartial({ id: node.id, since: at });
-    byId.set(node.id, { ...trouble, answersPings: result });
+    byId.set(node.id, { ...trouble, answersPings: result, testedStatus: node.status?.since });
   }
   return [...byId.values()];
 }

@@ -10,7 +10,9 @@ import type { StoreView } from "./view.ts";
 
 /** Whether a node without heartbeats responds to pings on the overlay network. Undefined until that has been tested. */
 export function answersPings(view: StoreView, nodeId: string): boolean | undefined {
-  return view.of(NODE_TROUBLES).get(nodeId)?.answersPings;
+  const { answersPings: result, testedStatus } = view.of(NODE_TROUBLES).get(nodeId) ?? {};
+  // a response during an earlier outage says nothing about this one
+  return result && testedStatus !== view.node(nodeId)?.status?.since ? undefined : result;
 }
 
 /** Whether the node is down, but its containers and published ports may still work. Draining it overrides this. */

@@ -38,7 +38,11 @@ describe("dispatcher/draining", () => {
     onLate?: (ids: string[]) => void,
   ) =>
     draining.release(
-      { nodes: () => nodes, of: () => new Map(nodes.map((each) => [each.id, each])) } as unknown as StoreView,
+      {
+        nodes: () => nodes,
+        node: (id: string) => nodes.find((each) => each.id === id),
+        of: () => new Map(nodes.map((each) => [each.id, each])),
+      } as unknown as StoreView,
       new Map(nodes.map((each) => [each.id, each])),
       onLate,
     );
