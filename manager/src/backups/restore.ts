@@ -7,8 +7,8 @@ import { type Feature, requireFeatures } from "@creel/shared/features";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { mountsFolder } from "../locations/folder-homes.ts";
-import { concerns, dataVolumes, failsOver, Locations, replacementOf } from "../locations/mod.ts";
+import { mountsData } from "../locations/folder-homes.ts";
+import { concerns, failsOver, Locations, replacementOf } from "../locations/mod.ts";
 import { acceptsTasks, isReady, type StoreView, unmanagedTasks } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { isSystemPath } from "./folders.ts";
@@ -96,11 +96,7 @@ function operationOf(
 function refuseServing(view: StoreView, volumes: Planned[], nodeId: string): void {
   const tasks = unmanagedTasks(view, nodeId);
   const unfenced = volumes.filter(({ name }) => !failsOver(view, name, { nodeId }));
-  const used = unfenced.find(({ name }) =>
-    tasks.some((task) =>
-      isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name),
-    ),
-  );
+  const used = unfenced.find(({ name }) => tasks.some((task) => mountsData(view, task, name)));
   if (!used) return;
   throw refusal(
     `${nodeName(view, nodeId)} is still running, and has newer data in ${holdingText(used.name)}: restart creeld there; to give that data up, power the machine off or add --accept-loss`,

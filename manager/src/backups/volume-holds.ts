@@ -7,11 +7,10 @@ import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOfTasks } from "../causes/task-verdict.ts";
-import { mountsFolder } from "../locations/folder-homes.ts";
+import { mountsData, mountsFolder } from "../locations/folder-homes.ts";
 import {
   concerns,
   createdOn,
-  dataVolumes,
   hasUnreportedVolumes,
   Locations,
   newCopy,
@@ -179,18 +178,17 @@ function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[
   const waiting = [TaskState.TASK_STATE_NEW, TaskState.TASK_STATE_PENDING].flatMap((state) =>
     view.recordsInState(state),
   );
-  const uses = (task: TaskRecord, name: string) =>
-    isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name);
   // another replica, or a task with a further volume, waits for a restore of its own
   const lost = allHoldings(view).filter(({ state }) => state !== "present");
   const awaitsOther = (task: TaskRecord) => {
     const service = view.service(task.serviceId);
     return lost.some(
-      ({ name, copy }) => uses(task, name) && (!copy || (service && userName(service, task) in copy.users)),
+      ({ name, copy }) =>
+        mountsData(view, task, name) && (!copy || (service && userName(service, task) in copy.users)),
     );
   };
   const unplaced = waiting.filter((task) => task.nodeId === "" && !awaitsOther(task));
   return [...view.recordsOnNode(toNodeId), ...unplaced].filter((task) =>
-    names.some((name) => uses(task, name)),
+    names.some((name) => mountsData(view, task, name)),
   );
 }

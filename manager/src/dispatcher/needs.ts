@@ -120,7 +120,7 @@ function volumesLeftBehind(view: StoreView): Need[] {
     }));
 }
 
-/** For as long as the restore is on record, which is at least as long as it could otherwise be undone. */
+/** After a restore on another node, the original volumes are not pruned until the record of the restore expires. */
 function originalsOfRestores(view: StoreView): Need[] {
   return view
     .of(OPERATIONS)

@@ -1,10 +1,17 @@
 // Where the data of folders is that have been backed up.
+
 import { isWithin } from "@creel/shared/data-files";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import { hostPathOf } from "@creel/shared/volume-mounts";
+import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 import { isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { dataVolumes } from "./names.ts";
+
+/** Whether the task mounts the data volume or host directory with this name. */
+export function mountsData(view: StoreView, task: TaskRecord, name: string): boolean {
+  return isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name);
+}
 
 /** Whether the task mounts the folder or a part of it. */
 export function mountsFolder({ spec }: TaskRecord, path: string): boolean {

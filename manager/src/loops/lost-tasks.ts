@@ -40,9 +40,8 @@ export function fallbackTasks(view: StoreView, service: Service): TaskRecord[] {
   return backendTasks(view, service).filter(isLost);
 }
 
-/** The fallback tasks of a node that is known to be running. */
+/** The fallback tasks on a node. */
 export function fallbackTasksOn(view: StoreView, nodeId: string): TaskRecord[] {
-  if (!answersPings(view, nodeId)) return [];
   return servicesOf(view, view.recordsOnNode(nodeId).filter(isLost))
     .flatMap((service) => fallbackTasks(view, service))
     .filter((task) => task.nodeId === nodeId);

@@ -6,10 +6,9 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isRollingOut } from "@creel/shared/kinds/rollout";
 import { hasChangedIn, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
-import { isFolder } from "@creel/shared/volume-mounts";
 import { Progress } from "../causes/progress.ts";
-import { mountsFolder } from "../locations/folder-homes.ts";
-import { dataVolumes, isActive } from "../locations/mod.ts";
+import { mountsData } from "../locations/folder-homes.ts";
+import { isActive } from "../locations/mod.ts";
 import { lacksFirstTask } from "../loops/jobs/run.ts";
 import {
   isDown,
@@ -134,10 +133,6 @@ export class Needs {
       .list()
       .filter((operation) => isActive(operation) && operation.phase > Phase.PHASE_WAITING)
       .flatMap(({ volumes }) => volumes.map(({ name }) => name));
-    return names.some((name) =>
-      view
-        .recordsOfService(id)
-        .some((task) => (isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name))),
-    );
+    return names.some((name) => view.recordsOfService(id).some((task) => mountsData(view, task, name)));
   }
 }

@@ -172,16 +172,15 @@ export function excludes(next: Operation, other: Operation): boolean {
   );
 }
 
+function retentionOf(operation: Operation): number {
+  const canBeUndone = operation.kind === "restore" && operation.kept;
+  return canBeUndone || leavesOriginals(operation) ? UNDO_MS : KEPT_MS;
+}
+
 async function forgetOld({ view, clock, propose }: ControllerContext): Promise<void> {
   const old = operationsIn(view())
     .slice(0, -KEPT_OPERATIONS)
-    .filter(
-      (each) =>
-        !isActive(each) &&
-        each.phaseSince +
-          ((each.kind === "restore" && each.kept) || leavesOriginals(each) ? UNDO_MS : KEPT_MS) <
-          clock.now(),
-    )
+    .filter((each) => !isActive(each) && each.phaseSince + retentionOf(each) < clock.now())
     .filter(({ cleanupNodeIds }) => !cleanupNodeIds.some((id) => view().node(id)));
   if (old.length > 0) await propose([write(old.map(({ id }) => OPERATIONS.remove(id)))]);
 }

@@ -57,7 +57,7 @@ function mayGoOn(view: StoreView, node: Node, task: TaskRecord): boolean {
   return isCurrent && fitsSpec(task.spec, node) && suitsData(view, task);
 }
 
-/** The task's replacements, which are not ready yet; undefined if the slot is not the task's to take back. */
+/** The replacements to stop if the task resumes; undefined if the slot is not the task's to take back. */
 function waitingReplacements(
   view: StoreView,
   finder: SlotFinder,
