@@ -17,6 +17,7 @@ const NEEDS: PackageName[] = [
   "xz",
   "bzip2",
   "runc",
+  "apparmor",
 ];
 
 /** Cargo locks its build folder and uses all cores, so its stages are one queue. */
