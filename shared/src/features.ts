@@ -14,8 +14,8 @@ import { validRuleOf } from "./scale-labels.ts";
 import { hasSchedule } from "./schedule.ts";
 import { VERSION } from "./version.ts";
 
-/** The feature level of this release, which nodes report. 0.4.0 has level 3, and 0.3.0 level 2. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
-export const FEATURE_LEVEL = 4;
+/** The feature level of this release, which nodes report. 0.5.0 has level 4, 0.4.0 level 3, and 0.3.0 level 2. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
+export const FEATURE_LEVEL = 5;
 
 /** Something that older releases would drop or get wrong. The functions tell whether a spec uses it. */
 export interface Feature {
