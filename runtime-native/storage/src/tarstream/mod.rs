@@ -110,6 +110,10 @@ impl<R: Read> TarReader<R> {
                         entry.link = link;
                     }
                     extended.apply(&mut entry)?;
+                    // Before POSIX, a directory was a file with a trailing slash. Only the complete name counts.
+                    if kind.is_file() && entry.path.ends_with(b"/") {
+                        entry.kind = EntryType::Directory;
+                    }
                     let has_data = !matches!(
                         kind,
                         EntryType::Link
@@ -282,12 +286,6 @@ fn entry_of(header: &tar::Header, size: u64) -> io::Result<TarEntry> {
         )
     } else {
         (0, 0)
-    };
-    // Before POSIX, a directory was a file with a slash at the end of its name.
-    let kind = if kind.is_file() && path.ends_with(b"/") {
-        EntryType::Directory
-    } else {
-        kind
     };
     Ok(TarEntry {
         link: header

@@ -6,5 +6,6 @@ mod disk_reserve;
 mod drivers;
 mod files;
 mod fuzz;
+mod long_names;
 mod overlay;
 mod volumes;
