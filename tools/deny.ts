@@ -1,4 +1,4 @@
-// The licences, origins and advisories of all dependencies: cargo-deny over both cargo workspaces, npm audit over the lock file.
+// The licences, origins and advisories of all dependencies: cargo-deny over the cargo workspace, npm audit over the lock file.
 // Rust's advisories come from a copy of RustSec's database. With `--fetch` (`npm run advisories`) it gets that copy or renews it, and
 // fails for what it cannot check. Without, it asks no server but the registries, and says what it has not checked.
 import { spawnSync } from "node:child_process";
@@ -35,8 +35,8 @@ const fetches = process.argv.includes("--fetch");
 const program = cargoDeny();
 let failed = false;
 
-function run(workspace: string, command: string, ...args: string[]): boolean {
-  const { status } = spawnSync(command, args, { cwd: join(root, workspace), stdio: "inherit" });
+function run(command: string, ...args: string[]): boolean {
+  const { status } = spawnSync(command, args, { cwd: root, stdio: "inherit" });
   failed ||= status !== 0;
   return status === 0;
 }
@@ -46,13 +46,11 @@ function notChecked(what: string): void {
   failed ||= fetches;
 }
 
-if (fetches && run("runtime-native", program, "fetch", "db")) writeFileSync(FETCHED, "");
+if (fetches && run(program, "fetch", "db")) writeFileSync(FETCHED, "");
 const fetched = statSync(FETCHED, { throwIfNoEntry: false })?.mtime;
-for (const workspace of ["runtime-native", "node-raft-server"]) {
-  run(workspace, program, "--log-level", "error", "check", "licenses", "bans", "sources");
-  // The run before has fetched the crates.
-  if (fetched) run(workspace, program, "--log-level", "error", "--offline", "check", "advisories");
-}
+run(program, "--log-level", "error", "check", "licenses", "bans", "sources");
+// The run before has fetched the crates.
+if (fetched) run(program, "--log-level", "error", "--offline", "check", "advisories");
 if (!fetched)
   notChecked(
     "Rust's advisories, as this machine has no copy of their database: npm run advisories fetches it",

@@ -107,7 +107,7 @@ function storageSuite(): string {
     "--message-format=json",
   ];
   const output = execFileSync("cargo", compile, {
-    cwd: join(root, "runtime-native"),
+    cwd: root,
     encoding: "utf8",
     maxBuffer: 1 << 26,
   });

@@ -20,7 +20,7 @@ runs:
       run: |
         npm install --global "npm@$NPM_VERSION"
         git config --global --add safe.directory "$PWD"
-        version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' runtime-native/Cargo.toml)
+        version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
         rustup toolchain install "$version" --profile minimal --component clippy,rustfmt --target aarch64-unknown-linux-gnu
         rustup default "$version"
         apt-get update -q

@@ -39,12 +39,11 @@ function byRest(rest: Rest, image: string): Starter {
 
 /** Starts containers by creel-engine's socket, as creeld does, to measure the engine alone. */
 export function bySocket(socket: string, image: string, cleanup: Cleanup): Starter {
-  const cwd = join(root, "runtime-native");
   const build = ["build", "--release", "--locked", "--quiet", "-p", "creel-engine", "--example", "start"];
   const env = { ...process.env };
   delete env.CARGO_TARGET_DIR;
-  execFileSync("cargo", build, { cwd, env, stdio: "inherit" });
-  const child = spawn(join(cwd, "target/release/examples/start"), [socket, image, "now"], {
+  execFileSync("cargo", build, { cwd: root, env, stdio: "inherit" });
+  const child = spawn(join(root, "target/release/examples/start"), [socket, image, "now"], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   cleanup.add("the engine's client", () => child.kill());

@@ -18,11 +18,8 @@ export interface Component {
   licenseFiles: string[];
 }
 
-/** The crates that become a package's programs, by their workspace. */
-const CRATES = {
-  "runtime-native": ["creel-engine", "creel-oci", "creel-shim", "creel-proxy", "creel-lab"],
-  "node-raft-server": ["node-raft-server"],
-};
+/** The crates that become a package's programs. */
+const CRATES = ["creel-engine", "creel-oci", "creel-shim", "creel-proxy", "creel-lab", "node-raft-server"];
 const LICENSE_FILE =
   /^(licen[cs]e|copying|copyright|notice|unlicense)(?!.*\.(rs|[cm]?js|ts|json|py|sh|go)$)/i;
 const NOT_BUNDLED = /^(node_modules|tests?|test_?data|examples?|benches|fuzz|docs?|contrib|programs|\..*)$/;
@@ -92,19 +89,21 @@ interface Crate {
 }
 
 /** The crates that are linked: not those that only tests, build scripts and macros use. */
-function crates(workspace: string, roots: string[], target: string): Component[] {
-  const cargo = (...args: string[]): string => output(join(root, workspace), "cargo", ...args, "--locked");
+function crates(target: string): Component[] {
+  const cargo = (...args: string[]): string => output(root, "cargo", ...args, "--locked");
   const selection = [
     "--edges=normal,no-proc-macro",
     `--target=${target}`,
-    ...roots.map((name) => `-p${name}`),
+    ...CRATES.map((name) => `-p${name}`),
   ];
   const linked = new Set(cargo("tree", "--prefix=none", "--color=never", ...selection).match(/^\S+ \S+/gm));
   const all: Crate[] = JSON.parse(
     cargo("metadata", "--format-version=1", `--filter-platform=${target}`),
   ).packages;
   return all
-    .filter(({ source, manifest_path }) => source !== null || manifest_path.includes(`/${workspace}/vendor/`))
+    .filter(
+      ({ source, manifest_path }) => source !== null || manifest_path.includes("/runtime-native/vendor/"),
+    )
     .filter(({ name, version }) => linked.has(`${name} v${version}`))
     .map(({ name, version, license, authors, manifest_path }) => ({
       ...{ origin: "cargo", name, version, authors },
@@ -169,9 +168,7 @@ export function nodeComponents(architecture: Architecture): Component[] {
       ["tools", "commander"],
       ["tools", "tar-stream"],
     ]),
-    ...Object.entries(CRATES).flatMap(([workspace, roots]) =>
-      crates(workspace, roots, targetOf(architecture)),
-    ),
+    ...crates(targetOf(architecture)),
     ...runtimes(architecture),
   ]);
 }

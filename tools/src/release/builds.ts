@@ -50,15 +50,14 @@ export function crossCompile(
   const dir = join(root, "build/cross");
   const programs = join(dir, target, profile === "dev" ? "debug" : profile);
   const linker = `CARGO_TARGET_${target.replaceAll("-", "_").toUpperCase()}_LINKER`;
-  const cargo = (workspace: string, command: string, ...more: string[]): void =>
+  const cargo = (command: string, ...more: string[]): void =>
     void execFileSync("cargo", [command, "--locked", `--profile=${profile}`, `--target=${target}`, ...more], {
-      cwd: join(root, workspace),
+      cwd: root,
       env: { ...env, CARGO_TARGET_DIR: dir, [linker]: toolFor(architecture, "gcc") },
       stdio: ["ignore", "inherit", "inherit"],
     });
-  cargo("runtime-native", "build");
+  cargo("build");
   cargo(
-    "runtime-native",
     "rustc",
     "-p",
     "creel-whoami",
@@ -67,7 +66,6 @@ export function crossCompile(
     "--",
     "-Ctarget-feature=+crt-static",
   );
-  cargo("node-raft-server", "build");
   copyFileSync(join(programs, "libnode_raft_server.so"), join(programs, "raft.node"));
   return programs;
 }

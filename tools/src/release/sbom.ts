@@ -5,7 +5,7 @@ import type { Component } from "../package/components.ts";
 import { version } from "../package/tree.ts";
 import { root } from "../root.ts";
 
-/** An advisory that a workspace's deny.toml ignores. Its reason begins with the crate's name. */
+/** An advisory that deny.toml ignores. Its reason begins with the crate's name. */
 const IGNORED = /id = "(RUSTSEC-[\d-]+)", reason = "((\S+) [^"]*)"/g;
 
 /** Keys of `process.versions` that are not libraries inside Node. */
@@ -39,10 +39,8 @@ function describe(component: Component): object {
 
 /** The advisories that scanners will report although they do not apply. */
 function harmlessAdvisories(components: Component[]): object[] {
-  const rules = ["runtime-native", "node-raft-server"].map((dir) =>
-    readFileSync(join(root, dir, "deny.toml"), "utf8"),
-  );
-  return [...rules.join("\n").matchAll(IGNORED)].flatMap(([, id, detail, crate]) => {
+  const rules = readFileSync(join(root, "deny.toml"), "utf8");
+  return [...rules.matchAll(IGNORED)].flatMap(([, id, detail, crate]) => {
     const affects = components
       .filter(({ origin, name }) => origin === "cargo" && name === crate)
       .map((each) => ({ ref: purlOf(each) }));

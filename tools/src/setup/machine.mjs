@@ -52,7 +52,7 @@ export function checkMachine(plan, machine = THIS_MACHINE) {
     throw new SetupError(
       "a Rust toolchain is needed: install it from https://rustup.rs, then run this again",
     );
-  const manifest = readFileSync(join(root, "runtime-native/Cargo.toml"), "utf8");
+  const manifest = readFileSync(join(root, "Cargo.toml"), "utf8");
   const oldest = /^rust-version = "(.*)"/m.exec(manifest)?.[1];
   if (oldest && isOlder(rust, oldest))
     throw new SetupError(`Rust ${oldest} or newer is needed (this is ${rust}): run rustup update`);

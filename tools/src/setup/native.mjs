@@ -1,4 +1,4 @@
-// The two Rust workspaces. Setup calls cargo only after a change, because cargo waits for any other build in the same workspace.
+// The Rust build. Setup calls cargo only after a change, because cargo waits for any other build in the workspace.
 import { copyFileSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { root } from "./checkout.mjs";
@@ -8,7 +8,13 @@ import { isFresh, runStep } from "./step.mjs";
 /** @import { Step } from "./step.mjs" */
 /** @typedef {"dev" | "release"} Profile */
 
-const PROGRAMS = ["creel-engine", "creel-runtime", "creel-shim", "creel-proxy", "creel-lab", "whoami"];
+const ADDON = "libnode_raft_server.so";
+const DEMO_PROGRAMS = ["creel-engine", "creel-shim", "creel-lab"];
+const OTHER_PROGRAMS = ["creel-proxy", "creel-runtime"];
+const INPUTS = [
+  ...[".cargo", "Cargo.toml", "Cargo.lock", "proto/creel/engine"],
+  ...["runtime-native", "node-raft-server/native", "tools/native"],
+];
 const STATIC_WHOAMI = ["-p", "creel-whoami", "--bin", "whoami", "--", "-C", "target-feature=+crt-static"];
 const COMPILER_VARIABLES = /^(CARGO_PROFILE_\w+|\w*RUSTFLAGS|RUSTC|CC|CFLAGS)$/;
 
@@ -23,61 +29,41 @@ export function parseDepInfo(text) {
 
 /**
  * @param {Profile} profile
- * @param {{ title: string, workspace: string, inputs: string[], artifacts: string[], commands: [string, ...string[]][] }} build
+ * @param {"demo" | "all"} scope
  * @returns {Step}
  */
-function cargoStep(profile, { title, workspace, inputs, artifacts, commands }) {
-  const dir = `${workspace}/target/${profile === "dev" ? "debug" : profile}`;
-  const outputs = artifacts.map((name) => `${dir}/${name}`);
+function cargoStep(profile, scope) {
+  const programs = scope === "demo" ? DEMO_PROGRAMS : [...DEMO_PROGRAMS, ...OTHER_PROGRAMS];
+  const options = ["--locked", "--profile", profile];
+  // Selecting targets rather than packages keeps the dependencies' features the same, so both scopes share them.
+  const commands = [
+    ["build", ...options, "--lib", ...programs.map((name) => `--bin=${name}`)],
+    ["rustc", ...options, ...STATIC_WHOAMI],
+  ];
+  const dir = `target/${profile === "dev" ? "debug" : profile}`;
+  const outputs = [...programs, "whoami", ADDON].map((name) => `${dir}/${name}`);
   const variables = Object.entries(process.env).filter(([name]) => COMPILER_VARIABLES.test(name));
-  const cwd = join(root, workspace);
-  const env = { ...process.env, CARGO_TARGET_DIR: join(cwd, "target") };
+  const env = {
+    ...process.env,
+    CARGO_TARGET_DIR: join(root, "target"),
+    CARGO_TERM_COLOR: "never",
+    CARGO_TERM_PROGRESS_WHEN: "always",
+    CARGO_TERM_PROGRESS_WIDTH: "80",
+  };
   return {
-    title: `building ${title} (first time: minutes)`,
-    stamp: `build/stamps/${workspace}-${profile}`,
-    inputs: [".cargo", ...inputs],
+    title: "compiling the native programs",
+    stamp: `build/stamps/native-${scope}-${profile}`,
+    inputs: INPUTS,
     settings: [commands, versionOf("rustc"), variables.sort()],
     outputs,
     async run(exec) {
-      for (const [program, ...args] of commands) await exec(program, args, { cwd, env });
+      for (const args of commands) await exec("cargo", args, { env });
     },
     filesRead: () =>
       outputs.flatMap((path) =>
         parseDepInfo(readFileSync(join(root, `${path.replace(/\.so$/, "")}.d`), "utf8")),
       ),
   };
-}
-
-/**
- * Compiles the programs of runtime-native and tools/native.
- * @param {Profile} profile
- */
-export function programsStep(profile) {
-  const options = ["--locked", "--profile", profile];
-  return cargoStep(profile, {
-    title: "engine, runtime, shim, proxy and lab",
-    workspace: "runtime-native",
-    inputs: ["runtime-native", "tools/native", "proto/creel/engine"],
-    artifacts: PROGRAMS,
-    commands: [
-      ["cargo", "build", ...options],
-      ["cargo", "rustc", ...options, ...STATIC_WHOAMI],
-    ],
-  });
-}
-
-/**
- * Compiles the Raft addon, at a low priority: it then takes the cores that are idle while the engine's last crate compiles.
- * @param {Profile} profile
- */
-export function addonStep(profile) {
-  return cargoStep(profile, {
-    title: "the Raft server",
-    workspace: "node-raft-server",
-    inputs: ["Cargo.toml", "Cargo.lock", ".cargo", "native"].map((path) => `node-raft-server/${path}`),
-    artifacts: ["libnode_raft_server.so"],
-    commands: [["nice", "cargo", "build", "--locked", "--profile", profile]],
-  });
 }
 
 /**
@@ -100,19 +86,20 @@ function publish(artifact, destination) {
 }
 
 /**
- * Builds build/native and raft.node concurrently: each build ends with crates that keep only one core busy.
- * @param {Profile | "any"} wanted
+ * Builds build/native and raft.node. `any` and `demo` reuse a complete build of either profile if it is up to date.
+ * @param {Profile | "any" | "demo"} wanted
  */
 export async function buildNative(wanted) {
-  /** @type {(stepFor: (profile: Profile) => Step, destination: (name: string) => string) => Promise<void>} */
-  const build = async (stepFor, destination) => {
-    const cheapest = () => (isFresh(stepFor("release")) ? "release" : "dev");
-    const step = stepFor(wanted === "any" ? cheapest() : wanted);
-    await runStep(step);
-    for (const path of step.outputs) publish(path, destination(basename(path)));
-  };
-  await Promise.all([
-    build(programsStep, (name) => `build/native/${name}`),
-    build(addonStep, () => "node-raft-server/raft.node"),
-  ]);
+  const step =
+    wanted === "dev" || wanted === "release"
+      ? cargoStep(wanted, "all")
+      : ([cargoStep("release", "all"), cargoStep("dev", "all")].find((each) => isFresh(each)) ??
+        cargoStep("dev", wanted === "demo" ? "demo" : "all"));
+  await runStep(step);
+  const built = new Map(step.outputs.map((path) => [basename(path), path]));
+  for (const [name, path] of built)
+    publish(path, name === ADDON ? "node-raft-server/raft.node" : `build/native/${name}`);
+  // A program from an earlier build may not match the new ones. tools/lab compiles it when it is missing.
+  for (const name of OTHER_PROGRAMS)
+    if (!built.has(name)) rmSync(join(root, "build/native", name), { force: true });
 }

@@ -7,18 +7,36 @@ import { root, SetupError } from "./checkout.mjs";
  * @typedef {(program: string, args: string[], options?: import("node:child_process").SpawnOptions) => Promise<string>} Exec
  */
 
-/** @typedef {{ title: string, started: number, lastLine: string }} Task */
+/** @typedef {{ title: string, started: number, detail: string }} Task */
 
 /** @type {Set<Task>} */
 const tasks = new Set();
 /** @type {Set<import("node:child_process").ChildProcess>} */
 const children = new Set();
 const CLEAR_LINE = "\r\x1b[K";
+const PROGRESS_BAR = / {0,8}Building \[[ =>]*\] +(\d+)\/(\d+)[^\r\n]*\r/g;
+
+/**
+ * What to show of a running program's output: the numbers of cargo's progress bar, or else the last line.
+ * @param {string} output
+ */
+export function progressOf(output) {
+  const [, done, total] = [...output.matchAll(PROGRESS_BAR)].at(-1) ?? [];
+  if (total) return `${done} of ${total} crates`;
+  return (
+    output
+      .trimEnd()
+      .split(/[\r\n]/)
+      .at(-1)
+      ?.trim()
+      .slice(0, 60) ?? ""
+  );
+}
 
 /** @param {Task} task */
 const elapsed = (task) => `${Math.round((Date.now() - task.started) / 1000)} s`;
 /** @param {Task} task */
-const status = (task) => `· ${task.title} … ${elapsed(task)} ${task.lastLine}`;
+const status = (task) => `· ${task.title} … ${elapsed(task)} ${task.detail}`;
 
 function redraw() {
   const line = [...tasks].map(status).join("  ");
@@ -34,13 +52,19 @@ const execFor = (task) => (program, args, options) =>
     for (const stream of [child.stdout, child.stderr])
       stream.setEncoding("utf8").on("data", (chunk) => {
         output = (output + chunk).slice(-20_000);
-        task.lastLine = output.trimEnd().split("\n").at(-1)?.trim().slice(0, 60) ?? "";
+        task.detail = progressOf(output);
       });
     child.on("error", reject);
     child.on("close", (code, signal) => {
       children.delete(child);
       if (code === 0) resolve(output);
-      else reject(new SetupError(`${program} ended with ${signal ?? `exit code ${code}`}`, output));
+      else
+        reject(
+          new SetupError(
+            `${program} ended with ${signal ?? `exit code ${code}`}`,
+            output.replace(PROGRESS_BAR, ""),
+          ),
+        );
     });
   });
 
@@ -52,7 +76,7 @@ const execFor = (task) => (program, args, options) =>
  */
 export async function withProgress(title, work) {
   const live = process.stderr.isTTY;
-  const task = { title, started: Date.now(), lastLine: "" };
+  const task = { title, started: Date.now(), detail: "" };
   tasks.add(task);
   if (!live) console.error(`· ${title} …`);
   const timer = live ? setInterval(redraw, 250) : setInterval(() => console.error(status(task)), 20_000);

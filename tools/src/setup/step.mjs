@@ -17,13 +17,13 @@ import { withProgress } from "./progress.mjs";
  * @property {() => string[]} [filesRead] What the tool says it has read. A source that `inputs` does not cover fails the step.
  */
 
-/** Directories that tools fill. They are no inputs: lock files and sources determine their content. */
-const DERIVED = ["node_modules", "runtime-native/target", "node-raft-server/target"];
+/** Directories that tools fill. They are no inputs: lock files and sources determine their content. Releases up to 0.5.0 built in runtime-native. */
+const DERIVED = /(^|\/)node_modules(\/|$)|^(runtime-native\/)?target(\/|$)/;
 
 /** @type {(path: string, parent: string) => boolean} */
 const isWithin = (path, parent) => `${path}/`.startsWith(`${parent}/`);
 /** @param {string} path */
-const isDerived = (path) => DERIVED.some((dir) => `/${path}/`.includes(`/${dir}/`));
+const isDerived = (path) => DERIVED.test(path);
 
 /** @type {(step: Pick<Step, "inputs" | "settings">, base: string) => string} */
 function digest({ inputs, settings }, base) {

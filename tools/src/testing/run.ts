@@ -15,7 +15,7 @@ export function runStage(stage: Stage, onOutput?: (text: string) => void): Promi
   return new Promise((resolve) => {
     const start = performance.now();
     const [program = "", ...args] = [...stage.command, ...(stage.files ?? [])];
-    const child = spawn(program, args, { cwd: stage.cwd ?? root, stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(program, args, { cwd: root, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";
     const append = (text: string): void => {
       output += text;

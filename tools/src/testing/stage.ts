@@ -8,7 +8,6 @@ export interface Stage {
   name: string;
   area: string;
   command: string[];
-  cwd?: string;
   /** The test files, which are appended to the command. */
   files?: string[];
   needs?: PackageName[];

@@ -16,9 +16,7 @@ const NAMESPACES: [(&str, libc::c_int); 5] = [
 
 /// Runs `command` in the namespaces of the host whose init is `pid`; its exit code (128 + the signal's number).
 pub fn run(pid: &str, command: &[&str]) -> Result<u8> {
-    let pid: libc::pid_t = pid
-        .parse()
-        .map_err(|_| format!("{pid} is not a process id"))?;
+    let pid: libc::pid_t = pid.parse().map_err(|_| format!("{pid} is not a process id"))?;
     let open = |name: &str| File::open(format!("/proc/{pid}/ns/{name}"));
     let mut files = Vec::new();
     for (name, kind) in NAMESPACES {
@@ -29,10 +27,7 @@ pub fn run(pid: &str, command: &[&str]) -> Result<u8> {
     }
     for (file, kind) in &files {
         // SAFETY: a process with one thread enters namespaces by descriptors it holds.
-        check(
-            unsafe { libc::setns(file.as_raw_fd(), *kind) },
-            "enter the host",
-        )?;
+        check(unsafe { libc::setns(file.as_raw_fd(), *kind) }, "enter the host")?;
     }
     // setns changes the PID namespace of children only, so a child runs the command.
     let child = fork()?;

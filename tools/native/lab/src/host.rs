@@ -89,16 +89,9 @@ fn reap(child: libc::pid_t) {
 }
 
 /// In the child: creates the namespaces and process 1 in them. Returns only after an error.
-fn unshare(
-    options: &Options,
-    mut pid_write: File,
-    go_read: File,
-) -> Result<std::convert::Infallible> {
-    let flags = libc::CLONE_NEWNET
-        | libc::CLONE_NEWNS
-        | libc::CLONE_NEWUTS
-        | libc::CLONE_NEWIPC
-        | libc::CLONE_NEWPID;
+fn unshare(options: &Options, mut pid_write: File, go_read: File) -> Result<std::convert::Infallible> {
+    let flags =
+        libc::CLONE_NEWNET | libc::CLONE_NEWNS | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC | libc::CLONE_NEWPID;
     // SAFETY: a process with one thread leaves its own namespaces.
     check(unsafe { libc::unshare(flags) }, "make namespaces")?;
     let pid = fork()?;

@@ -32,9 +32,7 @@ fn main() -> ExitCode {
         ["port", "cut", network, port] => network::set_bridge(network, port, None),
         ["port", "heal", network, port, bridge] => network::set_bridge(network, port, Some(bridge)),
         ["port", "delete", network, port] => network::delete_port(network, port),
-        ["host", options @ ..] => {
-            host::Options::parse(options).and_then(|options| host::make(&options))
-        }
+        ["host", options @ ..] => host::Options::parse(options).and_then(|options| host::make(&options)),
         ["exec", pid, "--", command @ ..] if !command.is_empty() => match exec::run(pid, command) {
             Ok(code) => return ExitCode::from(code),
             Err(message) => Err(message),

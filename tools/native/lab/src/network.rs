@@ -25,9 +25,7 @@ fn here() -> Result<Links> {
 
 /// The network namespace of a process.
 fn netns_of(pid: &str) -> Result<Netns> {
-    let pid: libc::pid_t = pid
-        .parse()
-        .map_err(|_| format!("{pid} is not a process id"))?;
+    let pid: libc::pid_t = pid.parse().map_err(|_| format!("{pid} is not a process id"))?;
     Netns::open(Path::new(&format!("/proc/{pid}/ns/net"))).map_err(message)
 }
 
@@ -39,10 +37,7 @@ fn links_of(pid: &str) -> Result<Links> {
 fn parse(address: &str) -> Result<(Ipv4Addr, u8)> {
     let bad = || format!("{address} is not an IPv4 address with a prefix length (10.0.0.1/24)");
     let (ip, prefix) = address.split_once('/').ok_or_else(bad)?;
-    Ok((
-        ip.parse().map_err(|_| bad())?,
-        prefix.parse().map_err(|_| bad())?,
-    ))
+    Ok((ip.parse().map_err(|_| bad())?, prefix.parse().map_err(|_| bad())?))
 }
 
 /// Creates a network: a bridge `name` in a new namespace, and a link `name` to it on this machine with `address`.
@@ -77,16 +72,11 @@ fn keep_namespace(mut ready: File) -> Result<std::convert::Infallible> {
     // SAFETY: plain calls on this process, which has one thread.
     unsafe {
         check(libc::setsid(), "start a session")?;
-        check(
-            libc::unshare(libc::CLONE_NEWNET),
-            "create a network namespace",
-        )?;
+        check(libc::unshare(libc::CLONE_NEWNET), "create a network namespace")?;
     }
     match fs::write("/proc/sys/net/bridge/bridge-nf-call-iptables", "0") {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            return Err(format!(
-                "keep bridged packets out of the packet filter: {error}"
-            ));
+            return Err(format!("keep bridged packets out of the packet filter: {error}"));
         }
         _ => {}
     }
@@ -99,10 +89,7 @@ fn keep_namespace(mut ready: File) -> Result<std::convert::Infallible> {
     ready.write_all(b"1").map_err(|error| error.to_string())?;
     for descriptor in 0..3 {
         // SAFETY: replaces this process's own standard descriptors, so that nobody waits for their end.
-        check(
-            unsafe { libc::dup2(null.as_raw_fd(), descriptor) },
-            "detach",
-        )?;
+        check(unsafe { libc::dup2(null.as_raw_fd(), descriptor) }, "detach")?;
     }
     drop((ready, null));
     loop {
@@ -120,9 +107,7 @@ fn build(name: &str, keeper: &str, ip: Ipv4Addr, prefix: u8) -> Result<()> {
         name,
         mac: Some(Mac::derived(ip)),
     };
-    inside
-        .add_port(UPLINK, MTU, bridge, &machine)
-        .map_err(message)?;
+    inside.add_port(UPLINK, MTU, bridge, &machine).map_err(message)?;
     let mut outside = here()?;
     let index = outside.index(name).map_err(message)?;
     outside
@@ -181,9 +166,7 @@ pub fn connect(pid: libc::pid_t, to: &Connection) -> Result<()> {
         name: "eth0",
         mac: Some(Mac::derived(ip)),
     };
-    links
-        .add_port(&to.port, MTU, master, &peer)
-        .map_err(message)?;
+    links.add_port(&to.port, MTU, master, &peer).map_err(message)?;
     let mut inside = Links::open(&netns).map_err(message)?;
     let lo = inside.index("lo").map_err(message)?;
     let eth0 = inside.index("eth0").map_err(message)?;

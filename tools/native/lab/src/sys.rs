@@ -45,10 +45,7 @@ pub fn pipe() -> Result<(File, File)> {
     let mut ends = [0; 2];
     // SAFETY: two descriptors are written into the array, and owned by nobody else.
     unsafe {
-        check(
-            libc::pipe2(ends.as_mut_ptr(), libc::O_CLOEXEC),
-            "create a pipe",
-        )?;
+        check(libc::pipe2(ends.as_mut_ptr(), libc::O_CLOEXEC), "create a pipe")?;
         Ok((File::from_raw_fd(ends[0]), File::from_raw_fd(ends[1])))
     }
 }

@@ -127,11 +127,7 @@ fn serve(stream: TcpStream) -> std::io::Result<()> {
 }
 
 /// Answers one request; whether the connection goes on.
-fn answer(
-    stream: &TcpStream,
-    reader: &mut BufReader<TcpStream>,
-    request: &str,
-) -> std::io::Result<bool> {
+fn answer(stream: &TcpStream, reader: &mut BufReader<TcpStream>, request: &str) -> std::io::Result<bool> {
     let mut keep = request.trim_end().ends_with("HTTP/1.1");
     loop {
         let mut header = String::new();
