@@ -1,6 +1,5 @@
 import { append, CreelError, messageOf } from "@creel/shared";
 import type { DeployBody, StackService as ServiceBody } from "@creel/shared/api/stacks";
-import { nodesWithout, STACK_RESOURCES } from "@creel/shared/features";
 import type { NetworkSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   StackContent,
@@ -78,7 +77,7 @@ async function readService(
   warnings: string[],
 ): Promise<Omit<StackService, "envValues">> {
   const spec = fromServiceBody(body.Spec);
-  if (body.MayEnd && nodesWithout(STACK_RESOURCES, view.nodes()).length === 0) spec.mayEnd = true;
+  if (body.MayEnd) spec.mayEnd = true;
   const container = spec.task.container;
   const auth = readRegistryAuth(body.RegistryAuth ?? undefined);
   container.registryAuth = auth;

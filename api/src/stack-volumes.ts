@@ -1,7 +1,6 @@
 // A node creates a volume when a task first mounts it, and later changes only its labels. So a deployment has to look before it begins.
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
-import { levelOf, STACK_RESOURCES } from "@creel/shared/features";
 import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -34,9 +33,7 @@ export async function checkStackVolumes(
     const copies = view.nodes().flatMap((node) => {
       const assumed = reported(node).includes(name) ? assumedComparison(wanted, before) : undefined;
       const found = answers.has(node.id) ? answers.get(node.id)?.find((each) => each.name === name) : assumed;
-      return found
-        ? [{ node: hostnameOf(node), isOutdated: levelOf(node) < STACK_RESOURCES.level, ...found }]
-        : [];
+      return found ? [{ node: hostnameOf(node), ...found }] : [];
     });
     if (external.includes(name)) {
       const mayBeHidden = (node: Node) =>
@@ -68,19 +65,14 @@ export async function checkStackVolumes(
 function labelWarnings(
   before: WantedVolume,
   { name, labels }: WantedVolume,
-  copies: { node: string; isOutdated: boolean }[],
+  copies: { node: string }[],
 ): string[] {
   const changed = Object.keys({ ...before.labels, ...labels }).filter(
     (key) => before.labels[key] !== labels[key] && !key.startsWith("creel."),
   );
   if (changed.length === 0 || copies.length === 0) return [];
   const kept = changed.filter((key) => !Object.hasOwn(labels, key) || !isUsersLabel(key));
-  return [
-    ...kept.map((key) => `volume ${name} exists, and keeps its label ${key} as it is`),
-    ...copies
-      .filter(({ isOutdated }) => isOutdated)
-      .map(({ node }) => `volume ${name} keeps its labels on ${node}, which needs an upgrade to change them`),
-  ];
+  return kept.map((key) => `volume ${name} exists, and keeps its label ${key} as it is`);
 }
 
 /** The volumes that these services mount, by name; not those whose names have placeholders. */

@@ -31,9 +31,9 @@ const having = (task: string, ...numbers: number[]): Answer =>
     yield* [...linesOf(task, ...numbers), END];
   };
 
-/** The output of a search. The cluster lists the task `listed`, on the first node. An older node has line 5 of it. */
+/** The output of a search. The cluster lists the task `listed`, on the first node. */
 async function search(
-  answers: Record<string, Answer | "old" | "down">,
+  answers: Record<string, Answer | "down">,
   options: Partial<LogsRequest & { pattern: string }> = {},
 ): Promise<string[]> {
   const clock = new HandClock();
@@ -42,7 +42,7 @@ async function search(
   const nodes = Object.entries(answers).map(([id, answer]) =>
     Node.fromPartial({
       id,
-      description: { hostname: id, featureLevel: answer === "old" ? 2 : 3 },
+      description: { hostname: id },
       status: { state: answer === "down" ? NodeState.NODE_STATE_DOWN : NodeState.NODE_STATE_READY },
     }),
   );
@@ -54,7 +54,6 @@ async function search(
   } as ClusterView;
   const manager = {
     searchLogs: (request: SearchLogsRequest) => (answers[request.nodeId] as Answer)(request, clock),
-    taskLogs: () => [{ ...record(LogRecord.LOG_RECORD_STDOUT, "5\n", 5), raw: false }],
   };
   const cluster = {
     view: async () => view,
@@ -93,13 +92,10 @@ describe("a search of the nodes' logs", () => {
     assert.deepEqual(await search(nodes, { tail: 2, untilNanos: "9" }), ["5", "6"]);
   });
 
-  it("names nodes that are down or of an older release, and shows no line that was not searched", async () => {
-    const nodes = { a: "old", b: having("x", 3, 6), c: "down" } as const;
+  it("names nodes that are down", async () => {
+    const nodes = { b: having("x", 3, 6), c: "down" } as const;
     const down = "[creel: node c did not return its logs: cannot reach c: it is down]";
-    const old = (what: string) =>
-      `[creel: node a does not support ${what}: it has an older release of Creel]`;
-    assert.deepEqual(await search(nodes), ["3", "5", "6", old("the logs of removed tasks"), down]);
-    assert.deepEqual(await search(nodes, { pattern: "." }), ["3", "6", old("a search of its logs"), down]);
+    assert.deepEqual(await search(nodes), ["3", "6", down]);
   });
 
   it("says so if a node's answer is cut off", async () => {

@@ -23,7 +23,7 @@ import { leaderOf, type NodeConnector } from "@creel/shared/tls";
 import { FEATURES } from "./all-features.ts";
 import { updateCluster } from "./control/cluster.ts";
 import { coreProposalFor } from "./control/core-requests.ts";
-import { checkFeatures } from "./control/features.ts";
+import { checkFeatures, checkOldNodes } from "./control/features.ts";
 import type { Handler, Proposal, RequestContext } from "./control/proposal.ts";
 import { SpecVersions } from "./control/spec-versions.ts";
 import { checkWrites } from "./control/writes.ts";
@@ -178,6 +178,7 @@ function handlerOf({ kind }: ControlRequest): Handler<unknown> | undefined {
 
 /** Refuses a request that some nodes do not know, and objects that their feature does not accept. */
 function checkKnown(request: ControlRequest, { view, clock }: Pick<RequestContext, "view" | "clock">): void {
+  checkOldNodes(request, view);
   const needs = handlerOf(request)?.needs;
   if (needs) requireFeatures([needs], view.nodes());
   else checkFeatures(request, view);

@@ -133,17 +133,6 @@ function prefixOf(label: string, labels: Labels): string {
 
 const isFieldKey = (key: string): boolean => FIELD_KEYS.some((start) => key.startsWith(start));
 
-/** Whether a route has something that proxies before feature level 3 ignore. */
-export function needsRules({
-  host,
-  tls,
-  timeoutSeconds,
-  clientTimeoutSeconds,
-  rules,
-}: LabelledRoute): boolean {
-  return host === ANY_HOST || tls || timeoutSeconds + clientTimeoutSeconds > 0 || rules !== undefined;
-}
-
 /** Like {@link routesOf}, but none for wrong labels, which releases without routes have accepted. */
 export function validRoutesOf(spec: LabelledSpec | undefined): LabelledRoute[] {
   try {

@@ -71,7 +71,5 @@ async function sizeOf({ engine }: ApiContext, id: string) {
 }
 
 async function buildCache({ engine }: ApiContext) {
-  const usage = engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
-  // an engine that has not been restarted since an upgrade may not have a build cache
-  return (await usage.catch(unless("peer_outdated"))) ?? { records: [] };
+  return await engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
 }

@@ -30,7 +30,6 @@ export function previewHandlers(rest: RestTable, { cluster }: ApiContext): void 
   });
 
   rest.add("DELETE /creel/previews/:name", "deploy:stack", async ({ params: { name } }, reply) => {
-    // older managers have no previews, and do not know the request
     if (!previewOf(await currentView(), name)) throw new CreelError("no_such_preview", { stack: name });
     await cluster.control({ kind: { $case: "removePreview", value: name } });
     return reply.code(204).send();

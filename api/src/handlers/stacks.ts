@@ -10,7 +10,7 @@ import {
   type StackPlan,
   StackValueSchema,
 } from "@creel/shared/api/stacks";
-import { CANCELLING, DEPLOYING, nodesWithout, requireFeatures } from "@creel/shared/features";
+import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { DEPLOYMENTS, deploymentsOf, hasEnded, stackValue } from "@creel/shared/kinds/deployment";
@@ -214,7 +214,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
         name.startsWith(prefix),
       ),
       Memory: toMemory(await currentView(), stackOf(request)),
-      OutdatedManagers: nodesWithout(DEPLOYING, nodes).map(hostnameOf),
+      OutdatedManagers: [],
     };
   });
 
@@ -229,7 +229,6 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
 
   rest.add("DELETE /creel/stacks/:name", "deploy:stack", async (request, reply) => {
     const value = stackOf(request);
-    // older managers have no deployments, and do not know the request
     if (deploymentsOf(await currentView(), value).length > 0)
       await cluster.control({ kind: { $case: "forgetStack", value } });
     return reply.code(204).send();

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { CreelError, messageOf } from "@creel/shared";
-import { type Feature, requireFeatures } from "@creel/shared/features";
+import { requireSupported } from "@creel/shared/features";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { ApiContext } from "../context.ts";
@@ -11,7 +11,6 @@ import type { RestTable } from "../http/rest-table.ts";
 import { toStream } from "../http/upgrade.ts";
 import { findNode, findTask } from "../map/find.ts";
 
-const VOLUME_COPIES: Feature = { what: "copying files of a volume", level: 3, everywhere: true };
 const CONNECT_TIMEOUT_MS = 10_000;
 
 /** The REST routes that make the connection one to the REST API of the node of a task, or of a volume. */
@@ -39,7 +38,7 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
         text(query, "node"),
         cluster.local().id,
       );
-      requireFeatures([VOLUME_COPIES], [node]);
+      requireSupported([node]);
       return await whenConnected(
         (await cluster.requireManager()).connectToVolume(node.id, name),
         hostnameOf(node),

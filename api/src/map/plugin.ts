@@ -1,5 +1,4 @@
 import type { ClusterPlugin, Plugin } from "@creel/shared/api/plugins";
-import { levelOf, STORED_KINDS } from "@creel/shared/features";
 import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin as StoredPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { Plugin as EnginePlugin } from "@creel/shared/gen/engine/v1/plugin.ts";
@@ -26,8 +25,6 @@ export function toPlugin(plugin: EnginePlugin, isAdmin: boolean): Plugin {
 export function toClusterPlugin({ id, meta, reference, digest }: StoredPlugin, nodes: Node[]): ClusterPlugin {
   const stateOf = (node: Node): Pick<ClusterPlugin["Nodes"][number], "State" | "Error"> => {
     if (node.status?.state !== NodeState.NODE_STATE_READY) return { State: "down" };
-    if (levelOf(node) < STORED_KINDS.level)
-      return { State: "failed", Error: "its release of Creel has no plugins" };
     const reported = node.description?.clusterPlugins?.plugins.find(({ name }) => name === id);
     if (!reported || reported.version !== meta?.version) return { State: "pending" };
     return reported.error === "" ? { State: "enabled" } : { State: "failed", Error: reported.error };

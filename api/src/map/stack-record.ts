@@ -8,12 +8,12 @@ import type {
   StackTarget,
 } from "@creel/shared/api/stack-records";
 import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
-import { nodesWithout } from "@creel/shared/features";
+import { connectedOldNodes } from "@creel/shared/features";
 import { PathKind, StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { FileTree, type SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
-import { RECORDING_PATHS, recordOf } from "@creel/shared/kinds/stack-record";
+import { recordOf } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -82,8 +82,8 @@ export function toMemory(view: ClusterView, stack: string): StackMemory {
     ...(source && { Source: { Files: source.files, Folder: source.folder, Repository: source.repository } }),
     Paths: paths.map(toPath),
     Sent: [...newest.values()].flatMap((files) => toListing(view, files) ?? []),
-    OutdatedNodes: nodesWithout({ ...RECORDING_PATHS, everywhere: true }, view.nodes()).map(hostnameOf),
-    Recording: nodesWithout(RECORDING_PATHS, view.nodes()).length === 0,
+    OutdatedNodes: connectedOldNodes(view.nodes()).map(hostnameOf),
+    Recording: true,
   };
 }
 

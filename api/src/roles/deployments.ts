@@ -1,11 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, isCreelError } from "@creel/shared";
-import { nodesWithout } from "@creel/shared/features";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deploy, StackContent, StackFile, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, rollbackTarget, stackValue } from "@creel/shared/kinds/deployment";
-import { GRANTS } from "@creel/shared/kinds/users";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import type { ImageContext } from "../image-digest.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, type FileKind } from "./objects.ts";
@@ -35,9 +33,7 @@ export async function checkDeployment(scope: Scope, images: ImageContext, reques
       const { name } = service.spec;
       const text = `${service.origin && `${service.origin}: `}${error.message}`;
       // what stays unchanged needs no right, but only the leader can tell
-      const canLock = nodesWithout(GRANTS, view.nodes()).length === 0;
-      if (!canLock || !scope.owns(view.serviceByName(name)?.spec))
-        throw CreelError.withText("not_allowed", text, error);
+      if (!scope.owns(view.serviceByName(name)?.spec)) throw CreelError.withText("not_allowed", text, error);
       request.locked[name] = text;
     });
   }

@@ -1,7 +1,7 @@
 import { createBuilder } from "@creel/builder";
 import type { Served } from "@creel/manager";
 import { CreelError } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
+import { requireSupported } from "@creel/shared/features";
 import type { Guard } from "../access.ts";
 import type { ClusterBackend, ManagerBackend, PlannedCluster } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
@@ -169,13 +169,9 @@ function checkEnter(scope: Scope, taskId: string): void {
   const task = scope.view.task(taskId);
   if (!task) throw new CreelError("no_such_task", { id: taskId });
   scope.checkOwns("enter the service", scope.view.service(task.serviceId)?.spec);
-  // earlier releases let a connection to one task reach the others that are entered at the time
+  // releases before 0.3.0 let a connection to one task reach the others that are entered at the time
   const node = scope.view.node(task.nodeId);
-  if (node && levelOf(node) < 2)
-    throw new CreelError("nodes_outdated", {
-      what: "a deployer's access to a task",
-      nodes: node.description!.hostname,
-    });
+  if (node) requireSupported([node]);
   const granted = unlistedInTask(scope, task.spec);
   if (granted.length > 0)
     throw scope.refuse(`enter the service ${task.serviceName}: an admin has given it ${granted.join(", ")}`);

@@ -1,28 +1,23 @@
 import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
 import { type Node, NodeState, type Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import { taskName } from "@creel/shared/task-template";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
-import { type LogLine, taskDetails, timeAt } from "./lines.ts";
+import { type LogLine, timeAt } from "./lines.ts";
 import { LogMerger } from "./merge.ts";
 import { NodeSearch } from "./node-search.ts";
-import { hasLogs, TaskLogs } from "./read.ts";
 import type { LogSelection } from "./selection.ts";
 
-/** The feature level of nodes that keep and search logs. */
-const SEARCHING_LEVEL = 3;
-/** How often new nodes, and new tasks of older nodes, are looked for while following. */
+/** How often new nodes are looked for while following. */
 const POLL_INTERVAL_MS = 1000;
 /** A longer tail means all lines: a node holds the time of each in memory. */
 const MAX_TAIL = 1_000_000;
 
 /** The lines of a selection from all nodes, in the order of their times. */
 export class LogSearch {
-  readonly #context: Pick<ApiContext, "clock" | "cluster" | "logger">;
+  readonly #context: Pick<ApiContext, "clock" | "cluster">;
   readonly #selection: LogSelection;
   readonly #options: LogsRequest;
   readonly #pattern: string;
@@ -30,16 +25,13 @@ export class LogSearch {
   readonly #over = new AbortController();
   readonly #merger: LogMerger;
   readonly #searches: NodeSearch[] = [];
-  /** The ids of the nodes that have been asked, each with whether it is of an older release. */
-  readonly #nodes = new Map<string, boolean>();
+  /** The ids of the nodes that have been asked. */
+  readonly #nodes = new Set<string>();
   /** The ids of the tasks that have a tail of their own, as with Docker. */
   readonly #ownTail = new Set<string>();
-  /** The tasks of older nodes, which are read one by one. */
-  readonly #oldTasks = new Set<string>();
-  readonly #oldLogs: TaskLogs;
 
   constructor(
-    context: Pick<ApiContext, "clock" | "cluster" | "logger">,
+    context: Pick<ApiContext, "clock" | "cluster">,
     selection: LogSelection,
     { pattern, ...options }: LogsRequest & { pattern: string },
     signal: AbortSignal,
@@ -50,7 +42,6 @@ export class LogSearch {
     this.#pattern = pattern;
     this.#signal = signal;
     this.#merger = new LogMerger(context.clock, options.follow);
-    this.#oldLogs = new TaskLogs(context, this.#options, signal);
   }
 
   /** Asks the nodes. Rejects if the user may not read these logs, the pattern is wrong, or there is no such service. */
@@ -105,20 +96,13 @@ export class LogSearch {
       if ((this.#selection.nodeId ?? node.id) !== node.id) continue;
       const own = tasks.get(node.id) ?? [];
       if (!this.#nodes.has(node.id)) this.#askNode(node, own, tail);
-      if (this.#nodes.get(node.id) && this.#pattern === "") this.#readOld(own, tail);
     }
   }
 
   #askNode(node: Node, tasks: Task[], tail: number): void {
     const { clock, cluster } = this.#context;
     const notice = (text: string) => this.#notice(node.id, `node ${hostnameOf(node)} ${text}`);
-    const isOld = levelOf(node) < SEARCHING_LEVEL;
-    this.#nodes.set(node.id, isOld);
-    if (isOld) {
-      const what = this.#pattern === "" ? "the logs of removed tasks" : "a search of its logs";
-      notice(`does not support ${what}: it has an older release of Creel`);
-      return;
-    }
+    this.#nodes.add(node.id);
     const { stdout, stderr, sinceNanos, untilNanos, follow } = this.#options;
     const request: SearchLogsRequest = {
       ...{ stdout, stderr, sinceNanos, untilNanos, follow },
@@ -143,20 +127,6 @@ export class LogSearch {
     });
     this.#searches.push(search);
     void search.run();
-  }
-
-  #readOld(tasks: Task[], tail: number): void {
-    for (const task of tasks) {
-      if (this.#oldTasks.has(task.id) || !hasLogs(task)) continue;
-      this.#oldTasks.add(task.id);
-      const source = this.#merger.add(taskDetails(task, taskName(task)));
-      this.#oldLogs
-        .copy(task, tail, source)
-        .catch((error: unknown) =>
-          this.#notice(task.nodeId, `the log of ${taskName(task)} cannot be read: ${messageOf(error)}`),
-        )
-        .finally(() => source.end());
-    }
   }
 
   /** A source of its own, as its time is later than that of the node's next lines. */

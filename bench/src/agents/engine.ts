@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Engine } from "@creel/worker";
@@ -20,6 +21,7 @@ export function simulatedEngine(number: number): Engine {
         resources: { nanoCpus: 64e9, memoryBytes: 256 * 2 ** 30 },
         plugins: ["Log/json-file", "Network/overlay", "Volume/local"],
         engineVersion: "simulated",
+        featureLevel: FEATURE_LEVEL,
       }),
     }),
     ensureImage: async () => {},

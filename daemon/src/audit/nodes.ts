@@ -1,7 +1,6 @@
 import { type Manager, nodeAddress } from "@creel/manager";
 import { createPromiseClient, messageOf, Semaphore, toGrpc } from "@creel/shared";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
-import { levelOf } from "@creel/shared/features";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type AuditRequest,
@@ -66,7 +65,6 @@ async function readNode(
 ): Promise<AuditEntry[] | string> {
   const addr = nodeAddress(node);
   if (node.status?.state === NodeState.NODE_STATE_DOWN || addr === "") return "it is down";
-  if (levelOf(node) < 2) return "its release has no audit log";
   using client = connect(NodeAuditClient, addr, identity, { nodeId: node.id });
   try {
     const { entries } = await createPromiseClient<NodeAuditServer>(

@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import type { DistributeImageRequest, NodeImage, NodeImages } from "@creel/api";
 import { type Manager, nodeAddress } from "@creel/manager";
-import { append, CreelError, type DistributionProgress, invalid, isCreelError } from "@creel/shared";
-import { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
+import { append, CreelError, type DistributionProgress, invalid } from "@creel/shared";
+import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StackResourcesService } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -74,11 +74,9 @@ export function startImageExchange(
     const limit = { timeoutMs: RESOLVE_TIMEOUT_MS };
     try {
       return (await calls.find({ ref }, limit)).images;
-    } catch (error) {
-      if (!isCreelError(error, "peer_outdated")) return undefined;
-      // a node of an older release answers with an error if it lacks the image
-      const manifest = await calls.resolve({ ref }, limit).catch(() => undefined);
-      return manifest ? [FoundImage.fromPartial({ image: manifest, tagged: true })] : [];
+    } catch {
+      // the caller treats the node as unreachable
+      return undefined;
     }
   }
 

@@ -8,7 +8,6 @@ import type {
   SettingsChange,
 } from "@creel/shared/api/backups";
 import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
-import { requireFeatures, STORED_KINDS } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Operation, Phase, type Repository, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
@@ -24,7 +23,6 @@ import { parseTime, receivedPieces } from "./continuous/points.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { downNodeOf } from "./down-nodes.ts";
 import { holdingsNamed, recordedHoldings } from "./inventory.ts";
-import { MOMENTS } from "./moments.ts";
 import { type Listing, readCatalog } from "./plan/catalog.ts";
 import { standbyFor } from "./plan/standby.ts";
 import { requireWriting } from "./recovery.ts";
@@ -110,9 +108,7 @@ export class VolumeAdmin {
       withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
     // what the leader would refuse must not create a repository first
     const before = await this.#view();
-    requireFeatures([STORED_KINDS], before.nodes());
     requireWriting(before);
-    if (request.KeepAll) requireFeatures([MOMENTS], before.nodes());
     configOf(before);
     const open = async (id: string, userPassword = "") =>
       (
@@ -170,7 +166,6 @@ export class VolumeAdmin {
   async changePassword(password: string): Promise<OperationsStarted> {
     const before = await this.#view();
     requireWriting(before);
-    requireFeatures([MOMENTS], before.nodes());
     const old = requireConfig(before);
     const repository = { ...old.repository, password: nodesPassword(password), keyId: "" };
     checkRepository(repository);

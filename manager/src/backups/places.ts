@@ -14,7 +14,6 @@ import { folderHoldings, foreignReason, isNodeInterface, type Reason } from "./f
 import type { Holding } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
-import { doesMoments } from "./moments.ts";
 import { resultOf } from "./results.ts";
 import { STATE_SERIES } from "./settings.ts";
 
@@ -41,12 +40,10 @@ export function storedAnonymous(view: StoreView): AnonymousVolume[] {
 }
 
 function placeOf(view: StoreView, holding: Holding): BackupPlace {
-  const { name, services, included, nodeId } = holding;
+  const { name, services, included } = holding;
   const label = exclusionBy(services, name);
   let reason: Reason | undefined;
   if (!included) reason = chosen(label ? `excluded by the label ${label}` : "its node was removed");
-  else if (isFolder(name) && !doesMoments(view, nodeId))
-    reason = gap("folders need a newer release of Creel on their node and on the managers");
   return {
     ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
     Node: holding.hostname,

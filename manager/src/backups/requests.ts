@@ -1,5 +1,7 @@
 // Checks requests for backups, restores and moves, and makes their operations.
+
 import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
+import { requireSupported } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT } from "@creel/shared/kind";
@@ -9,9 +11,9 @@ import { isActive, operationsIn, replacementOf, replacementText } from "../locat
 import type { StoreView } from "../store/mod.ts";
 import { type Holding, holdingText } from "./holding.ts";
 import { companionsOf, holdingsNamed, includedHoldings, isPerNodeHolding } from "./inventory.ts";
-import { doesMoments, momentsOf } from "./moments.ts";
+import { momentsOf } from "./moments.ts";
 import { STATE_SERIES } from "./settings.ts";
-import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
+import { chooseTarget, requireTarget } from "./targets.ts";
 
 const MAX_ACTIVE = 5_000;
 
@@ -55,11 +57,6 @@ export function operationsOn(view: StoreView, kind: Operation["kind"], holdings:
   return momentsOf(view, holdings).map((group) => operationOn(kind, group));
 }
 
-/** Without the folders that an older release cannot back up, which are named as gaps. */
-export function supported(view: StoreView, holdings: Holding[]): Holding[] {
-  return holdings.filter(({ name, nodeId }) => !isFolder(name) || doesMoments(view, nodeId));
-}
-
 /** An operation without volumes. */
 export function draft(kind: Operation["kind"]): Operation {
   return Operation.fromPartial({ kind });
@@ -88,7 +85,7 @@ export function moveOf(
         `volume ${each.name} cannot be copied from ${each.hostname} (${each.state}): creel backup restore ${each.name} uses its backup`,
       );
   }
-  requireSteps(view.node(holding.nodeId)!);
+  requireSupported([view.node(holding.nodeId)!]);
   if (nodes.toNodeId === holding.nodeId) throw refusal(`volume ${name} is on ${holding.hostname} already`);
   const toNodeId = nodes.toNodeId ?? chooseTarget(view, all, now);
   requireTarget(view, toNodeId, all, now);
@@ -97,7 +94,7 @@ export function moveOf(
 }
 
 function selected(view: StoreView, names: string[]): Holding[] {
-  if (names.length === 0) return supported(view, includedHoldings(view));
+  if (names.length === 0) return includedHoldings(view);
   return [...new Set(names)].flatMap((name) => {
     const holdings = holdingsNamed(view, name);
     if (holdings.length === 0) throw new CreelError("no_such_volume", { name });

@@ -3,7 +3,7 @@
 import { posix } from "node:path";
 import { CreelError, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
-import { type Feature, requireFeatures } from "@creel/shared/features";
+import { type Feature, requireFeatures, requireSupported } from "@creel/shared/features";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
@@ -15,13 +15,13 @@ import { isSystemPath } from "./folders.ts";
 import { type Holding, holdingText } from "./holding.ts";
 import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
-import { momentsOf, requireMoments } from "./moments.ts";
+import { momentsOf } from "./moments.ts";
 import type { Catalog } from "./plan/catalog.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
 import { planWithStandby, standbyFor } from "./plan/standby.ts";
 import { isOwn } from "./recovery.ts";
 import { oneOf, refusal, requireIdle } from "./requests.ts";
-import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
+import { chooseTarget, requireTarget } from "./targets.ts";
 
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
@@ -153,9 +153,7 @@ export function checkRestore(
   const node = view.node(toNodeId);
   if (!node || !isReady(node) || toNodeId !== replaced?.nodeId)
     requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
-  else requireSteps(node);
-  if (volumes.length > 1 || operation.replay || [name, original].some(isFolder))
-    requireMoments(view, toNodeId);
+  else requireSupported([node]);
 }
 
 /** Where these volumes are, or are being restored. */

@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import { requireSupported } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type NodeVolumesServer,
@@ -8,7 +9,6 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress } from "../grpc/addresses.ts";
-import { requireSteps } from "./targets.ts";
 
 /** Nodes end a step that makes no progress; this is for one that makes too little. */
 const STEP_TIMEOUT_MS = 48 * 3_600_000;
@@ -27,7 +27,7 @@ export async function doStep(
   step: Pick<Step, "kind"> & Partial<Step>,
   { onProgress, ...options }: StepOptions = {},
 ): Promise<StepResult> {
-  requireSteps(node);
+  requireSupported([node]);
   const addr = nodeAddress(node);
   using peer = peers.open<NodeVolumesServer>(NodeVolumesService, addr, { nodeId: node.id }, STEP_TIMEOUT_MS);
   const request = { operationId: "", version: 0, repository: undefined, ...step };

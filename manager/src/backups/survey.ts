@@ -1,9 +1,7 @@
-import { levelOf } from "@creel/shared/features";
 import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import { isReady, type StoreView } from "../store/mod.ts";
-import { MOMENTS } from "./moments.ts";
 import { storedAnonymous } from "./places.ts";
 import { doStep } from "./steps.ts";
 
@@ -19,7 +17,7 @@ export async function surveyNodes(
   const answers = await Promise.all(
     view.nodes().map(async (node) => {
       const stored = () => storedAnonymous(view).filter(({ nodeId }) => nodeId === node.id);
-      if (!isReady(node) || levelOf(node) < MOMENTS.level) return stored();
+      if (!isReady(node)) return stored();
       return await doStep(peers, node, step, { timeoutMs: TIMEOUT_MS }).then(
         ({ anonymous }) => anonymous.map((each) => ({ ...each, nodeId: node.id })),
         () => {

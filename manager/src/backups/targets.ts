@@ -1,6 +1,7 @@
 // Which nodes can get a volume.
+
 import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
+import { isTooOld } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -10,24 +11,7 @@ import { explainTask } from "../scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView } from "../store/mod.ts";
 import type { Holding } from "./holding.ts";
 
-/** The feature level from which nodes do the steps of operations. */
-const STEPS_LEVEL = 2;
-
 type Needs = Pick<Holding, "name" | "services" | "nodeId">;
-
-/** Whether the node's release does the steps of operations. */
-export function doesSteps(node: Node): boolean {
-  return levelOf(node) >= STEPS_LEVEL;
-}
-
-/** Throws unless the node's release does the steps of operations. */
-export function requireSteps(node: Node): void {
-  if (!doesSteps(node))
-    throw new CreelError("nodes_outdated", {
-      what: "backing up, restoring or moving a volume",
-      nodes: hostnameOf(node),
-    });
-}
 
 /** Throws unless the node can get these volumes, and run their services. */
 export function requireTarget(view: StoreView, nodeId: string, volumes: NonEmpty<Needs>, now: Millis): void {
@@ -56,7 +40,7 @@ export function chooseTarget(view: StoreView, volumes: NonEmpty<Needs>, now: Mil
 function obstacle(view: StoreView, node: Node, volumes: NonEmpty<Needs>, now: Millis): string | undefined {
   const name = hostnameOf(node);
   if (!isReady(node)) return `${name} is down`;
-  if (!doesSteps(node)) return `${name} needs a newer release of Creel`;
+  if (isTooOld(node)) return `${name} needs a newer release of Creel`;
   const taken = volumes.find((volume) =>
     Locations.of(view)
       .copiesOf(volume.name)

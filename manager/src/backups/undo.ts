@@ -4,7 +4,6 @@ import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { holdingText } from "./holding.ts";
 import { holdingsNamed } from "./inventory.ts";
-import { requireMoments } from "./moments.ts";
 import { refusal, requireIdle } from "./requests.ts";
 
 /**
@@ -68,7 +67,6 @@ export function checkUndo(view: StoreView, { volumes, toNodeId }: Operation): vo
     if (holdings.length > 0 && !holdings.some(({ nodeId }) => nodeId === toNodeId))
       throw refusal(`${holdingText(name)} has left ${node}, where ${take} has its former data`);
   }
-  requireMoments(view, toNodeId);
 }
 
 function isInstalled({ toCreatedAt, kept }: Operation["volumes"][number]): boolean {

@@ -1,13 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid, type Millis } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { checkRepository } from "@creel/shared/repository";
 import { type WriteCheck, writable } from "../control/writes.ts";
 import { isActive, replacesData } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
-import { MOMENTS } from "./moments.ts";
 import { requireWriting } from "./recovery.ts";
 import { moveOf, refusal, requireIdle } from "./requests.ts";
 import { checkRestore } from "./restore.ts";
@@ -21,11 +19,6 @@ export const BACKUP_WRITES: WriteCheck[] = [
       requireWriting(view);
       checkRepository(next.repository);
     }
-    if (
-      (next.keepAll && !stored?.keepAll) ||
-      next.formerKeyIds.some((id) => !stored?.formerKeyIds.includes(id))
-    )
-      requireFeatures([MOMENTS], view.nodes());
     if (!(next.keep?.last >= 1)) throw invalid("at least the last backup must be kept");
     if (next.maxPause < 1_000) throw invalid("the maximum pause must be at least 1s");
     checkSchedules(next, clock.now());

@@ -1,15 +1,35 @@
 import {
+  connectedOldNodes,
   type Feature,
   featuresOfCluster,
-  featuresOfNetwork,
   featuresOfService,
   POOL_CHANGES,
-  RESTARTS,
   requireFeatures,
-  STORED_KINDS,
+  requireSupported,
 } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { StoreView } from "../store/mod.ts";
+
+type RequestName = NonNullable<ControlRequest["kind"]>["$case"];
+
+/** With these, the operator drains, demotes or removes a node that is too old. */
+const NODE_REQUESTS: RequestName[] = ["updateNode", "removeNode"];
+/** These change what workers and their proxies must do. */
+const WORKLOAD_REQUESTS: RequestName[] = [
+  "createService",
+  "updateService",
+  "createNetwork",
+  "deploy",
+  "openPreview",
+  "setMaintenance",
+];
+
+/** Refuses a request of which a node that is too old could silently ignore a part. */
+export function checkOldNodes({ kind }: ControlRequest, view: StoreView): void {
+  if (!kind || NODE_REQUESTS.includes(kind.$case)) return;
+  const affectsWorkers = WORKLOAD_REQUESTS.includes(kind.$case);
+  requireSupported(connectedOldNodes(view.nodes()).filter(({ manager }) => manager || affectsWorkers));
+}
 
 /** Refuses a request that begins to use what some nodes lack. */
 export function checkFeatures(request: ControlRequest, view: StoreView): void {
@@ -28,17 +48,11 @@ function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[]
       const spec = kind.value.rollback ? existing?.previousSpec : kind.value.spec;
       return added(featuresOfService(spec), featuresOfService(existing?.spec));
     }
-    case "restartService":
-      return [RESTARTS];
-    case "createNetwork":
-      return featuresOfNetwork(kind.value.spec);
     case "updateCluster":
       return [
         ...added(featuresOfCluster(kind.value.spec), featuresOfCluster(view.cluster().spec)),
         ...(kind.value.addressPool ? [POOL_CHANGES] : []),
       ];
-    case "writeObjects":
-      return [STORED_KINDS];
     default:
       return [];
   }

@@ -51,8 +51,8 @@ type Kind = NonNullable<ControlRequest["kind"]>;
 export interface Handler<T> {
   /** Checks the request against the state, and returns the actions that carry it out. */
   propose(request: T, context: RequestContext): Proposal;
-  /** What the managers must know before it is accepted; `undefined` for one that only removes what another request has stored. */
-  needs: Feature | undefined;
+  /** For a request that a supported older release lacks: what the managers must know before it is accepted. */
+  needs?: Feature;
   /** Whether it is checked again if the cluster has changed an object between the check and the change. */
   retries?: boolean;
 }

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid, maxOf, newId } from "@creel/shared";
-import { requireFeatures, SECRET_DRIVERS } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type {
   Revision,
@@ -36,7 +35,6 @@ export function createSecretOrConfig(
   }
   if (!spec.driver || data.length > 0) checkValue(kind, spec, data);
   else if (kind.name === "config") throw invalid("only secrets can have a driver");
-  else requireFeatures([SECRET_DRIVERS], view.nodes());
   if (kind.byName(view, spec.name)) throw new CreelError(`${kind.name}_name_taken`, { name: spec.name });
   const object = {
     id: newId(random),

@@ -29,7 +29,7 @@ const NO_NETWORKS: TaskRecord["taskNetworks"] = [];
 /** Tracks what was sent to one node and computes the next message. Only changed tasks are examined. */
 export class AssignmentTracker {
   readonly nodeId: string;
-  /** Nodes of older releases need all backends of a balancer whenever one changes. */
+  /** False for a node that is too old. It gets whole balancers, so that its sites stay up until it is upgraded. */
   takesBackendChanges = false;
   /** Whether the node is not to learn yet that the task has to stop. */
   keepsRunning: (task: TaskRecord) => boolean = () => false;

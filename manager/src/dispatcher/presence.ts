@@ -1,5 +1,5 @@
 import { type Clock, CreelError, type Logger, type Millis, messageOf } from "@creel/shared";
-import { ANNOUNCED_SHUTDOWNS, nodesWithout, OUTLASTING } from "@creel/shared/features";
+import { ANNOUNCED_SHUTDOWNS, nodesWithout, requireSupported } from "@creel/shared/features";
 import type { Hello, ShutdownNotice, ShutdownReply } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import {
   type NodeDescription,
@@ -102,19 +102,20 @@ export class Presence {
   async arrived(nodeId: string, addr: string, hello: Hello): Promise<void> {
     const view = this.#options.replica.view();
     const node = view.node(nodeId);
+    // Only a new node is refused. A member keeps its session, because its tasks would be stopped or cut off without it.
+    if (node && !node.description) requireSupported([{ ...node, description: hello.description }]);
     const arrival = Symbol();
     this.#arrivals.set(nodeId, arrival);
     const hasTimedOut = this.#timedOut.has(nodeId);
     const isOutdated = hasTimedOut || this.#unconfirmed.has(nodeId) || !isReady(node);
     const wasLost = hasTimedOut || isDown(node) || node?.status?.survivors !== undefined;
-    // Even if no task survived: a proposal to stop its tasks may be in flight, and the node would start them before it commits.
-    const holdsAssignments = wasLost && knowsOutlasting(view);
-    const taskIds = holdsAssignments ? survivorsOf(view, nodeId, hello) : [];
+    const taskIds = wasLost ? survivorsOf(view, nodeId, hello) : [];
     const isRunning = ({ state }: TaskRecord) => state === TaskState.TASK_STATE_RUNNING;
     const waitForReport = taskIds.length > 0 || (isOutdated && view.recordsOnNode(nodeId).some(isRunning));
     if (waitForReport) this.#unconfirmed.add(nodeId);
     let status = waitForReport ? undefined : this.#ready(addr);
-    if (holdsAssignments)
+    // Even if no task survived: a proposal to stop its tasks may be in flight, and the node would start them before it commits.
+    if (wasLost)
       status = {
         ...(status ?? this.#status(nodeId, NodeState.NODE_STATE_UNKNOWN, "it is back")),
         survivors: { taskIds },
@@ -183,7 +184,7 @@ export class Presence {
     this.#arrivals.delete(nodeId);
     onSilent(nodeId);
     try {
-      if (!hasWaited && knowsOutlasting(view) && this.#hasLostMost(view, nodeId)) await this.#doubt(nodeId);
+      if (!hasWaited && this.#hasLostMost(view, nodeId)) await this.#doubt(nodeId);
       else await this.#markDown(nodeId, `heartbeat failure: missed ${GRACE_PERIODS} heartbeats`, hasWaited);
     } catch (error) {
       if (!this.#isLeading) return;
@@ -240,10 +241,6 @@ export class Presence {
       kind: { $case: "setNodeStatus", value: { nodeId, status, description, dataPathAddr } },
     });
   }
-}
-
-function knowsOutlasting(view: StoreView): boolean {
-  return nodesWithout(OUTLASTING, view.nodes()).length === 0;
 }
 
 /** The node's tasks that still run, and those of jobs that have done their work meanwhile. */

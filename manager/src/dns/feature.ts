@@ -12,7 +12,7 @@ import { holdForDns } from "./withdrawal.ts";
 export const dns = {
   requests: {
     publishHost: { propose: publishHost, needs: DNS_RECORDS, retries: true },
-    unpublishHost: { propose: unpublishHost, needs: undefined },
+    unpublishHost: { propose: unpublishHost },
   },
   holdStep: holdForDns,
   loops: ({ planning }) => (planning ? [] : [{ name: "DNS hold-downs", run: holdDowns }]),

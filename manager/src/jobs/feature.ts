@@ -1,17 +1,16 @@
-import { SCHEDULES } from "@creel/shared/features";
 import type { ManagerFeature } from "../feature.ts";
 import { isJob } from "../store/mod.ts";
 import { checkSchedule } from "./checks.ts";
 import { describeJobs, scheduleCauses } from "./describe.ts";
 import { pauseJob, runJob } from "./requests.ts";
-import { JOB_PAUSES, schedules } from "./schedules.ts";
+import { schedules } from "./schedules.ts";
 import { jobFinding, jobState } from "./status.ts";
 
 /** Runs of jobs, by a schedule or a command. */
 export const jobs = {
   requests: {
-    runJob: { propose: runJob, needs: SCHEDULES, retries: true },
-    pauseJob: { propose: pauseJob, needs: JOB_PAUSES },
+    runJob: { propose: runJob, retries: true },
+    pauseJob: { propose: pauseJob },
   },
   checkService(spec, existing, { clock }) {
     checkSchedule(spec, existing?.spec, clock.now());

@@ -1,6 +1,5 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
-import { type Feature, nodesWithout, SCHEDULES } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { JobSchedule, JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
@@ -10,9 +9,6 @@ import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import type { Loop } from "../loops/loop.ts";
 import type { StoreView } from "../store/mod.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withoutRun } from "./runs.ts";
-
-/** Managers that know which jobs are paused or resting. */
-export const JOB_PAUSES: Feature = { what: "pausing a job", level: 3 };
 
 /** After the clock was set back by less, a job waits for the time that it had reached. */
 const MAX_WAIT_MS = 5 * 60_000;
@@ -38,9 +34,8 @@ export function schedules(): Loop {
       if (!job?.jobStatus || !(job.jobStatus.schedule || hasSchedule(job.spec) || isUnrecorded(job)))
         continue;
       due.set(id, Number.POSITIVE_INFINITY);
-      if (nodesWithout(SCHEDULES, view.nodes()).length > 0) continue;
       const schedule = validScheduleOf(job);
-      const status = schedule ? advance(view, job, schedule, now) : withoutSchedule(view, job);
+      const status = schedule ? advance(view, job, schedule, now) : withoutSchedule(job);
       if (status !== job.jobStatus) actions.push(setJobStatus(job, status));
       if (schedule) due.set(id, dueAt(status, schedule, isSuspended(view, status)));
     }
@@ -83,11 +78,10 @@ function isUnrecorded(job: Service): boolean {
   return isResting(job) && job.jobStatus?.restingIteration === undefined;
 }
 
-/** The status of a job without a valid schedule, which records whether it rests. Older managers go on telling that by the schedule. */
-export function withoutSchedule(view: StoreView, job: Service): JobStatus {
+/** The status of a job without a valid schedule, which records whether it rests. */
+function withoutSchedule(job: Service): JobStatus {
   const status = job.jobStatus!;
   if (!status.schedule && !isUnrecorded(job)) return status;
-  if (isResting(job) && nodesWithout(JOB_PAUSES, view.nodes()).length > 0) return status;
   return { ...status, schedule: undefined, restingIteration: isResting(job) ? status.iteration : 0 };
 }
 

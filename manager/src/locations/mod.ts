@@ -16,5 +16,5 @@ export {
   replacementText,
   replacesData,
 } from "./operations.ts";
-export { canRecordVolumes, forgetVolumesOn, putVolume } from "./records.ts";
+export { forgetVolumesOn, putVolume } from "./records.ts";
 export { isCopyOf, standbyOf } from "./standby-copies.ts";

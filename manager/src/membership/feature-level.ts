@@ -1,23 +1,15 @@
 import { CreelError } from "@creel/shared";
-import {
-  featuresOfCluster,
-  featuresOfNetwork,
-  featuresOfService,
-  SECOND_SUBNETS,
-  STORED_KINDS,
-} from "@creel/shared/features";
+import { featuresOfCluster, featuresOfService, OLDEST_PEER_LEVEL } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { tooOldError } from "@creel/shared/version";
 import type { StoreView } from "../store/mod.ts";
 
 /** Throws if the node, which is to become a manager, would lose something of the stored state at its feature level. */
 export function requireLevelOfManager(node: Node, level: number, view: StoreView): void {
-  const kinds = view.storedKinds();
+  if (level < OLDEST_PEER_LEVEL) throw tooOldError([hostnameOf(node)]);
   const lost = [
-    ...(kinds.length > 0 ? [{ ...STORED_KINDS, what: `the cluster's data (${kinds.join(", ")})` }] : []),
     ...featuresOfCluster(view.cluster().spec),
-    ...view.networks().flatMap(({ spec }) => featuresOfNetwork(spec)),
-    ...(view.networks().some(({ secondSubnet }) => secondSubnet) ? [SECOND_SUBNETS] : []),
     ...view.services().flatMap(({ spec }) => featuresOfService(spec)),
   ].find((feature) => feature.level > level);
   const nodes = hostnameOf(node);

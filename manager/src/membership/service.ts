@@ -1,5 +1,4 @@
 import { CreelError, type Logger, type Random } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
 import type {
   JoinReply,
   JoinRequest,
@@ -89,9 +88,7 @@ export class Membership {
     if (node.spec?.role !== NodeRole.NODE_ROLE_MANAGER) {
       throw new CreelError("permission_denied", { role: "demoted manager", method: "Membership/Join" });
     }
-    // managers below level 2 do not tell theirs, and a new node has no description yet
-    const level = request.featureLevel || (node.description ? levelOf(node) : 1);
-    requireLevelOfManager(node, level, replica.view());
+    requireLevelOfManager(node, request.featureLevel ?? 0, replica.view());
     const id = newRaftId(random, raft);
     this.joining.add(id);
     this.rejoining.add(nodeId);

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Millis, messageOf } from "@creel/shared";
-import { nodesWithout, STORED_KINDS } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { write } from "@creel/shared/kind";
@@ -56,7 +55,7 @@ export class PathController implements Controller {
     if (this.#leadingSince === undefined) {
       // the nodes are only just connecting to this leader
       this.#leadingSince = startedAt;
-    } else if (nodesWithout(STORED_KINDS, context.view().nodes()).length === 0) {
+    } else {
       await this.#round(context, startedAt);
     }
     const interval = Math.max(INTERVAL_MS, INTERVAL_PER_NODE_MS * context.view().nodes().length);

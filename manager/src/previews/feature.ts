@@ -1,4 +1,3 @@
-import { PREVIEWING } from "@creel/shared/kinds/previews";
 import type { ManagerFeature } from "../feature.ts";
 import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { awaitsCopy } from "./copy.ts";
@@ -12,8 +11,8 @@ import { PREVIEW_WRITES } from "./writes.ts";
 /** Stacks that show a branch for a while, within limits. */
 export const previews = {
   requests: {
-    openPreview: { propose: openPreview, needs: PREVIEWING, retries: true },
-    removePreview: { propose: removePreview, needs: undefined, retries: true },
+    openPreview: { propose: openPreview, retries: true },
+    removePreview: { propose: removePreview, retries: true },
   },
   writes: PREVIEW_WRITES,
   fitService,

@@ -2,7 +2,6 @@
 import { CreelError, invalid, type Millis } from "@creel/shared";
 import { PREVIEW_PREFIX, PREVIEW_PREFIX_RULE } from "@creel/shared/api/previews";
 import { humanDuration } from "@creel/shared/duration";
-import { requireFeatures } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type OpenPreview, Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -13,7 +12,6 @@ import {
   DEFAULT_LIFETIME_MS,
   expiryOf,
   PREVIEW_SETTINGS,
-  PREVIEWING,
   PREVIEWS,
   previewLimits,
   previewOf,
@@ -55,7 +53,6 @@ export function withPreview(proposal: Proposal, request: Deploy, { view, clock }
       message: `stack ${stack} is the preview ${stored.name}, and expires with its data: deploy it with --preview, or choose another stack`,
     });
   }
-  requireFeatures([PREVIEWING], view.nodes());
   if (asked.mustExist && !stored)
     throw new CreelError("conflict", {
       message: `the preview ${asked.name} was removed while this deployment was being prepared`,

@@ -1,6 +1,5 @@
 import { invalid } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
-import { PREVIEW_SETTINGS, PREVIEWING } from "@creel/shared/kinds/previews";
+import { PREVIEW_SETTINGS } from "@creel/shared/kinds/previews";
 import { STACK_NAME } from "@creel/shared/stack";
 import { type WriteCheck, writable } from "../control/writes.ts";
 import { checkPrefix } from "./requests.ts";
@@ -13,8 +12,7 @@ const MIN_LIFETIME_MS = 1_000;
 
 /** What the API may store for an admin. No request writes the record of a preview but those in requests.ts. */
 export const PREVIEW_WRITES: WriteCheck[] = [
-  writable(PREVIEW_SETTINGS, (next, _stored, { view }) => {
-    requireFeatures([PREVIEWING], view.nodes());
+  writable(PREVIEW_SETTINGS, (next) => {
     const {
       memory = MIN_MEMORY,
       nanoCpus = MIN_NANO_CPUS,

@@ -1,6 +1,5 @@
 // What the nodes' proxies count, and the call that reads each counter. Released nodes serve these calls, so they stay separate.
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
-import { levelOf, SLEEPING } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type NodeChecksServer,
@@ -27,9 +26,9 @@ export type RouteReport = Omit<ProxyReport, "metrics"> & { routes: Map<string, R
 
 const hasProxy = (node: Node): boolean => Boolean(node.description?.proxyKey);
 
-/** Whether the node counts the open requests of services. */
+/** Whether the node can be asked for the open requests of services. */
 export function countsRequests(node: Node): boolean {
-  return nodeAddress(node) !== "" && levelOf(node) >= SLEEPING.level;
+  return nodeAddress(node) !== "";
 }
 
 /** Responses by route, for `creel status` and `creel route`. */

@@ -20,7 +20,7 @@ const AT_ONCE = 32;
 export interface Counter<Server, T> {
   service: ServiceDefinition;
   timeoutMs: number;
-  /** False for a node of an older release. */
+  /** False for a node that cannot be asked, such as one without a proxy. */
   isServedBy(node: Node): boolean;
   read(calls: PromiseClient<Server>): Promise<T>;
 }

@@ -137,7 +137,7 @@ export class Replica {
       const entry = Entry.encode({
         time: start,
         actions,
-        featureLevel: featureLevelOf(actions) || undefined,
+        featureLevel: featureLevelOf(actions),
       }).finish();
       const index = await withTimeout(
         this.#clock,

@@ -9,7 +9,7 @@ import { loadText, rounded, scaleCauseText } from "../causes/scaling.ts";
 import { isAsleep, type StoreView, servingTasks, stackOf } from "../store/mod.ts";
 import { hasFailedSpec, isChanging, unplacedReplicas } from "./give-way.ts";
 import { targetCores } from "./load/readings.ts";
-import { mayScale, type Scaled, scaledOf, scaledServices } from "./replicas.ts";
+import { type Scaled, scaledOf, scaledServices } from "./replicas.ts";
 
 const CHANGES_SHOWN = 5;
 
@@ -93,7 +93,6 @@ function ruleText(view: StoreView, { service, rule, replicas }: Scaled): string 
     ...(rule.metric === undefined ? [] : [`${rule.metric.target} of its custom metric`]),
   ];
   const text = `it autoscales between ${rule.min} and ${rule.max} replicas, one for each ${targets.join(" or ")}`;
-  if (!mayScale(view)) return `${text}; inactive until all nodes are upgraded`;
   if (isChanging(view, service)) return `${text}; suspended during its update`;
   if (hasFailedSpec(service)) return `${text}; it does not scale up while its update is paused`;
   return unplacedReplicas(view, service) > 0

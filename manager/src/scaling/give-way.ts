@@ -16,7 +16,7 @@ import {
   sleepsSoundly,
   stackOf,
 } from "../store/mod.ts";
-import { mayScale, scaledOf, setReplicas } from "./replicas.ts";
+import { scaledOf, setReplicas } from "./replicas.ts";
 
 /** Whether an update or a deployment is at work on the service. Its number of replicas stays meanwhile. */
 export function isChanging(view: StoreView, service: Service): boolean {
@@ -45,7 +45,7 @@ export function unplacedReplicas(view: StoreView, service: Service): number {
 /** How many of those the rule has asked for. They are given up for an update, which would fail on them. */
 export function spareReplicas(view: StoreView, service: Service): number {
   const scaled = scaledOf(service);
-  if (!scaled || !mayScale(view)) return 0;
+  if (!scaled) return 0;
   const filled = [...slotsOf(view, service).values()].filter((slot) => slot.some(isWanted)).length;
   // the tasks of replicas that were given up a moment ago are still there
   const leaving = Math.max(0, filled - scaled.replicas);
@@ -64,7 +64,7 @@ export const giveWay: Loop = (view, changed, { now }) => {
   const actions: Action[] = [];
   for (const each of services) {
     const scaled = scaledOf(each);
-    if (!scaled || scaled.replicas <= floorOf(scaled.rule) || !mayScale(view)) continue;
+    if (!scaled || scaled.replicas <= floorOf(scaled.rule)) continue;
     const { service, replicas } = scaled;
     const spare =
       isChanging(view, service) && !sleepsSoundly(view, service) ? spareReplicas(view, service) : 0;

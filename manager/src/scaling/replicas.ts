@@ -1,5 +1,4 @@
 import type { Millis } from "@creel/shared";
-import { nodesWithout, SCALING } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Scaling, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ScalingRule } from "@creel/shared/scale-labels";
@@ -22,15 +21,9 @@ export function scaledOf(service: Service | undefined): Scaled | undefined {
     : undefined;
 }
 
-/** The services with a rule. None while a node is of a release without scaling. */
+/** The services with a rule. */
 export function scaledServices(view: StoreView): Scaled[] {
-  const all = view.services().flatMap((service) => scaledOf(service) ?? []);
-  return all.length > 0 && !mayScale(view) ? [] : all;
-}
-
-/** Whether all nodes are of a release with scaling. */
-export function mayScale(view: StoreView): boolean {
-  return nodesWithout(SCALING, view.nodes()).length === 0;
+  return view.services().flatMap((service) => scaledOf(service) ?? []);
 }
 
 /**

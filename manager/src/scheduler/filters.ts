@@ -1,7 +1,8 @@
-import { levelOf } from "@creel/shared/features";
+import { isTooOld, levelOf } from "@creel/shared/features";
 import type { Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt } from "@creel/shared/network-encryption";
 import { hasPlugin } from "@creel/shared/plugins";
+import { OLDEST_PEER } from "@creel/shared/version";
 import { acceptsTasks } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
 import { devicesText } from "./devices.ts";
@@ -31,13 +32,17 @@ const ready: Filter = {
   detail: () => "down, paused or drained",
 };
 
+/** A node that is too old could ignore parts of a new spec, but it must still restart the tasks that it has. */
 const release: Filter = {
   name: "release",
-  stable: true,
-  passes: ({ features }, { node }) => features.every(({ level }) => level <= levelOf(node)),
+  stable: false,
+  passes: ({ features, hasRunOn }, { node }) =>
+    isTooOld(node) ? hasRunOn(node.id) : features.every(({ level }) => level <= levelOf(node)),
   short: onNodes("older release of Creel"),
   detail: ({ features }) =>
-    `needs a release of Creel that has: ${features.map(({ what }) => what).join(", ")}`,
+    features.length > 0
+      ? `needs a release of Creel that has: ${features.map(({ what }) => what).join(", ")}`
+      : `needs Creel ${OLDEST_PEER} or newer`,
 };
 
 const plugin: Filter = {
@@ -54,8 +59,7 @@ const encryption: Filter = {
   stable: true,
   passes: ({ encrypted }, { node }) => !encrypted || canEncrypt(node),
   short: onNodes("no encrypted networks"),
-  detail: () =>
-    "is on an encrypted network, which needs a release of Creel that encrypts, and a kernel with WireGuard or /dev/net/tun",
+  detail: () => "is on an encrypted network, which needs a kernel with WireGuard or /dev/net/tun",
 };
 
 const ipv6: Filter = {
@@ -63,7 +67,7 @@ const ipv6: Filter = {
   stable: true,
   passes: (requirements, { node }) => !requirements.ipv6 || node.description?.ipv6 === true,
   short: onNodes("no IPv6"),
-  detail: () => "is on a network with IPv6, which the node's kernel and its release of Creel must have",
+  detail: () => "is on a network with IPv6, which the node's kernel must have",
 };
 
 const constraint: Filter = {

@@ -1,6 +1,7 @@
+import { isDeepStrictEqual } from "node:util";
 import { isDeviceKind } from "@creel/shared/devices";
 import { type Feature, featuresOfTask } from "@creel/shared/features";
-import type { PortConfig, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type PortConfig, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isIngress, type StoreView, type TaskGroup } from "../store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
 
@@ -39,6 +40,8 @@ export interface Requirements extends Reservation {
   plugins: string[];
   /** What older releases would not run as it is meant. */
   features: Feature[];
+  /** Whether the node has already been given a task of this service with the same spec. */
+  hasRunOn(nodeId: string): boolean;
   /** Whether one of its networks is encrypted. */
   encrypted: boolean;
   /** Whether one of its networks has IPv6, including the ingress network. */
@@ -62,6 +65,15 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
     constraints: constraintsOf(spec),
     plugins: pluginsOf(view, spec),
     features: featuresOfTask(spec),
+    hasRunOn: (nodeId) =>
+      view
+        .recordsOnNode(nodeId)
+        .some(
+          (task) =>
+            task.serviceId === serviceId &&
+            task.state >= TaskState.TASK_STATE_ASSIGNED &&
+            isDeepStrictEqual(task.spec, spec),
+        ),
     encrypted:
       spec.networks.some(({ target }) => view.network(target)?.encrypted) ||
       (template.ports.some(isIngress) && view.ingressNetwork()?.encrypted === true),

@@ -1,4 +1,3 @@
-import { ACME_REQUESTS, ROUTE_MAINTENANCE } from "@creel/shared/features";
 import type { ManagerFeature } from "../feature.ts";
 import { AcmeController } from "./acme/controller.ts";
 import type { OrderByDns } from "./acme/lego.ts";
@@ -22,10 +21,10 @@ import { SITE_WRITES } from "./writes.ts";
 export const sites = {
   writes: SITE_WRITES,
   requests: {
-    setDnsDomain: { propose: setDnsDomain, needs: ACME_REQUESTS },
-    removeDnsDomain: { propose: removeDnsDomain, needs: undefined },
-    renewCertificate: { propose: renewCertificate, needs: ACME_REQUESTS },
-    setMaintenance: { propose: setMaintenance, needs: ROUTE_MAINTENANCE },
+    setDnsDomain: { propose: setDnsDomain },
+    removeDnsDomain: { propose: removeDnsDomain },
+    renewCertificate: { propose: renewCertificate },
+    setMaintenance: { propose: setMaintenance },
   },
   checkService: (spec, existing, { view }) => checkRoutes(existing?.id ?? "", spec, view),
   checkSecretValue,

@@ -1,5 +1,4 @@
 import { CreelError, invalid } from "@creel/shared";
-import { ACME_REQUESTS, requireFeatures, TRAFFIC_PAUSES } from "@creel/shared/features";
 import { HTTP_SETTINGS, NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { subnet } from "@creel/shared/route-labels";
 import { type WriteCheck, writable } from "../control/writes.ts";
@@ -8,7 +7,7 @@ const MAX_SUBNETS = 1_000;
 
 /** What users may store for routes. */
 export const SITE_WRITES: WriteCheck[] = [
-  writable(HTTP_SETTINGS, (next, stored, { view }) => {
+  writable(HTTP_SETTINGS, (next, stored) => {
     const [email, directory, id, key] = (
       ["acmeEmail", "acmeDirectory", "acmeEabId", "acmeEabKey"] as const
     ).map((field) => (next[field] === stored?.[field] ? undefined : next[field]));
@@ -16,13 +15,11 @@ export const SITE_WRITES: WriteCheck[] = [
     if (directory && URL.parse(directory)?.protocol !== "https:") refuse(directory, "an https:// URL");
     if (key && !/^[\w+/-]{16,}={0,2}$/.test(key))
       refuse("…", "an external account binding (EAB) key in base64");
-    if (id) requireFeatures([ACME_REQUESTS], view.nodes());
     if (id && !next.acmeEabKey) throw invalid("external account binding (EAB) needs both its id and its key");
     checkSubnets(next.trustedProxies, stored?.trustedProxies);
   }),
   writable(NODE_PAUSES, ({ id }, _, { view }) => {
     if (!view.node(id)) throw new CreelError("no_such_node", { id });
-    requireFeatures([TRAFFIC_PAUSES], view.nodes());
   }),
 ];
 

@@ -2,7 +2,7 @@ import { write } from "@creel/shared/kind";
 import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { floorOf } from "@creel/shared/scale-labels";
 import type { Loop } from "../loops/mod.ts";
-import { mayScale, scaledOf, setReplicas } from "../scaling/replicas.ts";
+import { scaledOf, setReplicas } from "../scaling/replicas.ts";
 
 /** Lowers the replicas of sleeping services to the minimum of their rules, so that they wake small. */
 export const shrinkSleepers: Loop = (view, _changed, { now }) => ({
@@ -12,7 +12,7 @@ export const shrinkSleepers: Loop = (view, _changed, { now }) => ({
     .flatMap((sleep) => {
       const scaled = scaledOf(view.service(sleep.id));
       if (!scaled || scaled.replicas <= floorOf(scaled.rule)) return [];
-      if (!mayScale(view) || !sleepsSoundly(view, scaled.service)) return [];
+      if (!sleepsSoundly(view, scaled.service)) return [];
       // the sleep is written too, as a later change of the service would end it
       return [
         setReplicas(scaled, floorOf(scaled.rule), { cause: "sleep" }, now),

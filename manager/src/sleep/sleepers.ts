@@ -1,6 +1,7 @@
 // Which services may sleep, and which of them depend on which.
+
 import { invalid, isCreelError, messageOf } from "@creel/shared";
-import { nodesWithout, SLEEPING } from "@creel/shared/features";
+import { connectedOldNodes } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { nameCandidates, validRoutesOf } from "@creel/shared/route-labels";
 import { scaleLabels } from "@creel/shared/scale-labels";
@@ -101,7 +102,8 @@ function collect(view: StoreView): Map<string, Sleeper> {
     if (!isPreview(view, stack)) continue;
     for (const site of all.filter(isSite)) site.companions = all.filter((other) => other !== site);
   }
-  return sleepers.size > 0 && nodesWithout(SLEEPING, view.nodes()).length > 0 ? new Map() : sleepers;
+  // the proxy of a node that is too old cannot wake a site
+  return sleepers.size > 0 && connectedOldNodes(view.nodes()).length > 0 ? new Map() : sleepers;
 }
 
 /** Why a service that is meant to sleep with others never does; undefined if it may, or is not meant to. */

@@ -1,6 +1,5 @@
-import { CANCELLING, DEPLOYING } from "@creel/shared/features";
+import { CANCELLING } from "@creel/shared/features";
 import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
-import { KEEPING_VALUES } from "@creel/shared/kinds/stack-env";
 import type { ManagerFeature } from "../feature.ts";
 import { cancelDeployments } from "./cancel.ts";
 import { cleanup } from "./deployments/cleanup.ts";
@@ -28,13 +27,12 @@ export const stacks = {
           proposal = each.extendDeployment?.(proposal, request, context) ?? proposal;
         return withRecord(proposal, request, context.view);
       },
-      needs: DEPLOYING,
       retries: true,
     },
     cancelDeployments: { propose: cancelDeployments, needs: CANCELLING, retries: true },
-    storeStackValue: { propose: storeStackValue, needs: DEPLOYING },
-    changeStackEnv: { propose: changeStackEnv, needs: KEEPING_VALUES },
-    forgetStack: { propose: forgetStack, needs: undefined },
+    storeStackValue: { propose: storeStackValue },
+    changeStackEnv: { propose: changeStackEnv },
+    forgetStack: { propose: forgetStack },
   },
   afterRequest: recordManualChange,
   firstLoops: (options) => [

@@ -1,4 +1,3 @@
-import { DEPLOYING, levelOf } from "@creel/shared/features";
 import {
   type NodeStacksServer,
   NodeStacksService,
@@ -16,9 +15,7 @@ export async function findPaths(
   peers: NodeConnector,
   paths: string[],
 ): Promise<Map<string, PathList>> {
-  const nodes = view
-    .nodes()
-    .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= DEPLOYING.level);
+  const nodes = view.nodes().filter((node) => !isDown(node) && nodeAddress(node) !== "");
   const answers = await Promise.all(
     nodes.map(async (node) => {
       using peer = openNode<NodeStacksServer>(peers, NodeStacksService, node, TIMEOUT_MS);

@@ -1,5 +1,4 @@
 import { backoff, type Millis, messageOf } from "@creel/shared";
-import { DEPLOYING, levelOf } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import {
@@ -68,7 +67,7 @@ export function keptImages(peers: NodeConnector): Controller {
       isUsed = images.length > 0;
       const nodes = view
         .nodes()
-        .filter((node) => isReady(node) && nodeAddress(node) !== "" && levelOf(node) >= DEPLOYING.level)
+        .filter((node) => isReady(node) && nodeAddress(node) !== "")
         .sort((a, b) => Number(!a.manager) - Number(!b.manager) || a.meta!.createdAt - b.meta!.createdAt);
       const areKept = (
         await Promise.all(nodes.slice(0, COPIES).map((node) => ask(context, node, images)))

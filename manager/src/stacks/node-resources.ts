@@ -1,4 +1,3 @@
-import { levelOf, STACK_RESOURCES } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ImageHistories,
@@ -48,7 +47,5 @@ export async function removeOldImages(
 }
 
 function nodesIn(view: StoreView): Node[] {
-  return view
-    .nodes()
-    .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= STACK_RESOURCES.level);
+  return view.nodes().filter((node) => !isDown(node) && nodeAddress(node) !== "");
 }

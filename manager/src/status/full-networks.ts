@@ -1,5 +1,4 @@
 import type { Risk } from "@creel/shared/api/status";
-import { nodesWithout, SECOND_SUBNETS } from "@creel/shared/features";
 import type { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { AddressPools, isNearlyFull, sizeOf } from "../loops/allocator/address-pools.ts";
 import { mayGrow, secondSubnetFor } from "../loops/allocator/networks.ts";
@@ -26,7 +25,7 @@ export function fullNetworks(view: StoreView): Risk[] {
         Kind: "full-network",
         Subject: clusterSubject(view),
         Summary: `network ${network.spec?.name} uses ${usage.used} of its ${usage.total} IP addresses, and updates need spare ones`,
-        Advice: adviceFor(network, view),
+        Advice: adviceFor(network),
       },
     ];
   });
@@ -49,10 +48,8 @@ function mostUsed(view: StoreView): Map<string, number> {
   return counts;
 }
 
-function adviceFor(network: Network, view: StoreView): string {
+function adviceFor(network: Network): string {
   if (network.spec?.subnet)
     return "replace it by one with a larger subnet, or by one without --subnet, which grows";
-  return mayGrow(network) && nodesWithout(SECOND_SUBNETS, view.nodes()).length > 0
-    ? "it grows once all nodes are upgraded: creel cluster upgrade"
-    : "replace it by one with a larger --subnet";
+  return "replace it by one with a larger --subnet";
 }

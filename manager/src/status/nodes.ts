@@ -1,8 +1,10 @@
 import { loopFailureText, type Millis, maxOf } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { Subject, Tally } from "@creel/shared/api/status";
+import { isTooOld } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { tooOldError } from "@creel/shared/version";
 import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
 import {
@@ -49,7 +51,7 @@ export function clusterSubject(view: StoreView): Subject {
   return { Kind: "cluster", ID: view.cluster().id, Name: clusterName(view) };
 }
 
-/** Nodes that are down or whose disk is nearly full. One that has left, or was drained, may be switched off. */
+/** Nodes that are down or too old, or whose disk is nearly full. One that has left, or was drained, may be switched off. */
 export function nodeFindings(facts: Facts): Finding[] {
   const { view, now } = facts;
   return view.nodes().flatMap((node): Finding[] => {
@@ -78,6 +80,21 @@ export function nodeFindings(facts: Facts): Finding[] {
             ).reverse(),
           ];
         },
+      });
+    }
+    if (isReady(node) && isTooOld(node)) {
+      findings.push({
+        ID: `release/${node.id}`,
+        Kind: "node-too-old",
+        Severity: "critical",
+        Subject,
+        Summary: `${Subject.Name} runs an unsupported release of Creel`,
+        since: node.status?.since ?? now,
+        alertDelay: ALERT_DELAY_MS,
+        causes: () => [
+          tooOldError([Subject.Name]).message,
+          "its tasks keep running, but its volumes are not backed up, and services cannot be changed",
+        ],
       });
     }
     const disk = node.description?.fullDisk;

@@ -1,5 +1,4 @@
 import type { Millis } from "@creel/shared";
-import { levelOf, PROBATION } from "@creel/shared/features";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 /** Whether the node's tasks have to run elsewhere: it is removed, down, drained or shutting down. */
@@ -60,5 +59,5 @@ export function hasLeft(node: Node): boolean {
 
 /** Whether the node can send Creel's own requests to its tasks. */
 export function canAskTasks(node: Node | undefined): boolean {
-  return node !== undefined && Boolean(node.description?.proxyKey) && levelOf(node) >= PROBATION.level;
+  return Boolean(node?.description?.proxyKey);
 }

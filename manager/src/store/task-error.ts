@@ -1,4 +1,4 @@
-// The typed errors of tasks and updates. Only this file reads the texts that older releases report instead.
+// The typed errors of tasks and updates. Only this file reads the texts that older releases stored instead.
 import { TaskError, TaskState, type UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
 import type { TaskRecord } from "./task-row.ts";
@@ -40,7 +40,7 @@ export function errorCodeOf(task: TaskRecord): TaskErrorCode | undefined {
   return CODES[errCode] ?? olderCode(task);
 }
 
-/** For a status that an older worker has reported, or whose code an older manager has dropped. */
+/** For a status that a release before 0.4.0 has stored. */
 function olderCode({ state, message, err }: TaskRecord): TaskErrorCode {
   if (state < TaskState.TASK_STATE_STARTING) return "volume-in-use";
   if (state === TaskState.TASK_STATE_STARTING) return "unreachable";

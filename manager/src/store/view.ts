@@ -124,10 +124,6 @@ export class StoreView {
   of<T extends Stored>(kind: Kind<T>): Objects<T> {
     return objectsIn(kind, this.parts.kinds.get(kind.name));
   }
-  /** The names of those kinds that have objects. */
-  storedKinds(): string[] {
-    return [...this.parts.kinds].filter(([, table]) => table.size > 0).map(([name]) => name);
-  }
   /** The objects of all those kinds, as they are stored. */
   storedObjects(): StoredObject[] {
     return [...this.parts.kinds.values()].flatMap((table) => [...table]);

@@ -1,9 +1,8 @@
-import { nodesWithout } from "@creel/shared/features";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Grants } from "@creel/shared/gen/cluster/v1/users.ts";
 import { write } from "@creel/shared/kind";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { directoryOf, GRANTS, USERS } from "@creel/shared/kinds/users";
+import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import { inheritedVolumes, Owners, onlyReads } from "@creel/shared/owners";
 import type { Loop } from "../loops/loop.ts";
 
@@ -12,7 +11,6 @@ export const upgradeUsers: Loop = (view, _, { now }) => {
   const directory = directoryOf(view);
   if (!directory || (directory.ownersSince > 0 && directory.hasInherited)) return { actions: [] };
   const nodes = view.nodes();
-  if (nodesWithout(GRANTS, nodes).length > 0) return { actions: [] };
   const version = directory.meta?.version;
   if (directory.ownersSince === 0)
     return { actions: [write([USERS.put({ ...directory, ownersSince: now }, version)])] };

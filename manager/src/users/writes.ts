@@ -1,8 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { GRANTS, USERS } from "@creel/shared/kinds/users";
+import { USERS } from "@creel/shared/kinds/users";
 import { type WriteCheck, writable } from "../control/writes.ts";
 import { checkUser, onlyDeployers } from "./directory.ts";
 import { changedGrants } from "./grants.ts";
@@ -18,9 +17,6 @@ export const USER_WRITES: WriteCheck[] = [
       checkUser(user);
       if (changedGrants(undefined, user.grants) && user.role !== "deployer") throw onlyDeployers(user.role);
       checkNewStacks(view, user);
-      // older managers would drop grants, and not keep the names of a pattern's stacks from others
-      if (user.grants || user.stacks.some((stack) => stack.endsWith("*")))
-        requireFeatures([GRANTS], view.nodes());
     }
     if (users.length > MAX_USERS) throw invalid(`a cluster can have ${MAX_USERS} users: remove one first`);
     if (new Set(users.map(({ name }) => name)).size < users.length)

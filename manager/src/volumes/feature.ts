@@ -1,11 +1,10 @@
-import { VOLUME_RECORDS } from "@creel/shared/features";
 import type { ManagerFeature } from "../feature.ts";
 import { volumeRecords } from "./loop.ts";
 import { adoptVolume, volumeWarnings } from "./requests.ts";
 
 /** Keeps the records of where the data of volumes is. */
 export const volumes = {
-  requests: { adoptVolume: { propose: adoptVolume, needs: VOLUME_RECORDS } },
+  requests: { adoptVolume: { propose: adoptVolume } },
   checkService: (spec, existing, { view }) => volumeWarnings(spec, existing?.spec, view),
   loops: () => [{ name: "volumes", run: volumeRecords }],
 } satisfies ManagerFeature;

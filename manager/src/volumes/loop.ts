@@ -1,14 +1,13 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { canRecordVolumes, dataVolumes, Locations, putVolume } from "../locations/mod.ts";
+import { dataVolumes, Locations, putVolume } from "../locations/mod.ts";
 import type { Loop } from "../loops/loop.ts";
 import type { ChangeSet, StoreView } from "../store/mod.ts";
 
 /** Records on which nodes the data of volumes is, so that it is known without their tasks and without these nodes. */
 export const volumeRecords: Loop = (view, changed) => {
   const names = changedVolumes(view, changed);
-  if (names.size === 0 || !canRecordVolumes(view)) return { actions: [] };
   const actions: Action[] = [];
   for (const name of names) {
     const record = view.volume(name);

@@ -1,19 +1,31 @@
 import assert from "node:assert/strict";
 import { systemClock, systemRandom } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Network, NodeDescription, NodeRole, PortConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { defineKind, write } from "@creel/shared/kind";
+import {
+  Availability,
+  NodeRole,
+  type NodeSpec,
+  NodeState,
+  type ServiceSpec,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { write } from "@creel/shared/kind";
+import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { RaftStatus } from "node-raft-server";
+import type { Facts } from "../../src/causes/finding.ts";
+import { featureLevelOf } from "../../src/replica/features.ts";
 import { proposalFor } from "../../src/requests.ts";
+import { nodeFindings } from "../../src/status/nodes.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
-const anObject = write([defineKind("apple", Network).put(Network.fromPartial({ id: "a" }))]);
-const withShmSize = aServiceSpec("web", 2, {
-  task: aTaskSpec({ container: { image: "web", shmSize: 1 << 30 } }),
-});
-const unconfined = aServiceSpec("web", 1, {
-  task: aTaskSpec({ container: { image: "web", apparmorDisabled: true } }),
+const LEVELS = { "0.2.0": 0, "0.3.0": 2, "0.4.0": 3, this: FEATURE_LEVEL };
+const TOO_OLD = { code: "release_too_old", message: /^Creel on host-b is older .* client of 0\.4\.0/ };
+const pause = write([NODE_PAUSES.put({ id: "a", meta: undefined, until: 1 })]);
+const plain = aServiceSpec("web", 1);
+const withoutHttp2 = aServiceSpec("site", 1, {
+  labels: { "creel.http.hosts": "a.example", "creel.http.http2": "false" },
 });
 
 describe("a cluster of several releases", () => {
@@ -22,12 +34,13 @@ describe("a cluster of several releases", () => {
     sim = new Sim();
     sim.cluster();
   });
-  function add(id: string, release: "0.1.0" | "0.2.0" | "this", role: "manager" | "worker") {
+  function add(id: string, release: keyof typeof LEVELS, role: "manager" | "worker") {
     const node = aNode(id, role === "manager" ? { manager: { raftId: 1, addr: "" } } : {});
-    if (release === "0.2.0") node.description!.featureLevel = 0;
-    if (release === "0.1.0") node.description = NodeDescription.fromPartial({ hostname: `host-${id}` });
+    node.description!.featureLevel = LEVELS[release];
     sim.apply({ kind: { $case: "putNode", value: { node, ifVersion: 0 } } });
   }
+  const setRelease = (id: string, release: keyof typeof LEVELS) =>
+    sim.setNode(id, undefined, { ...sim.view.node(id)!.description!, featureLevel: LEVELS[release] });
   const ask = (request: ControlRequest) =>
     proposalFor(request, {
       view: sim.view,
@@ -35,56 +48,94 @@ describe("a cluster of several releases", () => {
       clock: systemClock,
       random: systemRandom,
     });
+  const create = (spec: ServiceSpec) => ask({ kind: { $case: "createService", value: { spec } } });
+  function updateNode(id: string, change: Partial<NodeSpec>) {
+    const { spec, meta } = sim.view.node(id)!;
+    return ask({
+      kind: { $case: "updateNode", value: { id, version: meta!.version, spec: { ...spec!, ...change } } },
+    });
+  }
+  const promote = (id: string) => updateNode(id, { role: NodeRole.NODE_ROLE_MANAGER });
+  const problems = () => nodeFindings({ view: sim.view, now: sim.now } as Facts).map(({ Kind }) => Kind);
 
-  it("refuses what a manager would drop, and names the managers", () => {
+  it("refuses only what a manager of 0.4.0 lacks, and names it", () => {
+    add("a", "this", "manager");
+    add("b", "0.4.0", "manager");
+    add("c", "0.4.0", "worker");
+    create(plain);
+    ask(pause);
+    assert.throws(() => ask({ kind: { $case: "wakeService", value: "web" } }), /these managers: host-b$/);
+    assert.deepEqual(problems(), []);
+  });
+
+  it("validates a service option that 0.4.0 has", () => {
+    const withMems = (cpusetMems: string) =>
+      aServiceSpec("web", 1, { task: aTaskSpec({ container: { image: "web", cpusetMems } }) });
+    add("a", "0.4.0", "manager");
+    create(withMems("0-1,3"));
+    assert.throws(() => create(withMems("all")), /CpusetMems all is not a list of numbers/);
+  });
+
+  it("promotes a node of 0.4.0 only while it would lose nothing", () => {
+    add("a", "this", "manager");
+    add("b", "0.4.0", "worker");
+    assert.equal(promote("b").actions.length, 1);
+    sim.service("site", withoutHttp2);
+    assert.throws(() => promote("b"), /http2 needs .* host-b$/);
+  });
+
+  it("marks each log entry so that a manager of 0.3.0 stops, and one of 0.4.0 applies it", () => {
+    assert.equal(featureLevelOf([pause]), LEVELS["0.4.0"]);
+  });
+
+  for (const release of ["0.2.0", "0.3.0"] as const) {
+    it(`reports a worker of ${release}, and refuses new services until it is upgraded`, () => {
+      add("a", "this", "manager");
+      add("b", release, "worker");
+      assert.deepEqual(problems(), ["node-too-old"]);
+      assert.throws(() => create(plain), TOO_OLD);
+      assert.throws(() => promote("b"), TOO_OLD);
+      ask(pause);
+      setRelease("b", "0.4.0");
+      create(plain);
+      assert.deepEqual(problems(), []);
+    });
+
+    it(`accepts only changes of nodes beside a manager of ${release}`, () => {
+      add("a", "this", "manager");
+      add("b", release, "manager");
+      assert.throws(() => ask(pause), TOO_OLD);
+      updateNode("b", { availability: Availability.AVAILABILITY_DRAIN });
+    });
+  }
+
+  it("ignores the old record of a disconnected node, as after recovery from a backup", () => {
     add("a", "this", "manager");
     add("b", "0.2.0", "manager");
-    add("c", "0.2.0", "worker");
-    assert.throws(() => ask(anObject), /newer release of Creel on these managers: host-b$/);
-    const create: ControlRequest = { kind: { $case: "createService", value: { spec: unconfined } } };
-    assert.throws(() => ask(create), /apparmor=unconfined needs .* host-b$/);
+    for (const state of [NodeState.NODE_STATE_UNKNOWN, NodeState.NODE_STATE_DOWN]) {
+      sim.setNode("b", { ...sim.view.node("b")!.status!, state });
+      create(plain);
+      assert.deepEqual(problems(), ["node-down"]);
+    }
   });
 
-  it("refuses an option of the table that a manager would drop, or whose value is wrong", () => {
-    const create = (cpusetMems: string) => {
-      const spec = aServiceSpec("web", 1, { task: aTaskSpec({ container: { image: "web", cpusetMems } }) });
-      return ask({ kind: { $case: "createService", value: { spec } } });
-    };
-    add("a", "this", "manager");
-    create("0-1,3");
-    assert.throws(() => create("all"), /CpusetMems all is not a list of numbers/);
-    add("b", "0.2.0", "manager");
-    assert.throws(() => create("0"), /a set of memory nodes needs .* host-b$/);
-  });
-
-  it("publishes on one address only if no node would open all of them", () => {
-    const ports = [PortConfig.fromPartial({ targetPort: 80, publishedPort: 80, hostIp: "127.0.0.1" })];
-    const spec = aServiceSpec("web", 1, { endpoint: { mode: "", ports } });
-    add("a", "0.2.0", "manager");
-    add("b", "0.1.0", "worker");
-    assert.throws(() => ask({ kind: { $case: "createService", value: { spec } } }), /these nodes: host-b$/);
-  });
-
-  it("gives a task only to a node that can run it", () => {
-    add("old", "0.1.0", "worker");
-    sim.service("web", withShmSize);
+  it("restarts the tasks of a node that is too old, but gives it no others", () => {
+    add("b", "this", "worker");
+    sim.service("web", plain);
     sim.run(5000);
-    assert.match(sim.view.tasksOfService("web")[0]!.status!.err, /older release of Creel on 1 node/);
-    add("new", "this", "worker");
+    const [first] = sim.live("web");
+    setRelease("b", "0.3.0");
+    sim.service("other", aServiceSpec("other", 1));
     sim.run(5000);
-    assert.deepEqual(
-      sim.live("web").map((task) => task.nodeId),
-      ["new", "new"],
-    );
-  });
-
-  it("promotes an older node only while it would lose nothing", () => {
-    add("a", "this", "manager");
-    add("b", "0.2.0", "worker");
-    const { spec, meta } = sim.view.node("b")!;
-    const value = { id: "b", version: meta!.version, spec: { ...spec!, role: NodeRole.NODE_ROLE_MANAGER } };
-    assert.equal(ask({ kind: { $case: "updateNode", value } }).actions.length, 1);
-    sim.apply(anObject);
-    assert.throws(() => ask({ kind: { $case: "updateNode", value } }), /data \(apple\) needs .* host-b$/);
+    assert.equal(sim.live("web")[0]?.id, first!.id);
+    assert.match(sim.view.tasksOfService("other")[0]!.status!.err, /older release of Creel on 1 node/);
+    sim.fail(first!.id);
+    sim.run(30_000);
+    const [second] = sim.live("web");
+    assert.notEqual(second?.id, first!.id);
+    assert.equal(second?.state, TaskState.TASK_STATE_RUNNING);
+    setRelease("b", "0.4.0");
+    sim.run(5000);
+    assert.equal(sim.live("other")[0]?.nodeId, "b");
   });
 });

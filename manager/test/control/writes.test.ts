@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
@@ -11,13 +10,12 @@ import { ALERT_RECEIVERS, ALERT_SILENCES } from "@creel/shared/kinds/alerts";
 import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
-import { HTTP_SETTINGS, httpSettings, NODE_PAUSES } from "@creel/shared/kinds/routes";
+import { HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
 import { USERS } from "@creel/shared/kinds/users";
 import { moveOf } from "../../src/backups/requests.ts";
 import { defaultConfig } from "../../src/backups/settings.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import { proposalFor } from "../../src/requests.ts";
-import type { StoreView } from "../../src/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -130,28 +128,6 @@ describe("the leader's checks of written objects", () => {
     assert.throws(() => request(undo(toNodeId)), /volume data has left/);
     restoredOn(fromNodeId, Phase.PHASE_SUCCEEDED);
     request(undo(fromNodeId));
-  });
-
-  it("refuse what a manager of an older release would drop", () => {
-    const node = sim.view.node("n1") ?? assert.fail();
-    const older = Node.fromPartial({
-      ...node,
-      manager: {},
-      description: { ...node.description, featureLevel: 2 },
-    });
-    const view: StoreView = Object.assign(Object.create(sim.view), {
-      nodes: () => [older],
-      of: sim.view.of.bind(sim.view),
-      node: () => older,
-    });
-    const context = { view, clock: { now: () => sim.now } } as RequestContext;
-    proposalFor(write([config({})]), context);
-    for (const each of [
-      config({ keepAll: true }),
-      config({ formerKeyIds: ["a"] }),
-      NODE_PAUSES.put({ id: "n1", meta: undefined, until: 1 }),
-    ])
-      assert.throws(() => proposalFor(write([each]), context), /host-n1/);
   });
 
   it("refuse numbers of a service that are out of range", () => {

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
-import { featuresOfService, requireFeatures } from "@creel/shared/features";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withMembers } from "@creel/shared/members";
 import { checkMembers } from "../../src/members/checks.ts";
 import { suitableRuleOf } from "../../src/scaling-rule.ts";
-import { aNode, aService, aServiceSpec } from "../support/specs.ts";
+import { aService, aServiceSpec } from "../support/specs.ts";
 
 const labels = { "creel.members": "true" };
 const spec = (change: Partial<ServiceSpec> = {}) => withMembers(aServiceSpec("db", 3, { labels, ...change }));
@@ -23,10 +22,7 @@ describe("the leader's checks of members", () => {
     assert.throws(() => suitableRuleOf(scaled), /its members depend on each other/);
   });
 
-  it("refuse members while a worker is older, or if an older manager has taken the request", () => {
-    const old = aNode("w");
-    const nodes = [{ ...old, description: old.description && { ...old.description, featureLevel: 2 } }];
-    assert.throws(() => requireFeatures(featuresOfService(spec()), nodes), /a service with members.*host-w/);
+  it("refuse a spec that an older release stored with the label but without members", () => {
     assert.throws(() => checkMembers(aServiceSpec("db", 3, { labels }), undefined), /an older release/);
   });
 });

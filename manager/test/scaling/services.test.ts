@@ -261,15 +261,4 @@ describe("a service that scales by its load", () => {
     );
     assert.match(sim.why, /2\.8 cores in use, at 1 for each replica/);
   });
-
-  it("is left alone while a node is of an earlier release", async () => {
-    const sim = await busy();
-    const { status, description } = sim.view.node("c") ?? {};
-    sim.setNode("c", status, description && { ...description, featureLevel: 2 });
-    sim.queue = 1_000;
-    await sim.pass(30_000);
-    assert.equal(sim.replicas, 7);
-    const { spec } = service("other", "other:1", { labels: QUEUE });
-    assert.throws(() => sim.request("createService", { spec }), /a scaling rule/);
-  });
 });

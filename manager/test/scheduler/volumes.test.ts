@@ -165,24 +165,6 @@ describe("the record of a volume", () => {
       nodeOf(sim),
     );
   });
-
-  it("is not stored while a manager of an older release would skip it; the last task shows the node then", () => {
-    const sim = new Sim();
-    const old = aNode("n1", { manager: { raftId: 1, addr: "n1:2377" } });
-    sim.apply(putNode({ ...old, description: { ...old.description!, featureLevel: 0 } }));
-    sim.service("db", withVolume(1));
-    sim.run(10_000);
-    sim.nodes("n2", "n3");
-    assert.deepEqual([sim.view.volumes(), nodeOf(sim)], [[], ["n1"]]);
-    assert.throws(() => adopt(sim, "n2"), /needs a newer release of Creel on these managers: host-n1/);
-    sim.setVolumes("n2", ["data"]);
-    sim.availability("n1", Availability.AVAILABILITY_DRAIN);
-    sim.run(10_000);
-    assert.deepEqual(nodeOf(sim), []);
-    sim.setNode("n1", undefined, { ...sim.view.node("n1")!.description!, featureLevel: 1 });
-    sim.run(1_000);
-    assert.deepEqual(sim.view.volume("data")!.copies[0]!.users, { "db.1": "db" });
-  });
 });
 
 describe("services that share volumes", () => {

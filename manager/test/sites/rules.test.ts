@@ -45,20 +45,11 @@ class Sites extends Cluster {
 describe("the rules of routes", () => {
   const guarded = { hosts: "a.example", "forward-auth": "http://auth/", allow: "10.0.0.0/8" };
 
-  it("need all nodes to know them, and shut out all visitors of a proxy that does not", () => {
+  it("shut out all visitors of a proxy that does not know them", () => {
     const sites = new Sites();
     sites.add("shop_web", guarded);
     const { allow, rules } = sites.sent("a.example/");
     assert.deepEqual([allow, rules?.allow], [["255.255.255.255/32"], ["10.0.0.0/8"]]);
-    const { status, description } = sites.view.node("w") ?? assert.fail();
-    sites.setNode("w", status, { ...(description ?? assert.fail()), featureLevel: 2 });
-    for (const labels of [
-      { hsts: "true" },
-      { protocol: "https" },
-      { timeout: "1h" },
-      { hosts: "*" },
-    ] as Record<string, string>[])
-      assert.throws(() => sites.add("b", { hosts: "b.example", ...labels }), { code: "nodes_outdated" });
     sites.add("b", { hosts: "b.example" });
     assert.equal(sites.sent("b.example/").rules, undefined);
   });

@@ -349,24 +349,6 @@ describe("a probation", () => {
     sim.run(10_000);
     assert.deepEqual([sim.images("web"), sim.last.state], ["web:1 web:1", "running"]);
   });
-
-  it("is left out, with a warning, while a manager has an older release", () => {
-    const sim = new Site();
-    const node = sim.view.node("a")!;
-    const older = {
-      ...node,
-      manager: { raftId: 1, addr: "a:2377" },
-      description: { ...node.description!, featureLevel: 2 },
-    };
-    sim.apply({ kind: { $case: "putNode", value: { node: older, ifVersion: 0 } } });
-    sim.setNode("a", node.status, older.description);
-    const { state, warnings, startedAt, endedAt } = sim.up([web(1)]);
-    assert.deepEqual(
-      [state, warnings],
-      ["completed", ["new versions get no probation until these managers are upgraded: host-a"]],
-    );
-    assert.ok(endedAt - startedAt < 10_000);
-  });
 });
 
 describe("a service update", () => {

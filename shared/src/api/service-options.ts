@@ -21,8 +21,8 @@ interface Row {
   role: "deployer" | "admin";
   /** It gives root on a node: with any value, or with this one. */
   givesRoot?: true | string;
-  /** See `Feature`. */
-  feature: { what: string; level: number };
+  /** For an option that a supported older release lacks. See `Feature`. */
+  feature?: { what: string; level: number };
 }
 
 const HOST_ACCESS = "(requires swarm update --host-access)";
@@ -35,7 +35,6 @@ const ROWS = {
     composeKey: "privileged",
     role: "admin",
     givesRoot: true,
-    feature: { what: "a privileged service", level: 0 },
   },
   Devices: {
     type: "devices",
@@ -43,14 +42,12 @@ const ROWS = {
     composeKey: "devices",
     role: "admin",
     givesRoot: true,
-    feature: { what: "a device in a service", level: 0 },
   },
   ShmSize: {
     type: "bytes",
     flag: ["shm-size", "<bytes>", "size of /dev/shm"],
     composeKey: "shm_size",
     role: "deployer",
-    feature: { what: "a size of /dev/shm", level: 0 },
   },
   PidMode: {
     type: "text",
@@ -59,7 +56,6 @@ const ROWS = {
     composeKey: "pid",
     role: "admin",
     givesRoot: "host",
-    feature: { what: "a PID or IPC mode", level: 0 },
   },
   IpcMode: {
     type: "text",
@@ -68,14 +64,12 @@ const ROWS = {
     composeKey: "ipc",
     role: "deployer",
     givesRoot: "host",
-    feature: { what: "a PID or IPC mode", level: 0 },
   },
   CpusetMems: {
     type: "numbers",
     flag: ["cpuset-mems", "<nodes>", "memory nodes that tasks may use, such as 0-1,3"],
     composeKey: "cpuset_mems",
     role: "deployer",
-    feature: { what: "a set of memory nodes", level: 3 },
   },
 } as const satisfies Record<string, Row>;
 

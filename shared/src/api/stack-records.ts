@@ -63,9 +63,9 @@ export interface StackMemory {
   Source?: StackSource;
   Paths: RecordedPath[];
   Sent: SentListing[];
-  /** The nodes whose release knows nothing of this. */
+  /** The connected nodes that are older than 0.4.0. Daemons up to 0.5.0 also list those that are down. */
   OutdatedNodes: string[];
-  /** Whether all managers keep the record, and place tasks by it. */
+  /** Whether all managers keep the record, and place tasks by it. Always true since 0.6.0. */
   Recording: boolean;
 }
 

@@ -7,6 +7,7 @@ export type ProblemKind =
   | "node-down"
   | "node-unreachable"
   | "node-slow"
+  | "node-too-old"
   | "wrong-clock"
   | "disk-full"
   | "address-lost"

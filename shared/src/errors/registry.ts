@@ -420,6 +420,10 @@ export const ERRORS = {
     text: "{what} needs a newer release of Creel on these managers: {nodes}",
   },
   nodes_outdated: { ...PRECONDITION, text: "{what} needs a newer release of Creel on these nodes: {nodes}" },
+  release_too_old: {
+    ...PRECONDITION,
+    text: "Creel on {nodes} is older than {oldest}, the oldest release that works with this one: first run creel cluster upgrade MACHINE... with the client of {oldest}, and then again with the current client",
+  },
   entry_too_new: {
     ...PRECONDITION,
     status: 503,

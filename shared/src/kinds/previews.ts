@@ -1,5 +1,4 @@
 import type { Millis } from "../clock.ts";
-import type { Feature } from "../features.ts";
 import { Preview, PreviewSettings } from "../gen/creel/cluster/v1/previews.ts";
 import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
 
@@ -7,9 +6,6 @@ import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from 
 export const PREVIEWS: Kind<Preview> = defineKind("preview", Preview);
 /** What an admin has set for all previews. */
 export const PREVIEW_SETTINGS: Kind<PreviewSettings> = defineKind("preview-settings", PreviewSettings);
-
-/** Managers that limit and remove previews, and nodes that remove what is left of them. */
-export const PREVIEWING: Feature = { what: "a preview", level: 3, everywhere: true };
 
 const DAY_MS = 86_400_000;
 /** How long a preview lasts unless its deployment says otherwise. */

@@ -1,14 +1,10 @@
 import { CreelError, isCreelError } from "../errors/error.ts";
-import type { Feature } from "../features.ts";
 import { EnvValue } from "../gen/creel/cluster/v1/stack_env.ts";
 import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
 import { contentOf, deploymentsOf } from "./deployment.ts";
 
 /** The values of `creel env`, by STACK/NAME. They outlast their stack, as its volumes do. */
 export const STACK_ENV = defineKind("env-value", EnvValue);
-
-/** Managers that keep these values, and put them into deployments. */
-export const KEEPING_VALUES: Feature = { what: "storing variables for a stack", level: 3 };
 
 /** What stands for a value that is not shown. */
 const HIDDEN = "<hidden>";

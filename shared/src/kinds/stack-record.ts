@@ -1,4 +1,3 @@
-import type { Feature } from "../features.ts";
 import type { Node } from "../gen/creel/cluster/v1/objects.ts";
 import { PathKind, type StackPath, StackRecord } from "../gen/creel/cluster/v1/stack_records.ts";
 import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
@@ -6,9 +5,6 @@ import { deploymentsOf } from "./deployment.ts";
 
 /** What the cluster remembers of each stack that `creel up` has deployed, by its name. */
 export const STACK_RECORDS = defineKind("stack-record", StackRecord);
-
-/** Managers that keep these records, and place tasks by them. */
-export const RECORDING_PATHS: Feature = { what: "recording the paths of a stack", level: 3 };
 
 interface View {
   of<T extends Stored>(kind: Kind<T>): Objects<T>;

@@ -1,11 +1,8 @@
-import type { Feature } from "../features.ts";
 import { UserDirectory } from "../gen/creel/cluster/v1/users.ts";
 import { defineKind, type Kind, type Objects } from "../kind.ts";
 
 /** The cluster's users. There is one such object, from the first user on. */
 export const USERS: Kind<UserDirectory> = defineKind("users", UserDirectory);
-/** Grants, and all else that a manager has to know to check a deployer by recorded owners. */
-export const GRANTS: Feature = { what: "a grant", level: 3 };
 
 /** The id of that object. */
 export const DIRECTORY_ID = "users";

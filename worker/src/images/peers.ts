@@ -141,7 +141,7 @@ export class ClusterPeers implements PeerDirectory {
     this.#closeAllBut(new Set());
   }
 
-  /** Asks the managers in turn until one responds; managers of an older release do not have this call. */
+  /** Asks the managers in turn until one responds. */
   async #fetchNodes(image: string) {
     const { identity, managers, logger } = this.#options;
     const search = image !== "";

@@ -12,6 +12,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { ClusterServer } from "@creel/shared/tls";
+import { tooOldError } from "@creel/shared/version";
 import { listAnonymous } from "./anonymous.ts";
 import { backUpVolumes } from "./backup.ts";
 import { removeSnapshots } from "./btrfs.ts";
@@ -197,9 +198,7 @@ class Steps {
         };
       }
       case "backUpVolume":
-        return await inTurn(() =>
-          backUpVolumes(context, this.#mirrors, repository(), { volumes: [kind.value], keepAll: false }),
-        );
+        throw tooOldError(["a manager"]);
       case "backUpVolumes":
         return await inTurn(() => backUpVolumes(context, this.#mirrors, repository(), kind.value));
       case "listAnonymous":

@@ -20,7 +20,6 @@ import { nodeName } from "../../task-texts.ts";
 import type { Holding } from "../holding.ts";
 import { allHoldings } from "../inventory.ts";
 import type { Continuous } from "../labels.ts";
-import { doesMoments } from "../moments.ts";
 import { numbered, operationsOn, refusal } from "../requests.ts";
 import type { StreamNodes } from "./nodes.ts";
 import { hasBase, isCurrent, lastRestoreOf, receiverFor, wantedFor, withReceiver } from "./streams.ts";
@@ -152,13 +151,6 @@ export class StreamKeeper {
   }
 
   async #keep(holding: Holding, wanted: Continuous): Promise<boolean> {
-    if (!doesMoments(this.#view, holding.nodeId)) {
-      await this.#record(
-        { streaming: false },
-        "it needs a newer release of Creel on its node and on the managers",
-      );
-      return false;
-    }
     // of a lost database, the receiver has what nobody else has
     if (holding.state !== "present") return await this.#rest();
     await this.#update((old) =>

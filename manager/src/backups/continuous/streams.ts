@@ -1,6 +1,5 @@
 // Which volumes have a stream of their log, when its chain ends, and which node receives it.
 import { compareIds } from "@creel/shared";
-import { levelOf } from "@creel/shared/features";
 import type { LogChain, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -9,7 +8,6 @@ import { concerns, isActive, operationsIn } from "../../locations/mod.ts";
 import { acceptsTasks, isDown, isReady, type StoreView } from "../../store/mod.ts";
 import type { Holding } from "../holding.ts";
 import { type Continuous, continuousOf } from "../labels.ts";
-import { doesMoments, MOMENTS } from "../moments.ts";
 import { isRehearsal } from "../recovery.ts";
 import { configIn } from "../settings.ts";
 
@@ -56,7 +54,7 @@ export function hasBase(view: StoreView, { id, chain }: LogStream): boolean {
 /** The chain for which a backup of the holding is a base; without an id while it has none; undefined for an ordinary backup. */
 export function chainFor(view: StoreView, holding: Holding): LogChain | undefined {
   const wanted = continuousOf(holding.services, holding.name);
-  if (!wanted || !doesMoments(view, holding.nodeId)) return undefined;
+  if (!wanted) return undefined;
   const stream = view.of(LOG_STREAMS).get(holding.series);
   const isUsable = stream?.chain.layout && isCurrent(view, stream, holding);
   return isUsable ? stream.chain : { id: "", database: wanted.database, layout: undefined };
@@ -73,8 +71,7 @@ export function receiverFor(
   failing: string[] = [],
 ): string {
   const others = view.nodes().filter(({ id }) => id !== nodeId);
-  const isPossible = (node: Node) =>
-    levelOf(node) >= MOMENTS.level && (isReady(node) || (node.id === receiverId && !isDown(node)));
+  const isPossible = (node: Node) => isReady(node) || (node.id === receiverId && !isDown(node));
   const load = ({ id }: Node) =>
     view
       .of(LOG_STREAMS)

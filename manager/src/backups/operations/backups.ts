@@ -10,7 +10,6 @@ import { homeOn } from "../folders.ts";
 import { type Holding, holdingText } from "../holding.ts";
 import { holdingsNamed } from "../inventory.ts";
 import { dumpOf, isWholeDump } from "../labels.ts";
-import { doesMoments, requireMoments } from "../moments.ts";
 import { requireWriting, writerOf } from "../recovery.ts";
 import { hasSize } from "../results.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
@@ -89,14 +88,13 @@ async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome>
   const recordOf = ({ series }: Holding) => work.view.of(BACKUP_RECORDS).get(series);
   for (const { name, state, hostname, nodeId: other } of holdings) {
     if (other !== nodeId) throw failure(`${holdingText(name)} has moved meanwhile`);
-    if (isFolder(name)) requireMoments(work.view, nodeId);
     if (isFolder(name) && ["missing", "node removed"].includes(state))
       throw new CreelError("operation_failed", {
         message: `the data of ${name} was on ${hostname}, whose disk is no longer in the cluster: run creel backup restore ${name}, or accept the loss with creel backup run --accept ${name}`,
       });
   }
   const isDamaged = holdings.some((holding) => recordOf(holding)?.verifyFailure?.damaged);
-  const mayRepair = isDamaged && doesMoments(work.view, nodeId) && !requireConfig(work.view).keepAll;
+  const mayRepair = isDamaged && !requireConfig(work.view).keepAll;
   const advice = mayRepair ? (await work.step(nodeId, { $case: "repair", value: {} })).message : "";
   const { snapshots, message } = await store(work, holdings);
   const records = new Map<string, Partial<BackupRecord>>();
@@ -141,13 +139,7 @@ async function store(
     return { as, createdAt, maxPause, dump: isWhole ? dump : undefined, chain: chainFor(view, holding) };
   });
   const { nodeId } = holdings[0];
-  if (volumes.length > 1) requireMoments(view, nodeId);
-  const result = await work.step(
-    nodeId,
-    doesMoments(view, nodeId)
-      ? { $case: "backUpVolumes", value: { volumes, keepAll } }
-      : { $case: "backUpVolume", value: volumes[0]! },
-  );
+  const result = await work.step(nodeId, { $case: "backUpVolumes", value: { volumes, keepAll } });
   const snapshots = holdings.flatMap(
     ({ name }) => result.snapshots.find(({ volume }) => volume === name) ?? [],
   );

@@ -8,7 +8,6 @@ import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isPreview, isReady, type StoreView, stackOf } from "../../store/mod.ts";
-import { doesMoments } from "../moments.ts";
 import { twinAmong, writerOf } from "../recovery.ts";
 import { stateDigest } from "../schedule.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
@@ -88,10 +87,7 @@ export async function prune(work: Work): Promise<Outcome> {
     writer: writerOf(view),
     spared,
   };
-  const { snapshots, appendOnly } = await work.step(
-    id,
-    keepAll && !doesMoments(view, id) ? { $case: "listSnapshots", value: {} } : { $case: "prune", value },
-  );
+  const { snapshots, appendOnly } = await work.step(id, { $case: "prune", value });
   const records = new Map([[PRUNE_RECORD, { twin: twinAmong(view, snapshots, work.context.clock.now()) }]]);
   if (!appendOnly)
     return {

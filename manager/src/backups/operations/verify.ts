@@ -9,7 +9,6 @@ import { secondText } from "../continuous/points.ts";
 import { isNodeInterface } from "../folders.ts";
 import { type Holding, holdingText } from "../holding.ts";
 import { mayBeTried, restorerOf, writersOf } from "../labels.ts";
-import { doesMoments } from "../moments.ts";
 import { requireNewest } from "../plan/planner.ts";
 import { STATE_SERIES } from "../settings.ts";
 import { aManager, checkPassword } from "./repository.ts";
@@ -50,9 +49,7 @@ export async function verify(
   }
   const hadStarted = records.some((record) => record?.hasStarted);
   const trial =
-    holdings.length > 0
-      ? await tryService(work, toNodeId, holdings, hadStarted)
-      : await tryState(work, toNodeId);
+    holdings.length > 0 ? await tryService(work, toNodeId, holdings, hadStarted) : await tryState(work);
   await work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } });
   const record: Partial<BackupRecord> = {
     verifiedAt: work.context.clock.now(),
@@ -75,9 +72,8 @@ const onlyFiles = (cause: string): Trial => ({
   text: `only its files were compared, as ${cause}`,
 });
 
-async function tryState(work: Work, nodeId: string): Promise<Trial> {
+async function tryState(work: Work): Promise<Trial> {
   await checkPassword(work);
-  if (!doesMoments(work.view, nodeId)) return onlyFiles("the managers have an older release");
   return { hasStarted: false, text: "the cluster state can be decrypted with the repository's password" };
 }
 
@@ -93,7 +89,7 @@ async function tryService(
   if (!service) return onlyFiles("no service writes to it");
   if (other) return onlyFiles("several services write to it");
   const name = service.spec.name;
-  const obstacle = doesMoments(view, nodeId) ? obstacleOf(service) : "has a node with an older release";
+  const obstacle = obstacleOf(service);
   if (obstacle) return onlyFiles(`${name} ${obstacle}`);
   const container = service.spec.task.container;
   const keys = [

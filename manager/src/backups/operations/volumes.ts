@@ -13,7 +13,7 @@ import type { Holding } from "../holding.ts";
 import { includedHoldings } from "../inventory.ts";
 import { ownScheduleOf } from "../labels.ts";
 import { isRehearsal } from "../recovery.ts";
-import { draft, numbered, operationsOn, supported, verificationsOf } from "../requests.ts";
+import { draft, numbered, operationsOn, verificationsOf } from "../requests.ts";
 import { extraTime } from "../schedule.ts";
 import { configIn, dueTimes } from "../settings.ts";
 import { stepOnNodes } from "./phases.ts";
@@ -97,7 +97,7 @@ async function startRegular(context: ControllerContext): Promise<Millis[]> {
     active.some((each) =>
       holding ? concerns(each, holding.name) && each.kind !== "verify" : each.kind === "backup",
     );
-  const included = supported(view, includedHoldings(view));
+  const included = includedHoldings(view);
   const extras = [...included, undefined]
     .filter((holding) => !isUnderWay(holding))
     .map((holding) => ({ holding, at: extraTime(view, config, holding) ?? Number.POSITIVE_INFINITY }));

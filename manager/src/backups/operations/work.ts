@@ -27,7 +27,6 @@ const ATTEMPTS = 8;
 const RETRY_MS = 3_000;
 const PROGRESS_MS = 3_000;
 const NEED_REPOSITORY = [
-  "backUpVolume",
   "backUpVolumes",
   "backUpState",
   "prune",
@@ -42,8 +41,7 @@ const FINAL = [
   "backup_damaged",
   "repository_missing",
   "repository_password_wrong",
-  "nodes_outdated",
-  "managers_outdated",
+  "release_too_old",
 ] as const;
 
 /** How a backup, a verification or a prune has ended. */

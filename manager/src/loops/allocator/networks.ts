@@ -1,4 +1,3 @@
-import { nodesWithout, SECOND_SUBNETS } from "@creel/shared/features";
 import type { AllocateNetwork } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, isEncryptionRequested } from "@creel/shared/network-encryption";
@@ -70,14 +69,13 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
   return allocated;
 }
 
-/** Whether the network can still get a second subnet, once every node knows those. */
+/** Whether the network can still get a second subnet. */
 export function mayGrow({ subnet, secondSubnet, spec }: Network): boolean {
   return subnet !== "" && !secondSubnet && !spec?.subnet;
 }
 
 /** A second subnet for one of `networks`, if there is room for it. */
 export function secondSubnetFor(network: Network, networks: Network[], view: StoreView): string | undefined {
-  if (nodesWithout(SECOND_SUBNETS, view.nodes()).length > 0) return undefined;
   const countOf = (subnet = ""): number => Number(parseRange(subnet)?.count ?? Number.POSITIVE_INFINITY);
   // each address comes with one of IPv6
   const room = countOf(network.spec?.subnet6) - countOf(network.subnet);

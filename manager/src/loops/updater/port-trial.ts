@@ -1,6 +1,5 @@
 // A change of labels replaces no task, so nothing else would notice a route that leads to a port on which the tasks do not listen.
 import type { Millis } from "@creel/shared";
-import { nodesWithout, PROBATION } from "@creel/shared/features";
 import {
   PortTrial,
   type Service,
@@ -37,7 +36,6 @@ export function withPortTrial(
     )
     .map(({ port }) => port);
   if (ports.length === 0 || askableTasks(view, service).length === 0) return status;
-  if (nodesWithout(PROBATION, view.nodes()).length > 0) return status;
   return {
     ...(status ??
       UpdateStatus.fromPartial({ state: "updating", message: "update in progress", startedAt: now })),

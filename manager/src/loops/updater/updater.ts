@@ -1,5 +1,5 @@
 import { append, type Millis, maxOf, minOf } from "@creel/shared";
-import { GUARDED_UPDATES, nodesWithout, STORED_KINDS } from "@creel/shared/features";
+import { GUARDED_UPDATES, nodesWithout } from "@creel/shared/features";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   CauseKind,
@@ -104,7 +104,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
     const { taskId: id, text } = plan.abort;
     const failure = { task: view.record(id) ?? { id, err: "" }, text: text || undefined };
     return {
-      actions: [...withdraw(view, service, "all"), ...pauseOrRollBack(view, service, settings, failure)],
+      actions: [...withdraw(view, service, "all"), ...pauseOrRollBack(service, settings, failure)],
     };
   }
   if (plan.isHeld) return { actions: [] };
@@ -113,7 +113,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const failure =
     failureOfTrial(view, service) ??
     (isMonitored ? failureOfSlots(service, settings, slots, context.now) : undefined);
-  if (failure) return { actions: pauseOrRollBack(view, service, settings, failure) };
+  if (failure) return { actions: pauseOrRollBack(service, settings, failure) };
   if (slots.some(({ old }) => old.length > 0))
     return updateSlots(view, service, settings, slots, slots.filter(needsUpdate), context);
   return plan.staysOpen
@@ -231,7 +231,6 @@ function visibleFor({ spec }: Service): Millis {
 }
 
 function pauseOrRollBack(
-  view: StoreView,
   service: Service,
   settings: UpdateSettings,
   { task: failed, text }: Failure,
@@ -255,15 +254,9 @@ function pauseOrRollBack(
     ...withoutOpenPorts(status),
     state: "rollback_started",
     message: `update rolled back ${reason}`,
+    failure: text ?? (failed.err || "its task exited"),
   };
-  // an older manager would drop the field
-  const keepsField = nodesWithout(STORED_KINDS, view.nodes()).length === 0;
-  return [
-    rollBack(
-      service,
-      keepsField ? { ...started, failure: text ?? (failed.err || "its task exited") } : started,
-    ),
-  ];
+  return [rollBack(service, started)];
 }
 
 function setStatus(service: Service, status: UpdateStatus): Action {

@@ -1,4 +1,4 @@
-import { isCreelError, messageOf } from "@creel/shared";
+import { messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Answer,
@@ -41,11 +41,8 @@ export class RemoteNodes implements Nodes {
     return node && (await sampleProxies(this.#io, VISIT_COUNTER, [node]))[0]?.value;
   }
 
-  /** A node of an older release lacks this call: if it is reachable, its tasks count as running. */
   async whichRun(node: Node | undefined, ids: string[]): Promise<string[] | undefined> {
-    const ifOutdated = (error: unknown) =>
-      isCreelError(error, "peer_outdated") ? { ids } : Promise.reject(error);
-    return (await this.#call(node, (calls) => calls.whichRun({ ids }).catch(ifOutdated)))?.ids;
+    return (await this.#call(node, (calls) => calls.whichRun({ ids })))?.ids;
   }
 
   async listeningPorts(node: Node | undefined, taskId: string): Promise<number[] | undefined> {

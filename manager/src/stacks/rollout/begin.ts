@@ -2,12 +2,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { append, type Millis } from "@creel/shared";
 import { CHECK_LABEL, hasWrongCheckLabel } from "@creel/shared/checks";
-import { nodesWithout, PROBATION } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
-import { hostnameOf } from "@creel/shared/node-name";
 import { restartConditionOf } from "@creel/shared/stack";
 import { isJob, isLive, taskPorts, updatePlanOf } from "../../store/mod.ts";
 import { wasUnproven } from "../excuses.ts";
@@ -82,13 +80,6 @@ function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollou
   const isPeriodic =
     !hasChecks && restartConditionOf(spec) === "any" && (spec.task?.restart?.delay ?? 0) >= PERIODIC_MS;
   if (isJob({ spec }) || isPeriodic) return;
-  const outdated = nodesWithout(PROBATION, view.nodes()).map(hostnameOf);
-  if (outdated.length > 0) {
-    round.warnings.push(
-      `new versions get no probation until these managers are upgraded: ${outdated.sort().join(", ")}`,
-    );
-    return;
-  }
   if (hasWrongCheckLabel(spec))
     round.warnings.push(
       `service ${spec.name}: the label ${CHECK_LABEL} is ignored: give it a path such as /shop, or none`,

@@ -112,6 +112,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a manager's disk takes 1.5 s or more for an fsync, or a node is short of CPU ([slow machines](failure-handling.md#slow-disks-and-cpus))",
     "about 30 s",
   ],
+  "node-too-old": [
+    "a node runs a release [older than 0.4.0](version-compatibility.md#with-030-and-older)",
+    "5 s",
+  ],
   "wrong-clock": [
     "a node's clock differs from the others by 30 s or more ([clocks](failure-handling.md#clock-changes))",
     "about 30 s",
