@@ -9,8 +9,10 @@ import { text } from "node:stream/consumers";
 const creel = join(import.meta.dirname, "../../bin/creel");
 
 /** A line of a task as the daemon sends it. */
-function framed(task: string, line: string): Buffer {
-  const payload = Buffer.from(`com.docker.swarm.node.id=n1,com.docker.swarm.task.id=${task} ${line}\n`);
+function framed(node: string, task: string, line: string): Buffer {
+  const payload = Buffer.from(
+    `com.docker.swarm.node.id=${node},com.docker.swarm.task.id=${task},com.docker.swarm.task.name=web.1.${task} ${line}\n`,
+  );
   const head = Buffer.alloc(8);
   head[0] = 1;
   head.writeUInt32BE(payload.length, 4);
@@ -24,9 +26,7 @@ describe("creel service logs", () => {
   let answers: Record<string, object | Buffer>;
   beforeEach(() => {
     answers = {
-      "/services/web/logs": Buffer.concat([framed("gone", "early"), framed("here", "late")]),
-      "/services/s1": { Spec: { Name: "web" } },
-      "/tasks/here": { ServiceID: "s1", Slot: 1, NodeID: "n1" },
+      "/creel/logs": Buffer.concat([framed("n2", "gone", "early"), framed("n1", "here", "late")]),
       "/nodes/n1": { Description: { Hostname: "node1" } },
     };
   });
@@ -42,10 +42,10 @@ describe("creel service logs", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("prefixes lines with the task's id if the task has been removed", async () => {
+  it("prefixes lines with the task's id if its node has been removed", async () => {
     const child = spawn(creel, ["-H", `unix://${socket}`, "service", "logs", "web"]);
     const [out, err] = await Promise.all([text(child.stdout), text(child.stderr)]);
-    assert.deepEqual([out, err], ["gone@n1    | early\nweb.1.here@node1    | late\n", ""]);
+    assert.deepEqual([out, err], ["gone@n2    | early\nweb.1.here@node1    | late\n", ""]);
   });
 
   it("fails with the cause if names cannot be fetched", async () => {

@@ -5,7 +5,7 @@ import { LOG_TAIL, type LogBatch } from "@creel/shared/api/dashboard";
 import { printable } from "../output/printable.ts";
 import type { Client } from "../rest/client.ts";
 import { demultiplex } from "../rest/frames.ts";
-import { dockerLogs, parseDetails, searchLogs, splitTaskName } from "../rest/logs.ts";
+import { parseDetails, searchLogs, splitTaskName } from "../rest/logs.ts";
 
 const BATCH_MS = 250;
 /** Of a batch; the oldest are left out. */
@@ -42,9 +42,7 @@ export async function* followLog(
   const { id, since, until } = query;
   const flags = { stdout: true, stderr: true, follow: true, timestamps: true, details: true };
   const wanted = { ...flags, tail: String(LOG_TAIL), since, until, grep: patternOf(query.search) };
-  const stream =
-    (await searchLogs(client, { ...wanted, service: [id] }, signal)) ??
-    (await dockerLogs(client, id, wanted, signal));
+  const stream = await searchLogs(client, { ...wanted, service: [id] }, signal);
   let [lines, skipped]: [RawLine[], number] = [[], 0];
   const trim = () => {
     skipped += Math.max(0, lines.length - MAX_LINES);
@@ -57,18 +55,11 @@ export async function* followLog(
       lines.push({ time, details, text: text.slice(0, MAX_LENGTH), stderr });
       if (lines.length >= 2 * MAX_LINES) trim();
     });
-  const copy = async () => {
-    if (stream.headers["content-type"] !== "application/vnd.docker.raw-stream")
-      return await demultiplex(stream, sink(false), sink(true));
-    const terminal = sink(false);
-    for await (const chunk of stream) terminal.write(chunk);
-  };
   let ended: { error?: unknown } | undefined;
-  copy().then(
+  demultiplex(stream, sink(false), sink(true)).then(
     () => (ended = {}),
     (error: unknown) => (ended = { error }),
   );
-  const nameOf = taskNames(client, query.service);
   try {
     for (let first = true; !signal.aborted && (!ended || lines.length > 0); first = false) {
       await delay(BATCH_MS);
@@ -76,13 +67,13 @@ export async function* followLog(
       const [batch, Skipped] = [lines, skipped];
       [lines, skipped] = [[], 0];
       if (batch.length === 0 && !first) continue;
-      const named = batch.map(async ({ time, details, text, stderr }) => ({
+      const named = batch.map(({ time, details, text, stderr }) => ({
         Time: time,
-        Source: await nameOf(details),
+        Source: sourceOf(query.service, details),
         Text: printable(text),
         Stderr: stderr,
       }));
-      yield { Skipped, Lines: await Promise.all(named) };
+      yield { Skipped, Lines: named };
     }
   } finally {
     stream.destroy();
@@ -110,19 +101,8 @@ function splitLines(onLine: (line: string) => void): Writable {
   });
 }
 
-/** Names tasks by their slots; those of a global service by their ids. Only older managers do not send the names. */
-function taskNames(client: Client, service: string): (details: string) => Promise<string> {
-  const known = new Map<string, Promise<string>>();
-  const lookUp = async (id: string) => {
-    // a task that is gone is named by its id
-    const task = await client.call("GET /tasks/:id", { params: { id } }).catch(() => undefined);
-    return `${service}.${task?.Slot || id.slice(0, 6)}`;
-  };
-  return async (details) => {
-    const { taskId: id, taskName } = parseDetails(details);
-    if (id === undefined) return "";
-    if (taskName !== undefined) return `${service}.${splitTaskName(taskName).slot ?? id.slice(0, 6)}`;
-    if (!known.has(id)) known.set(id, lookUp(id));
-    return known.get(id)!;
-  };
+/** Names a task by its slot, or by its id in a global service. */
+function sourceOf(service: string, details: string): string {
+  const { taskId, taskName = "" } = parseDetails(details);
+  return taskId === undefined ? "" : `${service}.${splitTaskName(taskName).slot ?? taskId.slice(0, 6)}`;
 }

@@ -3,7 +3,6 @@ import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/v
 import { DaemonError, isRefusal } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { OUTAGE_MS } from "./follow.ts";
-import { olderVerdicts } from "./older-verdicts.ts";
 import { liveLines } from "./watch.ts";
 
 const RETRY_MS = 500;
@@ -18,7 +17,8 @@ export async function* followVerdicts(
   let failingSince: number | undefined;
   for (;;) {
     try {
-      const open = (over: AbortSignal) => linesOf(client, { ...query, follow: true, since }, over);
+      const open = (over: AbortSignal) =>
+        client.lines("GET /creel/verdicts", { query: { ...query, follow: true, since }, signal: over });
       for await (const line of liveLines(open, signal)) {
         [since, failingSince] = [line.Since, undefined];
         yield line;
@@ -33,15 +33,6 @@ export async function* followVerdicts(
 
 /** The managers' verdicts at this moment. */
 export async function currentVerdicts(client: Client, query: VerdictQuery = {}): Promise<ServiceVerdict[]> {
-  for await (const { Services } of linesOf(client, query, new AbortController().signal)) return Services;
+  for await (const { Services } of client.lines("GET /creel/verdicts", { query })) return Services;
   throw new DaemonError(0, "the manager closed the connection");
-}
-
-async function* linesOf(client: Client, query: VerdictQuery, signal: AbortSignal): AsyncGenerator<Verdicts> {
-  try {
-    yield* client.lines("GET /creel/verdicts", { query, signal });
-  } catch (error) {
-    if (!(error instanceof DaemonError && error.status === 404)) throw error;
-    yield* olderVerdicts(client, query, signal);
-  }
 }

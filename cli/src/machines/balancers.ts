@@ -1,8 +1,9 @@
 // Gives a load balancer the time to notice that a node wants no more traffic.
+
 import type { Node } from "@creel/shared/api/nodes";
 import { sleep } from "@creel/shared/clock";
 import type { Command } from "commander";
-import { type DaemonError, unlessOlderDaemon } from "../error.ts";
+import type { DaemonError } from "../error.ts";
 import { parseDuration } from "../options/values.ts";
 import type { Client } from "../rest/client.ts";
 import { troubleOf } from "./nodes.ts";
@@ -33,7 +34,7 @@ export function balancerWaitMs({ balancerWait }: BalancerOptions): number {
 
 /** The ids of the nodes that a balancer asks whether they are ready. */
 export async function balancedNodes(client: Client): Promise<string[]> {
-  const proxies = (await client.call("GET /creel/routes/proxies").catch(unlessOlderDaemon)) ?? [];
+  const proxies = await client.call("GET /creel/routes/proxies");
   return proxies.filter(({ HasBalancer }) => HasBalancer).map(({ NodeID }) => NodeID);
 }
 
@@ -55,13 +56,10 @@ export async function pauseTraffic(client: Client, nodeId: string, ms: number): 
 
 /** Ends the pause that an interrupted command may have left. */
 export async function resumeTraffic(client: Client, nodeId: string): Promise<void> {
-  await pauseTraffic(client, nodeId, 0).catch(unlessOlderManager).catch(unlessOlderDaemon);
-}
-
-/** The cluster has no pauses while one of its managers does not know them. */
-function unlessOlderManager(error: DaemonError): false {
-  if (error.status !== 409) throw error;
-  return false;
+  await pauseTraffic(client, nodeId, 0).catch((error: DaemonError) => {
+    // A manager that is too old rules out pauses, but must not keep a node drained.
+    if (![404, 409, 501].includes(error.status)) throw error;
+  });
 }
 
 /** If a balancer sends traffic to the node, turns it away and waits for it to notice. Then calls `drain`. */
@@ -75,15 +73,12 @@ export async function turnAwayBefore(
   const isBalanced = waitMs > 0 && Status.State === "ready" && (await balancedNodes(client)).includes(id);
   if (!isBalanced) return void (await drain());
   const pauseFor = (left: number) => pauseTraffic(client, id, Math.min(left, RENEW_MS) + SPARE_MS);
-  const isPaused = await pauseFor(waitMs).then(() => true, unlessOlderManager);
-  // While a manager of an older release knows no pauses, only the drain turns the balancer away.
-  if (!isPaused) await drain();
+  await pauseFor(waitMs);
   say(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
   for (let left = waitMs; left > 0; left -= RENEW_MS) {
-    if (isPaused && left < waitMs) await pauseFor(left);
+    if (left < waitMs) await pauseFor(left);
     await sleep(client.clock, Math.min(left, RENEW_MS));
   }
-  if (!isPaused) return;
   await drain();
   await pauseTraffic(client, id, 0);
 }

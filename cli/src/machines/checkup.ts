@@ -1,4 +1,3 @@
-import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { type Machine, onAll } from "./machine.ts";
 
@@ -10,10 +9,9 @@ export async function checkUp(cluster: Client, machines: Machine[]): Promise<str
 
 /** The machines have joined, so a check that fails does not fail the command. */
 function orWarning(name: string, check: Promise<string[]>): Promise<string[]> {
-  return check.catch((error: Error) => {
-    const isOlder = error instanceof DaemonError && error.status === 404;
-    return isOlder ? [] : [`${name} was not checked (${error.message}): run creel doctor and creel status`];
-  });
+  return check.catch((error: Error) => [
+    `${name} was not checked (${error.message}): run creel doctor and creel status`,
+  ]);
 }
 
 async function doctorWarnings({ name: machine, client }: Machine): Promise<string[]> {

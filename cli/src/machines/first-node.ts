@@ -1,7 +1,7 @@
 // The address of a cluster's only node was a guess. The next machines show which network the nodes share.
 import type { Node } from "@creel/shared/api/nodes";
 import { isPrivate, isPublic } from "@creel/shared/public-address";
-import { isRefusedOrUnsupported, unlessOlderDaemon } from "../error.ts";
+import { isRefusedOrUnsupported } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { sshAddress } from "../ssh/address.ts";
 import { probe } from "./addresses.ts";
@@ -20,7 +20,7 @@ export async function betterAddress(
   // Without it, the user has set the node up by hand.
   if (!target) return undefined;
   const [current = "", port] = node.ManagerStatus?.Addr.split(":") ?? [];
-  const own = (await cluster.call("POST /creel/paths").catch(unlessOlderDaemon))?.Nodes[0]?.Addresses;
+  const own = (await cluster.call("POST /creel/paths")).Nodes[0]?.Addresses;
   if (!own) return undefined;
   const translated = [(await sshAddress(target, { direct: true })) ?? ""].filter(isPublic);
   const suits = (address: string): boolean =>

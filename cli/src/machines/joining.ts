@@ -5,7 +5,6 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
 import { invalid } from "@creel/shared/errors";
-import { unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import { sshAddress } from "../ssh/address.ts";
 import { SshError } from "../ssh/process.ts";
@@ -239,7 +238,7 @@ async function tryPaths(cluster: Client, id: string, joining: JoiningMachine): P
 
 /** The first path between a node and the others that is closed. */
 async function closedPath(cluster: Client, id: string): Promise<string | undefined> {
-  const { Nodes = [] } = (await cluster.call("POST /creel/paths").catch(unlessOlderDaemon)) ?? {};
+  const { Nodes } = await cluster.call("POST /creel/paths");
   const own = Nodes.find(({ ID }) => ID === id);
   if (own?.Error) return `the managers cannot reach it at ${own.Addr}/tcp: open this port to all nodes`;
   for (const from of Nodes)

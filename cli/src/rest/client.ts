@@ -5,6 +5,7 @@ import type { LineOf, RestKey } from "@creel/shared/api/rest";
 import { API_VERSION, END_MARK_HEADER } from "@creel/shared/api/system";
 import type { Clock } from "@creel/shared/clock";
 import { readAll } from "@creel/shared/streams";
+import { isVersionTooOld, tooOldError } from "@creel/shared/version";
 import { clientClock } from "../clock.ts";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
@@ -100,7 +101,7 @@ export class Client {
       req.on("error", (error) => reject(unreachable(this.host, error)));
       req.on("response", (res) => {
         if (res.statusCode! < 400) resolve(res);
-        else refusalIn(res, this.host).then(reject, reject);
+        else this.#refusal(path, res).then(reject, reject);
       });
       if (readable) readable.on("error", (error) => req.destroy(error)).pipe(req);
       else req.end(json);
@@ -130,9 +131,19 @@ export class Client {
           marksEnd: END_MARK_HEADER in res.headers,
         });
       });
-      req.on("response", (res) => refusalIn(res, this.host).then(reject, reject));
+      req.on("response", (res) => this.#refusal(path, res).then(reject, reject));
       req.end(json);
     });
+  }
+
+  /** The error in a response. If the node lacks the route because it is too old, the error says how to upgrade. */
+  async #refusal(path: string, res: IncomingMessage): Promise<DaemonError> {
+    const error = await refusalIn(res, this.host);
+    if (!path.startsWith("/creel/") || !error.message.startsWith("page not found")) return error;
+    // without the version, the original error is the best one
+    const info = await this.call("GET /info").catch(() => undefined);
+    if (!info || !isVersionTooOld(info.ServerVersion)) return error;
+    return new DaemonError(error.status, tooOldError([info.Name]).message);
   }
 
   #request(

@@ -11,7 +11,7 @@ import { unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import type { ObjectKind } from "./arguments.ts";
-import { scopeByClient } from "./older-managers.ts";
+import { scopeByClient } from "./scope-by-client.ts";
 
 type Declarations = Partial<Pick<Model, "volumes" | "networks" | "secrets" | "configs">>;
 

@@ -1,3 +1,4 @@
+import { tooOldError } from "@creel/shared/version";
 import { type SshTarget, targetName } from "./target.ts";
 
 /** The exit status of ssh's own errors, and that of a shell that does not find a command. */
@@ -53,7 +54,6 @@ export function explainSsh(
     return `${name} is not root and cannot use sudo: log in as root, or configure sudo with NOPASSWD for this user`;
   if (status === NOT_FOUND && /\bcreel\b/.test(stderr))
     return `Creel is not installed on ${name}: install it with creel cluster create or creel node add`;
-  if (/unknown command 'dial-stdio'/.test(stderr))
-    return `Creel on ${name} is too old for ssh://: run creel cluster upgrade ${name}`;
+  if (/unknown command 'dial-stdio'/.test(stderr)) return tooOldError([name]).message;
   return `connected to ${name} over SSH, but the remote command failed (${last}): try ${ssh}`;
 }

@@ -41,6 +41,7 @@ describe("a compose file for one machine", () => {
       Nodes,
       Volumes,
       mountsOf: () => mounts,
+      Memory: { Paths: [], Sent: [], OutdatedNodes: [], Recording: false },
       partsOf: () => undefined,
     });
     const all = deployedServices(

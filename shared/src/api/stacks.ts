@@ -133,10 +133,9 @@ export interface StackPaths {
   Volumes: string[];
   /** The caller is a deployer. */
   Limited?: boolean;
-  /** The managers whose release cannot run deployments. */
+  /** The managers whose release cannot run deployments. Always empty since 0.6.0. */
   OutdatedManagers: string[];
-  /** Absent in release 0.3.0. */
-  Memory?: StackMemory;
+  Memory: StackMemory;
 }
 
 /** One thing that a deployment changes. */

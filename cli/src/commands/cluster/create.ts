@@ -1,6 +1,7 @@
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import { isPublic } from "@creel/shared/public-address";
+import { isVersionTooOld, tooOldError } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { ContextStore, checkName, withHosts } from "../../config/contexts.ts";
@@ -33,7 +34,6 @@ import { packageOption } from "../../machines/package-sources.ts";
 import { MachineLines, type Report } from "../../machines/progress.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { plural } from "../../output/format.ts";
-import { compareNatural } from "../../output/natural-order.ts";
 import type { Client } from "../../rest/client.ts";
 import { sshAddress } from "../../ssh/address.ts";
 import { parseTarget, targetUrl } from "../../ssh/target.ts";
@@ -41,8 +41,6 @@ import { type NetworkSettings, networkOptions, requireNetworkSettings } from "..
 
 /** In the cluster's labels its name, by which a second run knows it; in a context's metadata the cluster's id. */
 const CLUSTER_KEY = "creel.cluster";
-/** The first release that has `system dial-stdio`. */
-const FIRST_WITH_SSH = "0.3.0";
 
 /** The options of the commands that make machines a cluster. */
 export interface CreateOptions extends JoiningOptions, NetworkSettings {
@@ -192,10 +190,8 @@ async function createCluster(
     });
   const hosts = (await managers()).flatMap(({ Spec }) => Spec.Labels[SSH_LABEL] ?? []);
   saveContext(name, (await cluster.call("GET /swarm")).ID, [targetUrl(first.machine.target), ...hosts]);
-  if (all.some(({ info }) => compareNatural(info!.ServerVersion, FIRST_WITH_SSH) < 0))
-    warnings.push(
-      `the context works once all nodes are upgraded: run creel cluster upgrade ${machines.map((each) => each.name).join(" ")}`,
-    );
+  const old = all.filter(({ info }) => isVersionTooOld(info?.ServerVersion));
+  if (old.length > 0) warnings.push(tooOldError(old.map(({ machine }) => machine.name)).message);
   for (const key of ["CREEL_HOST", "DOCKER_HOST", "DOCKER_CONTEXT"])
     if (process.env[key])
       warnings.push(`${key} is set, and overrides the context: unset it to use "${name}"`);

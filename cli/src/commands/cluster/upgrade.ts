@@ -1,6 +1,7 @@
 import type { Node } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
 import { invalid } from "@creel/shared/errors";
+import { isVersionTooOld, tooOldError } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -71,6 +72,10 @@ async function upgradeAll(
       .filter((step) => step.info && !nodeOf(step))
       .map(({ machine }) => `${machine.name} is not a node of this cluster: remove it from the list`),
   );
+  requireUpgradePath(
+    nodes,
+    steps.flatMap((step) => nodeOf(step) ?? []),
+  );
   // first what needs repair
   const rank = (step: Step): number => (step.info ? rankOf(nodeOf(step)!) : -1);
   const due = steps.filter((step) => !isUpToDate(step)).sort((a, b) => rank(a) - rank(b));
@@ -100,6 +105,17 @@ async function upgradeAll(
   context.print(
     `\nUpgraded ${plural(due.length, "node")}.${left > 0 ? ` Skipped ${plural(left, "node")} not listed.` : ""}`,
   );
+}
+
+/** Throws if a node that is too old would meet a new manager. Listed workers do not, because they are upgraded first. */
+export function requireUpgradePath(nodes: Node[], listed: Node[]): void {
+  const blocking = nodes
+    .filter(
+      ({ Status, Description }) =>
+        Status.State === "ready" && isVersionTooOld(Description.Engine?.EngineVersion),
+    )
+    .filter((node) => node.ManagerStatus || !listed.includes(node));
+  if (blocking.length > 0) throw tooOldError(blocking.map(({ Description }) => Description.Hostname));
 }
 
 const isUpToDate = ({ facts, info, package: pack }: Step): boolean =>

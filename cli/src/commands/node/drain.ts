@@ -8,7 +8,7 @@ import type { DnsWaitOptions } from "../../machines/dns.ts";
 import { updateNode } from "../../machines/nodes.ts";
 import type { Client } from "../../rest/client.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
-import { drainByClient } from "./older-managers.ts";
+import { drainByClient } from "./drain-by-client.ts";
 
 /** The options of `creel node drain`. */
 export interface DrainOptions extends BalancerOptions, DnsWaitOptions {

@@ -3,8 +3,8 @@
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath, isWithin } from "@creel/shared/data-files";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
-import { unlessOlderDaemon } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
+import { fetchStackPaths } from "../../rest/stack-paths.ts";
 
 /** A path of a node that a service uses. */
 export interface NodeFolder {
@@ -55,10 +55,8 @@ export async function foldersOn(client: Client, nodeId: string): Promise<NodeFol
 
 async function recordedPaths(client: Client, name: string): Promise<RecordedPath[]> {
   if (!STACK_NAME.test(name)) return [];
-  const answer = await client
-    .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths: [] } })
-    .catch(unlessOlderDaemon);
-  return answer?.Memory?.Paths ?? [];
+  const answer = await fetchStackPaths(client, name);
+  return answer.Memory.Paths;
 }
 
 /** What it means for a service that the node takes no tasks. */

@@ -26,7 +26,7 @@ export async function moveVolumesOff(context: Context, nodeId: string): Promise<
 
 /** Warns of the services that stop on a drained node, because they wait for their data. */
 export async function warnOfStoppedServices(context: Context, nodeId: string): Promise<void> {
-  // a manager of an earlier release does not know the route
+  // the drain has succeeded, so a missing warning must not fail it
   const { moving } = await volumesOn(context, nodeId).catch(() => ({ moving: [] }));
   for (const { Name, Node, Services } of moving.filter((volume) => volume.Services.length > 0))
     context.warn(

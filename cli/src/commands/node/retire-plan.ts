@@ -3,7 +3,6 @@ import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
-import { unlessOlderDaemon } from "../../error.ts";
 import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
 import type { Host } from "../../rest/address.ts";
@@ -80,7 +79,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
 
 /** Every node answers visitors, and the cluster cannot know to which ones DNS or a load balancer sends them. */
 async function visitorNotes(client: Client, { Description, Status }: Node): Promise<string[]> {
-  const routes = (await client.call("GET /creel/routes").catch(unlessOlderDaemon)) ?? [];
+  const routes = await client.call("GET /creel/routes");
   const hosts = [...new Set(routes.map(({ Host }) => Host))];
   const services = hosts.length > 0 ? [] : await client.call("GET /services");
   if (hosts.length === 0 && !services.some(({ Endpoint }) => Endpoint?.Ports?.length)) return [];

@@ -13,7 +13,7 @@ import { targetUrl } from "../../ssh/target.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
 import { confirm } from "../prune.ts";
 import { startDrain } from "./drain.ts";
-import { retireByClient } from "./older-managers.ts";
+import { retireByClient } from "./drain-by-client.ts";
 import { planRetirement, type Retirement } from "./retire-plan.ts";
 
 interface RetireOptions extends BalancerOptions, DnsWaitOptions, DryRunOptions {

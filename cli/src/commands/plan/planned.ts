@@ -81,7 +81,7 @@ export function planOptions(command: Command): void {
 }
 
 /** Shows what the requests of `action` would do. */
-export async function planRequests(
+async function planRequests(
   context: Context,
   action: (planning: Context) => Promise<void> | void,
   o: { json?: boolean },

@@ -6,7 +6,7 @@ import { type LogOptions, logOptions, logQuery, searchOptions } from "../../opti
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
-import { dockerLogs, parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
+import { parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
 
 interface Options extends LogOptions {
   raw?: boolean;
@@ -34,13 +34,10 @@ export function logs(command: Command, bind: Bind): void {
 /** Prints the logs of a service or task. */
 export async function printLogs({ client }: Context, name: string, o: Options): Promise<void> {
   const query = { ...logQuery({ ...o, details: !o.raw || o.details === true }), grep: o.grep };
-  const stream =
-    (await searchLogs(client, { ...query, service: [name] })) ?? (await dockerLogs(client, name, query));
-  const isFramed = stream.headers["content-type"] !== "application/vnd.docker.raw-stream";
+  const stream = await searchLogs(client, { ...query, service: [name] });
   const names = new TaskNames(client, o);
   const sink = (to: Writable) => (o.raw ? to : mapLines(to, (line) => names.prefixed(line)));
-  if (isFramed) return demultiplex(stream, sink(logOutput()), sink(logOutput(process.stderr)));
-  for await (const chunk of stream) await write(logOutput(), chunk as Buffer);
+  await demultiplex(stream, sink(logOutput()), sink(logOutput(process.stderr)));
 }
 
 /** Maps each complete line and writes it to `to`. */
@@ -96,29 +93,16 @@ class TaskNames {
   async #nameOf(id: string, nodeId: string, taskName: string | undefined): Promise<string> {
     const taskId = this.#o.trunc ? id.slice(0, 12) : id;
     const unresolved = `${taskId}@${nodeId}`;
-    if (!this.#o.resolve) return unresolved;
+    if (!this.#o.resolve || taskName === undefined) return unresolved;
     try {
-      const [slot, hostname] = await Promise.all([
-        this.#slotOf(id, nodeId, taskName),
-        this.#hostnameOf(nodeId),
-      ]);
-      return `${slot}${this.#o.taskIds ? `.${taskId}` : ""}@${hostname}`;
+      const { service, slot } = splitTaskName(taskName);
+      const hostname = await this.#hostnameOf(nodeId);
+      return `${service}.${slot ?? nodeId}${this.#o.taskIds ? `.${taskId}` : ""}@${hostname}`;
     } catch (error) {
-      // the task or its service has been removed
+      // the node has been removed
       if ((error as { status?: number }).status === 404) return unresolved;
       throw error;
     }
-  }
-
-  /** Only older managers do not send the task's name. */
-  async #slotOf(id: string, nodeId: string, taskName: string | undefined): Promise<string> {
-    if (taskName !== undefined) {
-      const { service, slot } = splitTaskName(taskName);
-      return `${service}.${slot ?? nodeId}`;
-    }
-    const task = await this.#client.call("GET /tasks/:id", { params: { id } });
-    const service = await this.#client.call("GET /services/:id", { params: { id: task.ServiceID } });
-    return `${service.Spec.Name}.${task.Slot || task.NodeID}`;
   }
 
   #hostnameOf(id: string): Promise<string> {

@@ -1,5 +1,4 @@
 import type { Service } from "@creel/shared/api/services";
-import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -20,13 +19,7 @@ export function restart(command: Command, bind: Bind): void {
 export async function restartServices(context: Context, services: Service[], o: WaitOptions): Promise<void> {
   const ids = new Map(services.map(({ ID, Spec }) => [Spec.Name, ID]));
   await forEachName(context, [...ids.keys()], async (name) => {
-    await context.client
-      .call("POST /creel/services/:id/restart", { params: { id: ids.get(name) ?? name } })
-      .catch((error: { status?: number }) => {
-        throw error.status === 501
-          ? invalid("restarting a service requires Creel 0.4.0 or newer on all managers")
-          : error;
-      });
+    await context.client.call("POST /creel/services/:id/restart", { params: { id: ids.get(name) ?? name } });
     return `Restarting ${name}`;
   });
   await waitFor(context, [...ids.values()], o);

@@ -5,8 +5,9 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
-import { Exit, unlessOlderDaemon } from "../../error.ts";
+import { Exit } from "../../error.ts";
 import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
+import { fetchStackPaths } from "../../rest/stack-paths.ts";
 import { confirm } from "../prune.ts";
 import { toDocker } from "./docker/migrate.ts";
 import { type MigrationOptions, migrationOptions, refuseMigrationOptions } from "./docker/options.ts";
@@ -133,10 +134,8 @@ async function checkProject(
   files: LoadedStack,
   o: DryRunOptions,
 ): Promise<void> {
-  const found = await client
-    .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths: [] } })
-    .catch(unlessOlderDaemon);
-  const difference = otherProject(name, found?.Memory?.Source, sourceOf(files));
+  const found = await fetchStackPaths(client, name);
+  const difference = otherProject(name, found.Memory.Source, sourceOf(files));
   if (!difference) return;
   warn(`WARNING: ${difference}`);
   if (!o.dryRun) await askOnTerminal(`This removes services of stack ${name}.`);

@@ -3,7 +3,6 @@
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import type { LoadedStack, LoadOptions } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
-import { unlessOlderDaemon } from "../../error.ts";
 import { type FileOptions, loadFiles, refuseUnnamedEnvironment, uncheckedProjectOf } from "./files.ts";
 import { explainNoManager } from "./no-manager.ts";
 
@@ -21,8 +20,7 @@ export async function loadWithEnv(
 ): Promise<LoadedStack> {
   // whoever deploys asks for the name again, and is warned then
   const own = await uncheckedProjectOf({ ...context, warn: () => {} }, o);
-  const ask = async (stack: string) =>
-    await context.client.call("GET /creel/env", { query: { stack } }).catch(unlessOlderDaemon);
+  const ask = async (stack: string) => await context.client.call("GET /creel/env", { query: { stack } });
   const asking = Promise.all(stacksWithValues(context, own).map(ask));
   const [found = []] = await Promise.all([
     asking,
@@ -32,7 +30,7 @@ export async function loadWithEnv(
     context.warn(`WARNING: this is without the values of creel env: ${error.message}`);
     return [];
   });
-  const variables = found.flatMap((each) => each ?? []);
+  const variables = found.flat();
   if (variables.length === 0) return loadFiles(context, o, more);
   const inFile = Object.keys(context.environment?.variables ?? {});
   const names = new Set(variables.map(({ Name }) => Name).filter((name) => !inFile.includes(name)));

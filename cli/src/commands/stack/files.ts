@@ -8,7 +8,7 @@ import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../.
 import type { Context } from "../../context.ts";
 import { loadEnvironment, refuseToGuess } from "../../environments/load.ts";
 import { environmentOption } from "../../environments/option.ts";
-import { UnnamedEnvironment, unlessOlderDaemon } from "../../error.ts";
+import { UnnamedEnvironment } from "../../error.ts";
 import { readFileOrStdin } from "../../options/files.ts";
 import { collect } from "../../options/values.ts";
 import { stackFilter } from "./objects.ts";
@@ -100,8 +100,8 @@ export async function refuseUnnamedEnvironment(
   o: FileOptions,
 ): Promise<void> {
   if (!targetOf(context, o).Inferred || o.resetEnvironment) return;
-  const all = await context.client.call("GET /creel/projects", { query: { stack } }).catch(unlessOlderDaemon);
-  const environment = all?.find((each) => each.Stack === stack && !("ExpiresAt" in each))?.Name;
+  const all = await context.client.call("GET /creel/projects", { query: { stack } });
+  const environment = all.find((each) => each.Stack === stack && !("ExpiresAt" in each))?.Name;
   if (environment !== undefined)
     throw new UnnamedEnvironment(new CreelError("environment_not_named", { stack, environment }).message);
 }
@@ -135,11 +135,9 @@ export async function stackName(
   const servicesOf = (name: string) => client.call("GET /services", { query: stackFilter(name) });
   const services = await servicesOf(own);
   if (services.length === 0 || (await servicesOf(wanted)).length > 0) return validStackName(wanted);
-  const history = await client
-    .call("GET /creel/deployments", { query: { stack: own } })
-    .catch(unlessOlderDaemon);
+  const history = await client.call("GET /creel/deployments", { query: { stack: own } });
   const hasKeptName = services.some(({ Spec }) => Spec.Labels?.[ENV_NAME_LABEL] === wanted);
-  if (history?.length && !hasKeptName && !stack.isNameFromFurtherFile) return validStackName(wanted);
+  if (history.length > 0 && !hasKeptName && !stack.isNameFromFurtherFile) return validStackName(wanted);
   warn(
     `.env names the stack ${wanted}, but it was deployed as ${own} and keeps that name: for a second stack, use --project ${wanted}`,
   );

@@ -8,8 +8,8 @@ import {
   withoutDigest,
 } from "@creel/shared/image-reference";
 import { Option } from "commander";
-import type { StackObjects } from "../../compose/changes.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
+import type { StackObjects } from "../../compose/existing.ts";
 import type { Context } from "../../context.ts";
 import type { Promotion } from "../../environments/promotion.ts";
 import { DaemonError } from "../../error.ts";

@@ -3,21 +3,18 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import type { Context } from "../../context.ts";
+import { DaemonError } from "../../error.ts";
 import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
 import type { Client } from "../../rest/client.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
-import { dockerLogs, type LogSearch, parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
+import { parseDetails, searchLogs, splitTaskName } from "../../rest/logs.ts";
 import { lineSink } from "../service/logs.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { findServices, shortName, splitSlot } from "./objects.ts";
 
 const COLOURS = ["cyan", "yellow", "green", "magenta", "blue"] as const;
-/** While following, lines wait this long for earlier ones of other services. */
-const MERGE_MS = 200;
-/** More lines than this are printed without waiting for earlier ones. */
-const MAX_WAITING = 200_000;
 
 type StackLogOptions = FileOptions & LogOptions & { color: boolean; logPrefix: boolean };
 
@@ -55,21 +52,24 @@ async function run(context: Context, names: string[], o: StackLogOptions): Promi
       : splitSlot(text);
     const isFullName = !deployed.includes(clusterName(stack, key)) && deployed.includes(key);
     const name = isFullName ? key : clusterName(stack, key);
-    return { key, slot, name, selector: slot === undefined ? name : `${name}.${slot}` };
+    return { key, name, selector: slot === undefined ? name : `${name}.${slot}` };
   });
   const query = { ...logQuery({ ...o, details: true, timestamps: true }), grep: o.grep };
   // A name that is neither deployed nor in a kept log is a mistake, also beside others.
   const doubtful = wanted.length > 1 ? wanted.filter(({ selector }) => !deployed.includes(selector)) : [];
   for (const { key, selector } of doubtful) {
-    const kept = await searchLogs(client, { stdout: true, tail: "0", stack, service: [selector] });
-    if (kept) kept.destroy();
-    else await findServices(client, stack, [key]);
+    const kept = await searchLogs(client, { stdout: true, tail: "0", stack, service: [selector] }).catch(
+      (error: unknown) => explainMissing(client, stack, [key], error),
+    );
+    kept.destroy();
   }
   const service = wanted.map(({ selector }) => selector);
   const shown = wanted.length > 0 ? wanted.map(({ name }) => name) : deployed;
   const format = lineFormat(stack, shown, o);
-  const stream = await searchLogs(client, { ...query, stack, service });
-  if (!stream) return await mergeHere(client, stack, wanted, query, format);
+  const keys = wanted.map(({ key }) => key);
+  const stream = await searchLogs(client, { ...query, stack, service }).catch((error: unknown) =>
+    explainMissing(client, stack, keys, error),
+  );
   const print = async (line: string) => {
     const parts = splitLine(line);
     const { taskName } = parseDetails(parts.details);
@@ -110,57 +110,10 @@ function lineFormat(stack: string, services: string[], o: StackLogOptions): Form
   };
 }
 
-/** For a manager of an older release: reads each service by Docker's route. Also says which names are wrong. */
-async function mergeHere(
-  client: Client,
-  stack: string,
-  wanted: { key: string; slot: number | undefined }[],
-  query: LogSearch,
-  format: Format,
-): Promise<void> {
-  const services = await findServices(
-    client,
-    stack,
-    wanted.map(({ key }) => key),
-  );
-  if (services.length === 0) throw invalid(`stack ${stack} has no services`);
-  const slots = new Map<string, Promise<number | undefined>>();
-  const slotOf = (id: string) => {
-    if (!slots.has(id))
-      slots.set(
-        id,
-        client.call("GET /tasks/:id", { params: { id } }).then(
-          ({ Slot }) => Slot,
-          // the lines of a removed task are shown without its slot
-          () => undefined,
-        ),
-      );
-    return slots.get(id)!;
-  };
-  const waiting: { time: string; text: string }[] = [];
-  const flush = async () => {
-    const lines = waiting.splice(0).sort((a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
-    if (lines.length > 0) await write(logOutput(), Buffer.from(lines.map(({ text }) => text).join("")));
-  };
-  // the last flush reports an output that is closed
-  const timer = query.follow ? setInterval(() => flush().catch(() => {}), MERGE_MS) : undefined;
-  const read = async ({ ID, Spec }: (typeof services)[number], i: number) => {
-    const take = async (line: string) => {
-      const parts = splitLine(line);
-      const { taskId } = parseDetails(parts.details);
-      const slot = taskId === undefined ? undefined : await slotOf(taskId);
-      if (wanted[i]?.slot !== undefined && wanted[i].slot !== slot) return;
-      const text = format({ service: Spec.Name, slot }, parts);
-      if (waiting.push({ time: parts.time, text }) > MAX_WAITING) await flush();
-    };
-    const stream = await dockerLogs(client, ID, query);
-    if (stream.headers["content-type"] !== "application/vnd.docker.raw-stream")
-      return await demultiplex(stream, lineSink(take), lineSink(take));
-    const sink = lineSink(take);
-    for await (const chunk of stream) await write(sink, chunk as Buffer);
-  };
-  const results = await Promise.allSettled(services.map(read));
-  clearInterval(timer);
-  await flush();
-  for (const result of results) if (result.status === "rejected") throw result.reason;
+/** Throws a search's error again, with the names of the Compose file if a service is missing. */
+async function explainMissing(client: Client, stack: string, keys: string[], error: unknown): Promise<never> {
+  const isMissing = error instanceof DaemonError && error.status === 404;
+  if (isMissing && (await findServices(client, stack, keys)).length === 0)
+    throw invalid(`stack ${stack} has no services`);
+  throw error;
 }

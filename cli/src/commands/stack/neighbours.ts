@@ -2,8 +2,8 @@
 
 import { relative, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
-import type { StackObjects } from "../../compose/changes.ts";
 import type { DeployedService } from "../../compose/convert/deployment.ts";
+import type { StackObjects } from "../../compose/existing.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Place } from "../../compose/paths/places.ts";
 import type { Context } from "../../context.ts";

@@ -9,7 +9,7 @@ export async function explainNoManager({ client }: Context, error: unknown): Pro
 }
 
 /** The error for a daemon that cannot deploy. */
-export const notAManager = () =>
+const notAManager = () =>
   invalid(
     "this node is not a manager: create a cluster with creel swarm init, or connect to a manager with -H",
   );

@@ -1,9 +1,9 @@
 import type { Service } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
-import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
+import type { StackObjects } from "../../compose/existing.ts";
 import { didYouMean } from "../../compose/problems.ts";
 import type { Client } from "../../rest/client.ts";
 import { keepAwake, refuseSleeper } from "../../sleep/wake.ts";

@@ -1,8 +1,8 @@
 import type { StackMemory } from "@creel/shared/api/stack-records";
 import type { DeployBody } from "@creel/shared/api/stacks";
-import type { StackObjects } from "../../compose/changes.ts";
 import type { DeployedService } from "../../compose/convert/deployment.ts";
 import type { Values } from "../../compose/convert/places.ts";
+import type { StackObjects } from "../../compose/existing.ts";
 import type { Place } from "../../compose/paths/places.ts";
 import type { ImageLookups } from "./images.ts";
 
@@ -12,8 +12,7 @@ export interface Prepared {
   services: DeployedService[];
   values: Values;
   places: Place[];
-  /** Undefined if the daemon is of release 0.3.0. */
-  memory: StackMemory | undefined;
+  memory: StackMemory;
   lookups: ImageLookups;
   objects: StackObjects;
 }

@@ -4,7 +4,7 @@ import { invalid } from "@creel/shared/errors";
 import { imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
-import { DaemonError, errorText, unlessOlderDaemon } from "../../error.ts";
+import { DaemonError, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 
 /** How long the nodes may take to remove a preview, before the command stops waiting. */
@@ -38,8 +38,7 @@ export async function openPreview(context: Context, name: string, { model }: Loa
 
 /** The preview that has this stack. */
 export async function findPreview({ client }: Context, stack: string): Promise<Preview | undefined> {
-  const all = await client.call("GET /creel/previews").catch(unlessOlderDaemon);
-  if (!all) throw invalid("for previews, all nodes need release 0.4.0 or newer");
+  const all = await client.call("GET /creel/previews");
   return all.find(({ Stack }) => Stack === stack);
 }
 
@@ -100,7 +99,7 @@ export async function previewDown(
 
 /** Values may have been set for a preview that was never deployed. Nothing records that they are a preview's, so they stay. */
 async function warnOfValues({ client, warn }: Context, stack: string): Promise<void> {
-  const values = await client.call("GET /creel/env", { query: { stack } }).catch(unlessOlderDaemon);
-  const names = values?.map(({ Name }) => Name).join(" ");
+  const values = await client.call("GET /creel/env", { query: { stack } });
+  const names = values.map(({ Name }) => Name).join(" ");
   if (names) warn(`the cluster has values for it: remove them with creel env rm --project ${stack} ${names}`);
 }

@@ -10,7 +10,7 @@ import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
 import { followProcedure, requireSuccess } from "../operation/procedures.ts";
 import { removedWith, showRemoval } from "./dry-run.ts";
 import { targetOf } from "./files.ts";
-import { planByClient, removeByClient } from "./older-managers/remove.ts";
+import { planByClient, removeByClient } from "./remove-by-client.ts";
 
 export function rm(command: Command, bind: Bind): void {
   dryRunOption(environmentOption(command))

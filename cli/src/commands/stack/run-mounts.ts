@@ -34,7 +34,6 @@ export async function withMounts(
   const volumes = { ...files?.model.volumes };
   const mounts = project.model.services[key]?.volumes ?? [];
   const paths = await askForPaths(context, stack, project);
-  if (!paths) throw invalid("one-off tasks require Creel 0.3.0 or newer on all managers");
   for (const { type, source } of mounts) {
     if (type !== "volume" || !source || Object.hasOwn(volumes, source)) continue;
     const own = `${stack}_${source}`;
@@ -44,7 +43,7 @@ export async function withMounts(
     volumes[source] = { external: true, name: scoped ?? (paths.Volumes.includes(own) ? own : source) };
   }
   // no deployment records these paths, so the task needs constraints to find them
-  const Memory = paths.Memory && { ...paths.Memory, Recording: false };
+  const Memory = { ...paths.Memory, Recording: false };
   const cluster = clusterPaths(
     stack,
     { ...paths, Memory },

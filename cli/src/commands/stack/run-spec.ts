@@ -6,11 +6,11 @@ import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { factsIn } from "@creel/shared/service-facts";
-import { withIds } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
 import { keepAsText } from "../../compose/convert/text.ts";
 import { withDependencies } from "../../compose/dependencies.ts";
+import { withIds } from "../../compose/existing.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Service } from "../../compose/model.ts";
 import type { Context } from "../../context.ts";
@@ -88,7 +88,6 @@ async function specOfFiles(
 ): Promise<ServiceSpec> {
   const files = await loadWithEnv(context, o, { services: [key] });
   const paths = await askForPaths(context, stack, files);
-  if (!paths) throw invalid("one-off tasks require Creel 0.3.0 or newer on all managers");
   const missing = [...(o.deps === false ? [] : withDependencies([key], files.model.services))].filter(
     (each) => each !== key && !existing.includes(clusterName(stack, each)),
   );

@@ -131,8 +131,7 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
     }
     const { Status } = await endedTask(context, ID, attachAndStart(context, task, hasTerminal(o)));
     const status = Status.ContainerStatus?.ExitCode ?? 0;
-    // nodes of 0.3.0 tell only by their text
-    const hasOnlyExited = status > 0 && (Status.Exited ?? !Status.Err?.includes("): "));
+    const hasOnlyExited = status > 0 && Status.Exited;
     if (Status.State !== "complete" && !hasOnlyExited) context.warn(Status.Err ?? Status.Message);
     if (Status.State !== "complete") throw new Exit(status > 0 ? status : 1);
   } finally {

@@ -85,7 +85,7 @@ export function summaryOf(
   removed: string[],
   warnings: string[] = [],
 ): Summary {
-  const last = prepared.memory?.Source;
+  const last = prepared.memory.Source;
   const coming = prepared.services.map(({ Spec: spec }) => spec as Spec);
   const current = prepared.objects.services
     .map(({ Spec: spec }) => spec as Spec)
@@ -132,7 +132,7 @@ function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared
   const sources = after.flatMap(mountsOf).map(({ Source }) => Source ?? "");
   const isMounted = (source: string) =>
     sources.some((each) => each === source || (each.length > 1 && source.startsWith(`${each}/`)));
-  const recorded = (memory?.Paths ?? []).filter(({ Kind }) => Kind !== "configuration");
+  const recorded = memory.Paths.filter(({ Kind }) => Kind !== "configuration");
   const texts = current.flatMap((spec) =>
     mountsOf(spec).flatMap(({ Type, Source, ReadOnly }) => {
       const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;
@@ -150,13 +150,12 @@ function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared
   return [...new Set([...texts, ...forgotten])].map((Text) => ({ Kind: "left behind", Text }));
 }
 
-/** What a deployment adds to its stack's record; undefined if the managers keep none. */
+/** What a deployment adds to its stack's record. */
 export function recordOf(
-  { memory, places }: Prepared,
+  { places }: Prepared,
   Source: StackSource,
   ResetEnvironment?: boolean,
 ): DeployBody["Record"] {
-  if (!memory?.Recording) return undefined;
   return {
     Source,
     ResetEnvironment,

@@ -7,37 +7,6 @@ import { bytes } from "../read/values.ts";
 import { clusterName } from "./names.ts";
 import type { StackServiceSpec } from "./specs.ts";
 
-/** The keys that need managers which carry deployments through. */
-export const NEWER_KEYS = [
-  "blkio_config",
-  "build",
-  "cgroup",
-  "cgroup_parent",
-  "cgroupns_mode",
-  "container_name",
-  "cpu_shares",
-  "cpuset",
-  "depends_on",
-  "device_cgroup_rules",
-  "domainname",
-  "external_links",
-  "links",
-  "mac_address",
-  "mem_reservation",
-  "mem_swappiness",
-  "memswap_limit",
-  "network_mode",
-  "oom_kill_disable",
-  "post_start",
-  "pre_start",
-  "pre_stop",
-  "runtime",
-  "use_api_socket",
-  "userns_mode",
-  "uts",
-  "volumes_from",
-];
-
 /** Gives the spec of the service `key` the meaning of these keys in a cluster. `foreign`: the services of the containers outside the stack. */
 export function applyComposeOnlyKeys(
   spec: StackServiceSpec,

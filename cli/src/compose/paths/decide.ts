@@ -67,13 +67,13 @@ export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]):
 
 /**
  * What a path without data is. A writable file that is deployed as a copy stays one, because a volume would tie running replicas to one
- * node. So does one for managers that keep no record, without which its volume would later count as data.
+ * node. So does one of a one-off task, which gets no record, without which its volume would later count as data.
  */
 function kindOf({ cluster, reset }: Facts, mounted: MountedPath): RecordedPath["Kind"] {
   const kind = mounted.guess();
   if (kind !== "mixed" || !mounted.isLocalFile) return kind;
   const isCopy = cluster.isSentWritable?.(mounted.shown) && !reset.includes(mounted.shown);
-  return isCopy || !cluster.Memory?.Recording ? "configuration" : kind;
+  return isCopy || !cluster.Memory.Recording ? "configuration" : kind;
 }
 
 /** A file that was missing at first has become an empty folder, which is of no use. */
@@ -149,7 +149,7 @@ function placeAnew(facts: Facts, mounted: MountedPath, isReset: boolean): Omit<R
   // configuration that an earlier client has sent
   if (!mounted.hasContent && cluster.partsOf(shown) && !isReset && mounted.declared !== "data") {
     const isFile =
-      cluster.Memory?.Sent.find(({ Source }) => Source === shown)?.Entries[0]?.Digest !== "folder";
+      cluster.Memory.Sent.find(({ Source }) => Source === shown)?.Entries[0]?.Digest !== "folder";
     if (isFile || mounted.guess() === "configuration") return { Kind: "configuration" };
     throw new Error(
       "it was sent as configuration and is now written to, but this machine does not have its files",

@@ -58,9 +58,9 @@ export class KnownData {
     this.#name = name;
     this.#stack = stack;
     this.#cluster = cluster;
-    this.#records = cluster.Memory?.Paths ?? [];
+    this.#records = cluster.Memory.Paths;
     const data = this.#records.filter(({ Kind, Path }) => Kind !== "configuration" && Path.startsWith("."));
-    const last = data.length > 0 ? lastFolder(cluster.Memory?.Source, stack.folder) : undefined;
+    const last = data.length > 0 ? lastFolder(cluster.Memory.Source, stack.folder) : undefined;
     this.#moved = new Map(
       last && last !== stack.folder ? data.map((each) => [resolve(last, each.Path), each]) : [],
     );
@@ -132,7 +132,7 @@ export class KnownData {
     const mountsOfVolume = (volume: string) => mountsOf().filter(({ Source }) => Source === volume);
     const isUsed = (volume: string) => mountsOfVolume(volume).length > 0;
     if (isUsed(sent) || (Volumes.includes(sent) && !isUsed(created))) {
-      const listing = Memory?.Sent.find(({ Source }) => Source === Path);
+      const listing = Memory.Sent.find(({ Source }) => Source === Path);
       const isData = listing ? hasOnlyData(listing) : mounted.hasContent && mounted.isLocalFile;
       return { Path, Kind: isData ? "data" : "mixed", Volume: sent, Subpath: SENT_SUBPATH };
     }

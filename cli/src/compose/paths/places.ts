@@ -177,7 +177,7 @@ function onNodes(
   if (doubt) notices.push({ Kind: "unclear", Text: doubt });
   // The managers place tasks by the record of data. A node that does not answer may have configuration.
   const lacking = Nodes.filter(({ ID, Paths }) => !ids.includes(ID) && (Paths || isData));
-  const isFree = ids.length === 0 || (isData && Memory?.Recording);
+  const isFree = ids.length === 0 || (isData && Memory.Recording);
   const constraints =
     lacking.length === Nodes.length - 1 && ids.length === 1
       ? [`node.id==${ids[0]}`]

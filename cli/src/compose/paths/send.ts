@@ -67,7 +67,7 @@ class Sender {
     // a new volume has nothing of what was sent as a copy
     const continues = !isNew || !record.Volume;
     this.#listing = continues
-      ? o.cluster.Memory?.Sent.find(({ Source }) => Source === record.Path)
+      ? o.cluster.Memory.Sent.find(({ Source }) => Source === record.Path)
       : undefined;
     this.#deployed = this.#listing?.Parts ?? (continues ? o.cluster.partsOf(record.Path) : undefined) ?? [];
   }
@@ -91,7 +91,7 @@ class Sender {
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && hadFiles && !this.#overwrites))
       return this.#unchanged();
     const entries = this.#read((name) => this.#isElsewhere(name));
-    const canKeep = !mounted.declared && this.#o.cluster.Memory?.Recording;
+    const canKeep = !mounted.declared && this.#o.cluster.Memory.Recording;
     const advice = canKeep ? ` (to keep that from now on, use --reset-path ${this.#shown})` : "";
     const lost = mounted.isWritten
       ? `; what a task writes to it is lost when the task is replaced${advice}`
@@ -105,13 +105,7 @@ class Sender {
     const { mounted, record, isNew } = this.#decision;
     const { Volume, Subpath } = record;
     const exists = this.#o.cluster.Volumes.includes(Volume ?? "");
-    if (
-      Subpath === SENT_SUBPATH &&
-      !exists &&
-      mounted.maySend &&
-      mounted.hasContent &&
-      (isNew || this.#o.cluster.Memory)
-    ) {
+    if (Subpath === SENT_SUBPATH && !exists && mounted.maySend && mounted.hasContent) {
       const entries = this.#read((name) => this.#isElsewhere(name));
       const note = `${sentText(entries)}, once, into volume ${Volume}: it is data, which later deployments leave alone`;
       if (!this.#differs(entries, this.#listing?.Entries))
@@ -136,7 +130,7 @@ class Sender {
   /** A file or folder in a volume, whose sent files follow the client's. */
   #mixed(): Sending {
     const { mounted, record } = this.#decision;
-    const { Memory, Volumes } = this.#o.cluster;
+    const { Volumes } = this.#o.cluster;
     if (mounted.local === "nothing" || (mounted.local === "empty folder" && !this.#overwrites))
       return this.#unchanged();
     const here = mounted.isLocalFile ? "file" : "folder";
@@ -156,10 +150,7 @@ class Sender {
     const kept = [...new Set([...known, ...declared, ...found])];
     const isKept = (name: string) => kept.some((each) => isWithin(each, name));
     if (!isFirst && isKept("")) return { ...this.#data(), files: this.#deployed };
-    // a daemon of release 0.3.0 cannot say what was sent, and its nodes remove what is missing
-    const entries = this.#read(
-      (name) => isLeftOut(name) || (!isFirst && Memory !== undefined && isKept(name)),
-    );
+    const entries = this.#read((name) => isLeftOut(name) || (!isFirst && isKept(name)));
     const tracked = new Set(mounted.isLocalFile ? [] : trackedFiles(mounted.path));
     for (const entry of entries) entry.tracked = tracked.has(entry.path);
 
@@ -181,10 +172,6 @@ class Sender {
     const before = this.#listing?.Entries.filter(({ Path }) => names.has(Path));
     if (remove.length === 0 && !this.#overwrites && !this.#differs(entries, before))
       return { files: this.#deployed, note, notices };
-    if (absent.some(({ Path }) => !remove.includes(Path)) && Memory?.OutdatedNodes.length)
-      throw new WouldDestroy(
-        `${Memory.OutdatedNodes.join(", ")} would delete files in it that this machine lacks: upgrade to this release first, or allow that with --overwrite ${this.#shown}`,
-      );
     const secrets = entries
       .map(({ path }) => path)
       .filter((path) => /^(\.env(\..*)?|secrets?|\.ssh)$/.test(path));
@@ -271,10 +258,8 @@ class Sender {
     return readTree(this.#decision.mounted.path, (name) => name !== "" && isSkipped(name), this.#o.budget);
   }
 
-  /** For a daemon of release 0.3.0, the same files have to make the same tree. */
   #tree(tree: Partial<FileTree>): Buffer {
-    const entries = tree.entries?.map((entry) => ({ ...entry, tracked: false }));
-    return encode(this.#o.cluster.Memory ? { ...tree, id: randomBytes(8).toString("hex") } : { entries });
+    return encode({ ...tree, id: randomBytes(8).toString("hex") });
   }
 
   #notice(Kind: DataNotice["Kind"], text: string): DataNotice {

@@ -28,15 +28,14 @@ export async function inspectDocker(
   context: Context,
   name: string,
   stack: LoadedStack,
-  paths: StackPaths | undefined,
+  paths: StackPaths,
   o: Options,
 ): Promise<Takeover | undefined> {
   const query = { project: o.dockerProject, node: o.dockerNode };
   const found = await context.client
     .call("GET /creel/stacks/:name/docker", { params: { name }, query })
     .catch(unlessOlderDaemon);
-  if (!found || !paths)
-    throw invalid("--from-docker needs a newer release on the nodes: run creel cluster upgrade");
+  if (!found) throw invalid("--from-docker needs a newer release on the nodes: run creel cluster upgrade");
   if (found.Procedure) {
     if (o.isPlan || !(await resume(context, name, "from-docker", o)))
       throw invalid(`stack ${name} is being migrated: run creel operation wait ${found.Procedure}`);

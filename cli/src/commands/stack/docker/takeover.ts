@@ -30,11 +30,11 @@ export function takeoverOf(stack: LoadedStack, paths: StackPaths, replicas: Dock
   const records = [...boundPaths(stack)].flatMap(
     ([path, uses]) => recordOf(new MountedPath(stack, path, uses), replicas, risks) ?? [],
   );
-  const others = paths.Memory?.Paths.filter(({ Path }) => !records.some((each) => each.Path === Path)) ?? [];
+  const others = paths.Memory.Paths.filter(({ Path }) => !records.some((each) => each.Path === Path));
   return {
     images,
     risks,
-    paths: { ...paths, Memory: paths.Memory && { ...paths.Memory, Paths: [...others, ...records] } },
+    paths: { ...paths, Memory: { ...paths.Memory, Paths: [...others, ...records] } },
   };
 }
 

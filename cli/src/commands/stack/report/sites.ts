@@ -1,7 +1,6 @@
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import type { Service } from "@creel/shared/api/services";
 import { addressesOf, type LabelledSpec } from "@creel/shared/route-labels";
-import { unlessOlderDaemon } from "../../../error.ts";
 import type { Client } from "../../../rest/client.ts";
 import { stackFilter } from "../objects.ts";
 
@@ -29,9 +28,9 @@ export interface PublishedPort {
 export async function readStackState(client: Client, stack: string): Promise<StackState> {
   const [services, routes] = await Promise.all([
     client.call("GET /services", { query: { ...stackFilter(stack), status: true } }),
-    client.call("GET /creel/routes").catch(unlessOlderDaemon),
+    client.call("GET /creel/routes"),
   ]);
-  return { services, routes: routes ?? [] };
+  return { services, routes };
 }
 
 /** One URL for each host of these services, the shortest first. */

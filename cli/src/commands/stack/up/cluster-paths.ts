@@ -1,6 +1,6 @@
 import type { StackPaths } from "@creel/shared/api/stacks";
-import type { StackObjects } from "../../../compose/changes.ts";
 import { clusterName } from "../../../compose/convert/names.ts";
+import type { StackObjects } from "../../../compose/existing.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
 
 /** The answer of the managers, with what the stack's services have. */

@@ -13,7 +13,6 @@ import type { Context } from "../../../context.ts";
 import { registryAuthOf } from "../../image/pull.ts";
 import { dropHostAccess } from "../host-access.ts";
 import { checkNeighbours } from "../neighbours.ts";
-import { mayHandOnVolumes } from "../older-managers/adapter.ts";
 import type { Prepared } from "../prepared.ts";
 import type { Images } from "./build.ts";
 import { type Built, builtAs } from "./compose-builds.ts";
@@ -39,7 +38,7 @@ export async function convert(
   const handOn = (spec: StackServiceSpec, key: string): void => {
     const deployed = paths.mountsOf(key);
     const hasBegun = deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
-    if (hasBegun || (!o.isLikeDocker && mayHandOnVolumes(paths, objects, spec.Name)))
+    if (hasBegun || !o.isLikeDocker)
       handOnVolumes(spec, { stack: name, key }, images.ofServices.get(key)?.volumes, deployed);
   };
   const specs = stackSpecs(name, stack);
@@ -53,7 +52,7 @@ export async function convert(
     ValuesFrom: stack.valuesFrom,
   };
   // the managers have the chunks of the deployed files
-  for (const id of paths.Memory?.Sent.flatMap(({ Parts }) => Parts) ?? []) values.delete(id);
+  for (const id of paths.Memory.Sent.flatMap(({ Parts }) => Parts)) values.delete(id);
   const used = { services, places: [...places.values()], objects };
   await checkNeighbours(context, stack, used);
   return { ...used, body, values, memory: paths.Memory, lookups: images.lookups };

@@ -4,7 +4,6 @@ import { JOINING_KEYS, referencedService } from "../../../compose/dependencies.t
 import type { LoadedStack } from "../../../compose/load.ts";
 import { originOf } from "../../../compose/problems.ts";
 import type { Context } from "../../../context.ts";
-import { unlessOlderDaemon } from "../../../error.ts";
 
 /** For each `container:NAME` that is not of this stack, the service that has this name, or has it as its `container_name`. */
 export async function foreignServices(
@@ -21,12 +20,12 @@ export async function foreignServices(
     );
   const all = wanted.length > 0 ? await client.call("GET /services") : [];
   const others = all.map(({ Spec }) => Spec).filter(({ Labels }) => Labels?.[NAMESPACE] !== stack);
-  const owners = wanted.length > 0 ? await client.call("GET /creel/owners").catch(unlessOlderDaemon) : [];
+  const owners = wanted.length > 0 ? await client.call("GET /creel/owners") : [];
   const found = new Map<string, string>();
   for (const [path, mode] of wanted) {
     const name = mode.slice("container:".length);
     // a container_name stays with the stack that had it first
-    const owner = owners?.find(({ Kind, Name }) => Kind === "container-name" && Name === name);
+    const owner = owners.find(({ Kind, Name }) => Kind === "container-name" && Name === name);
     const named = others.filter(({ Name, Labels }) =>
       owner
         ? (Labels?.[CONTAINER_NAME_LABEL] ?? Name) === name && (Labels?.[NAMESPACE] ?? "") === owner.Stack

@@ -4,9 +4,9 @@
 import type { RunOptions } from "@creel/shared/api/task-options";
 import { invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
-import type { StackObjects } from "../../../compose/changes.ts";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { dependenciesOf } from "../../../compose/dependencies.ts";
+import type { StackObjects } from "../../../compose/existing.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
 

@@ -1,17 +1,19 @@
 import type { StackPaths } from "@creel/shared/api/stacks";
-import { checkExternal, type StackObjects } from "../../../compose/changes.ts";
+import { tooOldError } from "@creel/shared/version";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
 import { joinedBy } from "../../../compose/dependencies.ts";
+import { checkExternal, type StackObjects } from "../../../compose/existing.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
 import { boundPaths, type Mounting } from "../../../compose/paths/mounted.ts";
 import { type Place, type PlaceOptions, placePaths } from "../../../compose/paths/places.ts";
 import type { Context } from "../../../context.ts";
+import { fetchStackPaths } from "../../../rest/stack-paths.ts";
 import { inspectDocker } from "../docker/migrate.ts";
 import type { Takeover } from "../docker/takeover.ts";
+import { explainNoManager } from "../no-manager.ts";
 import { fetchObjects } from "../objects.ts";
-import { pathsIfDeployable } from "../older-managers/adapter.ts";
 import { openPreview } from "../preview.ts";
 import { headingOf } from "../summary.ts";
 import { clusterPaths } from "./cluster-paths.ts";
@@ -40,7 +42,7 @@ export async function inspect(
   context: Context,
   project: Project,
   o: UpOptions,
-): Promise<Inspection | "already migrated" | "no deployments"> {
+): Promise<Inspection | "already migrated"> {
   const { name, stack, source } = project;
   // opening a preview may wait for the removal of its earlier objects
   const early = context.environment?.preview ? undefined : fetchObjects(context.client, name);
@@ -56,7 +58,6 @@ export async function inspect(
 
   const takeover = o.fromDocker ? await inspectDocker(context, name, stack, paths, o) : undefined;
   if (o.fromDocker && !takeover) return "already migrated";
-  if (!paths) return "no deployments";
   const objects = await (early ?? fetchObjects(context.client, name));
   const inspection = await inspectServices(context, project, { paths, objects, takeover }, o);
   return { ...inspection, heading: printsHeading ? undefined : heading };
@@ -82,16 +83,15 @@ export async function inspectServices(
   return { objects, paths, places, foreign, takeover };
 }
 
-/** What the nodes have of a stack's paths; undefined if the managers cannot carry a deployment through. */
-export async function askForPaths(
-  context: Context,
-  name: string,
-  stack: Mounting,
-): Promise<StackPaths | undefined> {
+/** What the nodes have of a stack's paths. Throws if a node is too old for a deployment. */
+export async function askForPaths(context: Context, name: string, stack: Mounting): Promise<StackPaths> {
   const bound = [...boundPaths(stack).keys()];
   const Paths = (bound.length > 0 ? [...bound, stack.folder] : []).filter((path) => path.startsWith("/"));
-  const found = await pathsIfDeployable(context, name, Paths);
-  if (!found || !context.environment?.preview) return found;
+  const found = await fetchStackPaths(context.client, name, Paths).catch((error: unknown) =>
+    explainNoManager(context, error),
+  );
+  if (found.Memory.OutdatedNodes.length > 0) throw tooOldError(found.Memory.OutdatedNodes);
+  if (!context.environment?.preview) return found;
   // the nodes' copy of the project has production's data, so a preview gets its paths as a deployer does
   return { ...found, Limited: true, Nodes: found.Nodes.map((node) => ({ ...node, Paths: [] })) };
 }

@@ -1,6 +1,5 @@
 import { CreelError } from "@creel/shared/errors";
 import type { Context } from "../../../context.ts";
-import { deployWithoutDeployments } from "../older-managers/adapter.ts";
 import { build } from "./build.ts";
 import { inspect } from "./inspect.ts";
 import { load } from "./load.ts";
@@ -25,7 +24,6 @@ async function runStages(context: Context, named: string[], o: UpOptions): Promi
     outcome.isUnchanged = !outcome.deployment;
     return;
   }
-  if (cluster === "no deployments") return await deployWithoutDeployments(context, project, o);
   const release = await build(context, project, cluster, o).catch((error: Error) => {
     if (!o.isPlan && error instanceof CreelError)
       error.message += `\nNothing was deployed, so stack ${project.name} is unchanged. Fix the error and run this command again.`;

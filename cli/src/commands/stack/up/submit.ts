@@ -1,5 +1,5 @@
 import type { Service } from "@creel/shared/api/services";
-import type { StackChange } from "@creel/shared/api/stacks";
+import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/stacks";
 import { withoutDigest } from "@creel/shared/image-reference";
 import type { Context } from "../../../context.ts";
 import { exposureProblems } from "../../../machines/exposure.ts";
@@ -8,7 +8,6 @@ import { waitFor } from "../../service/wait.ts";
 import { changeLine, plannedLine } from "../changes.ts";
 import { askAboutDocker, fromDocker } from "../docker/migrate.ts";
 import { followDeployment } from "../follow.ts";
-import { warnOfIgnored } from "../older-managers/adapter.ts";
 import type { Prepared } from "../prepared.ts";
 import { readStackState } from "../report/sites.ts";
 import { announce, summaryLines } from "../summary.ts";
@@ -146,4 +145,18 @@ function unready({ warn }: Context, all: Service[], { services }: Prepared): str
   for (const { Spec } of optional)
     warn(`WARNING: optional service ${Spec.Name} is not ready: see creel why service ${Spec.Name}`);
   return found.filter((each) => !optional.includes(each)).map(({ ID }) => ID);
+}
+
+/** Warns of the options that had no effect. */
+function warnOfIgnored(
+  { warn }: Context,
+  { Now, Recreate }: DeployBody,
+  { New, Deployment }: DeployResponse,
+): void {
+  if (Now && !Deployment.Now && Deployment.State !== "completed")
+    warn("WARNING: --now is ignored until the managers are upgraded");
+  const changes = New ? Deployment.Changes : [];
+  for (const name of Recreate ?? [])
+    if (!changes.some(({ Kind, Name }) => Kind === "service" && Name === name))
+      warn(`service ${name} was not recreated: it is a scheduled job`);
 }

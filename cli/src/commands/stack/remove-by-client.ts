@@ -1,13 +1,15 @@
-// While a manager has release 0.4.0 or older, the client removes a stack.
+// While a manager has release 0.4.0, the client removes a stack.
+
 import type { RemovalPlan, RemoveStackBody } from "@creel/shared/api/procedures";
 import { invalid } from "@creel/shared/errors";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { type Context, forEachName } from "../../../context.ts";
-import { DaemonError, Exit, unlessOlderDaemon } from "../../../error.ts";
-import { polled, until } from "../../../live/follow.ts";
-import { fetchStackObjects, findServices } from "../objects.ts";
-import { waitForTasks } from "../remove-services.ts";
-import { reportHooks, tasksWithHooks } from "../stop-hooks.ts";
+import { type Context, forEachName } from "../../context.ts";
+import { DaemonError, Exit } from "../../error.ts";
+import { polled, until } from "../../live/follow.ts";
+import { fetchStackPaths } from "../../rest/stack-paths.ts";
+import { fetchStackObjects, findServices } from "./objects.ts";
+import { waitForTasks } from "./remove-services.ts";
+import { reportHooks, tasksWithHooks } from "./stop-hooks.ts";
 
 /** How long the nodes may take to remove the containers that have a volume. */
 const IN_USE_MS = 60_000;
@@ -21,9 +23,7 @@ export async function planByClient(
   const [services, all, paths] = await Promise.all([
     findServices(client, stack, []),
     client.call("GET /creel/volumes"),
-    client
-      .call("POST /creel/stacks/:name/paths", { params: { name: stack }, body: { Paths: [] } })
-      .catch(unlessOlderDaemon),
+    fetchStackPaths(client, stack),
   ]);
   const mounted = services.flatMap(({ Spec: { Mode, TaskTemplate } }) =>
     (TaskTemplate.ContainerSpec.Mounts ?? [])
@@ -37,7 +37,7 @@ export async function planByClient(
   const own = new Set([
     ...(DeclaredVolumes ?? []),
     ...mounted,
-    ...(paths?.Memory?.Paths ?? []).map(({ Volume }) => Volume),
+    ...paths.Memory.Paths.map(({ Volume }) => Volume),
   ]);
   const plan: RemovalPlan = { Volumes: [], Warnings: [] };
   for (const volume of all.filter(({ Name, State }) => own.has(Name) && State !== "missing")) {
@@ -78,7 +78,7 @@ export async function removeByClient(
 
 async function removeObjects(context: Context, name: string, detach: boolean): Promise<boolean> {
   // first, so that no deployment creates anything any more
-  await context.client.call("DELETE /creel/stacks/:name", { params: { name } }).catch(unlessOlderDaemon);
+  await context.client.call("DELETE /creel/stacks/:name", { params: { name } });
   const { services, secrets, configs, networks } = await fetchStackObjects(context.client, name);
   const parts = [
     ...services.map(({ ID, Spec }) => ({ kind: "service" as const, id: ID, name: Spec.Name })),

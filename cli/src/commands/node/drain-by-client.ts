@@ -1,4 +1,4 @@
-// While a manager has release 0.4.0 or older, the client runs the steps of drains and retirements.
+// While a manager has release 0.4.0, the client runs the steps of drains and retirements.
 import type { Node } from "@creel/shared/api/nodes";
 import type { Context } from "../../context.ts";
 import { type BalancerOptions, balancerWaitMs, turnAwayBefore } from "../../machines/balancers.ts";
