@@ -1,5 +1,6 @@
 import { append, CreelError, messageOf } from "@creel/shared";
 import type { DeployBody, StackService as ServiceBody } from "@creel/shared/api/stacks";
+import { MAX_IGNORED } from "@creel/shared/api/stacks";
 import type { NetworkSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   StackContent,
@@ -14,7 +15,7 @@ import type { ClusterView } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 import { readRegistryAuth } from "./http/registry-auth.ts";
 import { fromOverlayCreate } from "./map/network.ts";
-import { networkWarnings } from "./map/network-warnings.ts";
+import { ignoredOptions, networkWarnings } from "./map/network-warnings.ts";
 import { fromBase64, fromSecretOrConfigBody } from "./map/secrets-and-configs.ts";
 import { fromServiceBody } from "./map/service-spec.ts";
 import type { RecentLookups } from "./recent-lookups.ts";
@@ -33,9 +34,7 @@ export async function readStack(
   const view = await context.cluster.view({ linearizable: true });
   env.fillStack(body);
   const values = (body.Values ?? []).map((text) => stackValue(stack, fromBase64(text)));
-  const warnings = (body.Networks ?? []).flatMap((network) =>
-    networkWarnings({ ...network, Driver: "overlay" }).map((text) => `network ${network.Name}: ${text}`),
-  );
+  const warnings = aboutNetworks(body.Networks ?? [], networkWarnings);
   const fileOf = (file: NonNullable<DeployBody["Secrets"]>[number]): StackFile => {
     const { spec, data } = fromSecretOrConfigBody(file);
     if (!file.Value) values.push(stackValue(stack, data));
@@ -44,7 +43,14 @@ export async function readStack(
   const serviceOf = async (service: ServiceBody) => {
     try {
       const read = await readService(context, view, lookups, service, warnings);
-      return { ...read, envValues: env.takenBy(service.Spec) };
+      const networks = (body.Networks ?? []).filter(({ Name }) =>
+        read.spec.task.networks.some(({ target }) => target === Name),
+      );
+      const ignored = [...(service.Ignored ?? []), ...aboutNetworks(networks, ignoredOptions)].slice(
+        0,
+        MAX_IGNORED.count,
+      );
+      return { ...read, ignored, envValues: env.takenBy(service.Spec) };
     } catch (error) {
       if (!(error instanceof CreelError)) throw error;
       const place = [service.Origin, `service ${service.Spec.Name}`].filter(Boolean).join(": ");
@@ -58,6 +64,15 @@ export async function readStack(
     services: await Promise.all(body.Services.map(serviceOf)),
   };
   return { content, values, warnings };
+}
+
+function aboutNetworks(
+  networks: NonNullable<DeployBody["Networks"]>,
+  check: typeof networkWarnings,
+): string[] {
+  return networks.flatMap((network) =>
+    check({ ...network, Driver: "overlay" }).map((text) => `network ${network.Name}: ${text}`),
+  );
 }
 
 function networkOf(body: NonNullable<DeployBody["Networks"]>[number]): NetworkSpec {
@@ -75,7 +90,7 @@ async function readService(
   lookups: RecentLookups,
   body: ServiceBody,
   warnings: string[],
-): Promise<Omit<StackService, "envValues">> {
+): Promise<Omit<StackService, "envValues" | "ignored">> {
   const spec = fromServiceBody(body.Spec);
   if (body.MayEnd) spec.mayEnd = true;
   const container = spec.task.container;

@@ -13,6 +13,8 @@ export class Project {
   readonly dir: string;
   /** The manager that the commands go to; undefined if their contexts say that. */
   node: string | undefined = "node1";
+  /** The checkout whose client runs the commands. */
+  installation: string = root;
   readonly #lab: Lab;
 
   /** `host`: a node that has the folder too. */
@@ -38,7 +40,7 @@ export class Project {
   start(...args: string[]): ChildProcess {
     const env = { ...process.env, DOCKER_CONFIG: join(this.#lab.dir, "projects", ".docker") };
     const host = this.node === undefined ? [] : ["-H", `unix://${this.#lab.socket(this.node)}`];
-    return spawn(join(root, "bin/creel"), [...host, ...args], {
+    return spawn(join(this.installation, "bin/creel"), [...host, ...args], {
       cwd: this.dir,
       env,
     });

@@ -10,6 +10,7 @@ import { jobs } from "./jobs/feature.ts";
 import { members } from "./members/feature.ts";
 import { paths } from "./paths/feature.ts";
 import { plugins } from "./plugins/feature.ts";
+import { policy } from "./policy/feature.ts";
 import { previews } from "./previews/feature.ts";
 import { procedures } from "./procedures/feature.ts";
 import { removals } from "./removals/feature.ts";
@@ -34,6 +35,7 @@ const BY_NAME = {
   procedures,
   removals,
   drains,
+  policy,
   jobs,
   users,
   sites,

@@ -18,7 +18,7 @@ import {
   ControlService,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Node, NodeRole, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { routeLabels } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { leaderOf, type NodeConnector } from "@creel/shared/tls";
 import { FEATURES } from "./all-features.ts";
 import { updateCluster } from "./control/cluster.ts";
@@ -190,5 +190,5 @@ function publishesPorts({ kind }: ControlRequest): boolean {
   if (kind?.$case !== "createService" && kind?.$case !== "updateService") return false;
   const rollback = kind.$case === "updateService" && kind.value.rollback;
   const { spec } = kind.value;
-  return rollback || (spec?.endpoint?.ports.length ?? 0) + Object.keys(routeLabels(spec)).length > 0;
+  return rollback || (spec?.endpoint?.ports.length ?? 0) > 0 || policyOf(spec).wantsRoutes;
 }

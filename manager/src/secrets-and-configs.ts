@@ -9,8 +9,8 @@ import type {
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
-import { ruleInForce } from "./scaling-rule.ts";
 import { inBatches, isJob, type StoreView, withRequestedPorts } from "./store/mod.ts";
 
 /** Accessors for either secrets or configs: they have the same shape, in separate tables. */
@@ -63,7 +63,7 @@ function asRequested(spec: ServiceSpec | undefined): unknown {
   const [secrets, configs] = [unpinned(container.secrets), unpinned(container.configs as SecretReference[])];
   return {
     ...withRequestedPorts(spec),
-    mode: ruleInForce(spec) ? undefined : spec.mode,
+    mode: policyOf(spec).scaling ? undefined : spec.mode,
     task: { ...spec.task, container: { ...container, secrets, configs } },
   };
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { JobStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Schedule } from "@creel/shared/schedule";
+import type { Schedule } from "@creel/shared/policy";
 import { rewound } from "../src/clock/rewind.ts";
 import { withSchedule } from "../src/jobs/schedules.ts";
 

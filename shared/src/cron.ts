@@ -1,6 +1,6 @@
 import { Cron } from "croner";
 import type { Millis } from "./clock.ts";
-import { invalid, messageOf } from "./errors/mod.ts";
+import { invalid, messageOf } from "./errors/error.ts";
 
 const MAX_LENGTH = 200;
 

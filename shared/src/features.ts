@@ -8,7 +8,7 @@ import {
   type TaskSpec,
 } from "./gen/creel/cluster/v1/objects.ts";
 import { hostnameOf } from "./node-name.ts";
-import { validRoutesOf } from "./route-labels.ts";
+import { policyOf } from "./policy/policy.ts";
 import { tooOldError, VERSION } from "./version.ts";
 
 /** The feature level of this release, which nodes report. 0.5.0 has level 4. */
@@ -55,6 +55,14 @@ export const POOL_CHANGES: Feature = { what: "changing the address pool", level:
 /** Records of the nodes whose ports for routes are closed. */
 export const EXPOSURE: Feature = { what: "checking the ports of routes", level: 4 };
 
+/** Leases on data, which every node has to honour. */
+export const FAILOVER: Feature = {
+  what: "the label creel.failover",
+  level: 4,
+  everywhere: true,
+  service: (spec) => policyOf(spec).failover,
+};
+
 /** The features of specs. Add one with each field that changes how something runs. */
 const FEATURES: readonly Feature[] = [
   {
@@ -65,11 +73,18 @@ const FEATURES: readonly Feature[] = [
   ...SERVICE_OPTIONS.flatMap(({ feature, stored }): Feature[] =>
     feature ? [{ ...feature, task: ({ container }) => isSet(container?.[stored]) }] : [],
   ),
+  { what: "the label creel.standby", level: 4, everywhere: true, service: (spec) => policyOf(spec).standby },
+  FAILOVER,
+  {
+    what: "the label creel.role or creel.depends-on",
+    level: 5,
+    service: (spec) => policyOf(spec).hasOverrides,
+  },
   {
     what: "the route label http2",
     level: 4,
     everywhere: true,
-    service: (spec) => validRoutesOf(spec).some(({ http2 }) => http2 !== undefined),
+    service: (spec) => policyOf(spec).routes.some(({ http2 }) => http2 !== undefined),
   },
 ];
 

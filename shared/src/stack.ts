@@ -5,10 +5,6 @@ import { digestOf, fullName } from "./image-reference.ts";
 
 /** The label with the stack of a service, container, network, volume, secret or config. */
 export const STACK_LABEL = "com.docker.stack.namespace";
-/** A service's `container_name`, by which compose files of other stacks refer to it. */
-export const CONTAINER_NAME_LABEL = "creel.container-name";
-/** With the value `true`, `tasks.NAME` also has the addresses of the service's tasks that are starting. */
-export const STARTING_LABEL = "creel.dns.starting";
 
 /** The valid names of stacks. */
 export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
@@ -28,7 +24,7 @@ export function sentParts(container: ContainerSpec | undefined): string[] {
 }
 
 /** The services with whose tasks a task shares namespaces. */
-export function joinedServices(container: ContainerSpec | undefined): string[] {
+export function joinedServices(container: Pick<Partial<ContainerSpec>, "runOptions"> | undefined): string[] {
   const { networkOf, pidOf, ipcOf } = container?.runOptions ?? {};
   return [...new Set([networkOf, pidOf, ipcOf])].filter((name): name is string => Boolean(name));
 }

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
-import { memberName, membersIn } from "../src/members.ts";
+import { memberName } from "../src/members.ts";
+import { type PolicySpec, validPolicyOf } from "../src/policy/mod.ts";
 import { STACK_LABEL } from "../src/stack.ts";
 
+const membersIn = (spec: PolicySpec) =>
+  validPolicyOf({ ...spec, mode: { $case: "replicated", value: { replicas: 3 } } }, "members").members;
 const read = (labels: Record<string, string>) =>
   membersIn({ labels: { "creel.members": "true", ...labels } });
 
@@ -24,9 +27,9 @@ describe("the labels of members", () => {
   });
 
   it("are refused if they are wrong", () => {
-    assert.throws(() => read({ "creel.members": "3" }), /use true or false/);
+    assert.throws(() => read({ "creel.members": "3" }), /must be true or false/);
     assert.throws(() => read({ "creel.members.leader": "x" }), /unknown label creel.members.leader/);
-    assert.throws(() => read({ "creel.members.primary": " " }), /give a command/);
+    assert.throws(() => read({ "creel.members.primary": " " }), /must be a command/);
     assert.throws(() => read({ "creel.members.primary": "a", "creel.members.serving": "b" }), /use either/);
     assert.throws(
       () => membersIn({ labels: { "creel.members.primary": "a" } }),

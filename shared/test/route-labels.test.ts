@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
-import { routesOf, validRoutesOf } from "../src/route-labels.ts";
+import { type PolicySpec, policyOf, validPolicyOf } from "../src/policy/mod.ts";
+
+const routesOf = (spec: PolicySpec) => validPolicyOf(spec, "routes").routes;
 
 const spec = (labels: Record<string, string>) => ({
   labels: Object.fromEntries(Object.entries(labels).map(([key, value]) => [`creel.http.${key}`, value])),
@@ -113,7 +115,7 @@ describe("the labels of routes", () => {
       for (const value of values) {
         const labels = spec({ hosts: "a.example", [key]: value });
         assert.throws(() => routesOf(labels), new RegExp(`label creel.http.${key}: `), `${key}=${value}`);
-        assert.deepEqual(validRoutesOf(labels), []);
+        assert.deepEqual(policyOf(labels).routes, []);
       }
     }
     assert.throws(() => routesOf(spec({ host: "a.example" })), /did you mean creel.http.hosts/);

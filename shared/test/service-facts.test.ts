@@ -1,12 +1,21 @@
 import assert from "node:assert/strict";
 import { ServiceSpec } from "../src/gen/creel/cluster/v1/objects.ts";
-import { factsIn, labelsFor } from "../src/service-facts.ts";
+import { factsIn, labelsFor } from "../src/policy/facts.ts";
 
 describe("a service's facts", () => {
   it("are stored as the labels that 0.3.0 reads", () => {
-    const facts = { runOf: "web", preStartOf: "db", isImpliedJob: true, addresses: ["10.0.0.5", "fd00::5"] };
+    const facts = {
+      runOf: "web",
+      containerName: "www",
+      project: "shop",
+      preStartOf: "db",
+      isImpliedJob: true,
+      addresses: ["10.0.0.5", "fd00::5"],
+    };
     const labels = {
       "creel.run": "web",
+      "creel.container-name": "www",
+      "creel.project": "shop",
       "creel.implied-job": "true",
       "creel.pre-start": "db",
       "creel.addresses": "10.0.0.5,fd00::5",

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
-import { labelGroups } from "@creel/shared/labels";
+import { LABELS } from "@creel/shared/labels";
 import { treatmentOf } from "../src/generate/reference/compose.ts";
 import { composeKeys, withChildren } from "../src/generate/reference/compose-keys.ts";
 import { LOG_OPTIONS } from "../src/generate/reference/log-options.ts";
@@ -35,10 +35,7 @@ describe("the reference", () => {
 
   it("has no label or variable that the code has dropped", () => {
     const used = wordsIn(/^(shared|manager|worker|api|daemon|cli)\/src\/(?!labels\.ts)/, /[\w-]+/g);
-    const names = [
-      ...labelGroups().flatMap(({ labels }) => Object.keys(labels)),
-      ...Object.keys({ ...CLIENT_VARIABLES, ...DAEMON_VARIABLES }),
-    ];
+    const names = [...Object.keys(LABELS), ...Object.keys({ ...CLIENT_VARIABLES, ...DAEMON_VARIABLES })];
     const isUsed = (name: string): boolean =>
       name.split(".").every((part) => part === "NAME" || used.has(part));
     assert.deepEqual(

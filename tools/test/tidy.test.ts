@@ -3,6 +3,7 @@ import { checkAnchors } from "../src/tidy/anchors.ts";
 import { checkCycles } from "../src/tidy/cycles.ts";
 import { checkClosedFeatures } from "../src/tidy/features.ts";
 import type { Source } from "../src/tidy/files.ts";
+import { checkPolicy } from "../src/tidy/policy.ts";
 import { checkReference } from "../src/tidy/reference.ts";
 import { checkSwallowedErrors } from "../src/tidy/swallowed.ts";
 
@@ -26,6 +27,28 @@ describe("tidy", () => {
       "docs/README.md:1: docs/a.md has no heading #comment",
       "docs/README.md does not list docs/a.md",
     ]);
+  });
+
+  it("lets only the policy read a service's labels", () => {
+    const count = (path: string, text: string): number => checkPolicy([source(path, text)]).length;
+    for (const text of [
+      'spec.labels["creel.drain"]',
+      'const LABEL = "creel.standby";',
+      'name.startsWith("creel.http.")',
+      "/^creel\\.backup/.test(name)",
+      "import { readLabel }",
+      "{ ...task.container.labels, ...labels }",
+      "{ ...labels, ...deploy?.labels }",
+    ]) {
+      assert.equal(count("manager/src/a.ts", text), 1, text);
+      assert.equal(count("shared/src/policy/a.ts", text), 0, text);
+    }
+    for (const text of [
+      '{ "creel.backup": "false" }',
+      '"add the label creel.standby"',
+      'node.labels["creel.ssh"]',
+    ])
+      assert.equal(count("manager/src/a.ts", text), 0, text);
   });
 
   it("wants each label and environment variable of the code in the reference", () => {

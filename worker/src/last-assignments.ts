@@ -1,4 +1,5 @@
 // What a node needs to serve after a boot while there is no leader.
+
 import { type Clock, type Logger, messageOf, type Timer } from "@creel/shared";
 import {
   type AssignedNetwork,
@@ -8,6 +9,7 @@ import {
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ApplyRequest, type Peer } from "@creel/shared/gen/engine/v1/network.ts";
+import { policyOfTask } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import { dataMounts } from "@creel/shared/volume-mounts";
 import type { AssignedBalancers } from "./balancers.ts";
@@ -33,10 +35,10 @@ interface Options {
 
 /** Whether it does no harm if another node has taken over the task meanwhile, and its container needs nothing that was in memory. */
 export function mayResume({ spec, desiredState, jobIteration, serviceLabels }: Task): boolean {
-  const { container, members, restart } = spec;
+  const { container, restart } = spec;
   const runsOnce = jobIteration > 0 || restart?.condition === "none" || container.runOptions?.startedByClient;
   const isExclusive =
-    members || serviceLabels["creel.drain"] === "stop-first" || dataMounts(container.mounts).length > 0;
+    policyOfTask({ serviceLabels, spec }).copies.singleton || dataMounts(container.mounts).length > 0;
   const needs = [
     ...secretAndConfigKeys(container),
     ...joinedServices(container),

@@ -11,7 +11,7 @@ import {
 import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { HTTP_SETTINGS, httpSettings, NODE_PAUSES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
-import { hostName, routeHost, subnet } from "@creel/shared/route-labels";
+import { hostName, routeHost, subnet } from "@creel/shared/policy";
 import type { ApiContext } from "../context.ts";
 import { flag, integer, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";

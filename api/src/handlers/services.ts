@@ -16,6 +16,7 @@ import { AUTH_HEADER, readRegistryAuth } from "../http/registry-auth.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { findService } from "../map/find.ts";
 import { keepOwnFields } from "../map/own-fields.ts";
+import { toPolicyFacts } from "../map/policy.ts";
 import { randomName } from "../map/random-name.ts";
 import { replicaIntent } from "../map/replica-intent.ts";
 import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
@@ -104,6 +105,11 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
     const service = findService(view, request.params.id);
     const json = toService(service, (id) => view.network(id), flag(request.query, "insertDefaults"));
     return withStuckStatus(json, service, (await cluster.requireManager()).stuck(service.id));
+  });
+
+  rest.add("GET /creel/services/:id/policy", "read:service", async ({ params }) => {
+    const view = await currentView();
+    return toPolicyFacts(view, findService(view, params.id).spec);
   });
 
   rest.add("POST /services/:id/update", "deploy:service", async (request) => {

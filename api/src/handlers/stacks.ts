@@ -13,7 +13,13 @@ import {
 import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { DEPLOYMENTS, deploymentsOf, hasEnded, stackValue } from "@creel/shared/kinds/deployment";
+import {
+  DEPLOYMENTS,
+  deployedServices,
+  deploymentsOf,
+  hasEnded,
+  stackValue,
+} from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { validStackName } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
@@ -25,6 +31,7 @@ import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { toChanges, toDeployment } from "../map/deployment.ts";
 import { toPlan } from "../map/plan.ts";
+import { toPolicyFacts } from "../map/policy.ts";
 import { fromOpenPreview } from "../map/preview.ts";
 import { fromBase64 } from "../map/secrets-and-configs.ts";
 import { fromRecord, fromTarget, toMemory } from "../map/stack-record.ts";
@@ -78,6 +85,22 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     return { deploy, warnings, external: body.ExternalVolumes ?? [] };
   }
 
+  async function ineffectiveIn(deploy: Deploy): Promise<string[]> {
+    return (await cluster.requireManager()).features.policy.ineffectiveIn(deploy);
+  }
+
+  /** A deployment of some services keeps the others. */
+  async function policiesIn({ stack, content, partial }: Deploy): Promise<StackPlan["Policies"]> {
+    const view = await currentView();
+    const given = content?.services ?? [];
+    const kept = deployedServices(view, stack).filter(
+      ({ spec }) => partial && !given.some((each) => each.spec.name === spec.name),
+    );
+    return Object.fromEntries(
+      given.map(({ spec }) => [spec.name, toPolicyFacts(view, spec, [...given, ...kept])]),
+    );
+  }
+
   /** Starts or plans the deployment of a request, with the cluster's values in it. */
   async function withDeploy<T>(
     request: StackRequest,
@@ -90,6 +113,11 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const env = new EnvValues(view, callerOf(request), body.ValuesFrom ?? []);
     return await env.hideInErrors(async () => {
       const { deploy, warnings, external } = await deployOf(request, body, env);
+      const ineffective = body.Strict ? await ineffectiveIn(deploy) : [];
+      if (ineffective.length > 0)
+        throw new CreelError("ineffective_settings", {
+          settings: ineffective.map((text) => `\n  ${text}`).join(""),
+        });
       return await use(deploy, [...warnings, ...ignoredValues(view, deploy.stack, body)], external);
     });
   }
@@ -139,6 +167,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     return {
       ...toPlan(plan),
       Changes: changes,
+      Ineffective: await ineffectiveIn(deploy),
+      Policies: await policiesIn(deploy),
       ...(dockerData.length > 0 && { DockerData: dockerData }),
       Warnings: [...warnings, ...plan.warnings, ...later, ...volumeWarnings],
     };
@@ -152,6 +182,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     return {
       Deployment: toDeployment(find(view, reply.id), view),
       New: before.of(DEPLOYMENTS).get(reply.id) === undefined,
+      Ineffective: await ineffectiveIn(deploy),
       Warnings: [...warnings, ...reply.warnings, ...volumeWarnings],
     };
   }
@@ -214,6 +245,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
         name.startsWith(prefix),
       ),
       Memory: toMemory(await currentView(), stackOf(request)),
+      SupportsStrict: true,
       OutdatedManagers: [],
     };
   });

@@ -1,5 +1,5 @@
 import type { HttpRoute } from "@creel/shared/api/http-routes";
-import { ANY_HOST } from "@creel/shared/route-labels";
+import { ANY_HOST } from "@creel/shared/policy";
 
 /** The routes that get requests for a host: its own, and for the paths that these leave, those of its wildcard and of `*`. */
 export function routesServing(routes: HttpRoute[], host: string): HttpRoute[] {

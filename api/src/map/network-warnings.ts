@@ -1,5 +1,6 @@
 import type { NetworkCreate } from "@creel/shared/api/networks";
 import type { Network } from "@creel/shared/gen/engine/v1/network.ts";
+import { labelErrors } from "@creel/shared/labels";
 import { withoutHostBits } from "@creel/shared/overlay-addresses";
 
 const PREFIX = "com.docker.network.";
@@ -20,11 +21,24 @@ const OPTIONS = new Map<string, RegExp>([
 ]);
 
 /** What a new network does not take literally from POST /networks/create. */
-export function networkWarnings({ Name, Driver, Scope, Internal, IPAM, Options }: NetworkCreate): string[] {
+export function networkWarnings(network: NetworkCreate): string[] {
+  const { Name, IPAM } = network;
   const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet }) => {
     const exact = withoutHostBits(Subnet ?? "");
     return exact === undefined ? [] : `the subnet ${Subnet} has host bits: using ${exact}`;
   });
+  return [
+    ...(Name === "default"
+      ? ["only services can join it by this name: for a container, that means the default network"]
+      : []),
+    ...subnets,
+    ...ignoredOptions(network),
+    ...labelErrors(network.Labels ?? {}, "network"),
+  ];
+}
+
+/** The driver and IPAM options that have no effect. */
+export function ignoredOptions({ Driver, Scope, Internal, IPAM, Options }: NetworkCreate): string[] {
   const isBridge = (Driver || "bridge") === "bridge" && Scope !== "swarm";
   const options = Object.entries(Options ?? {}).flatMap(([key, value]) => {
     if (!key.startsWith(PREFIX)) return [];
@@ -35,14 +49,7 @@ export function networkWarnings({ Name, Driver, Scope, Internal, IPAM, Options }
     return hasEffect ? [] : `the option ${key}=${value} has no effect`;
   });
   const unknown = Object.keys(IPAM?.Options ?? {}).filter((name) => name !== SERIAL);
-  return [
-    ...(Name === "default"
-      ? ["only services can join it by this name: for a container, that means the default network"]
-      : []),
-    ...subnets,
-    ...options,
-    ...unknown.map((name) => `the IPAM option ${name} has no effect`),
-  ];
+  return [...options, ...unknown.map((name) => `the IPAM option ${name} has no effect`)];
 }
 
 /** For a container on the network: these decide who reaches it, and Docker's client shows no warning of a new network. */

@@ -10,7 +10,7 @@ import { expiryOf, PREVIEWS, previewLimits, previewOf, previewSettings } from "@
 import { sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
-import { addressesOf } from "@creel/shared/route-labels";
+import { addressesOf, policyOf } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend.ts";
 import { fromMillis } from "../http/time.ts";
@@ -69,7 +69,7 @@ function stateOf(view: ClusterView, preview: StoredPreview, services: Service[])
   if (last && !hasEnded(last)) return copy && copy.phase < Phase.PHASE_SUCCEEDED ? "copying" : "deploying";
   if (last?.state === "failed") return "failed";
   if (services.length === 0) return "empty";
-  const sites = services.filter(({ spec }) => addressesOf([spec]).length > 0);
+  const sites = services.filter(({ spec }) => addressesOf(policyOf(spec).routes).length > 0);
   const sleeps = (service: Service) => sleepsSoundly(view, service);
   return sites.length > 0 && sites.every(sleeps) ? "asleep" : "deployed";
 }
@@ -78,7 +78,7 @@ function deployedAs(view: ClusterView, stack: string, services: Service[]) {
   const last = deploymentsOf(view, stack).findLast(({ state }) => state === "completed");
   return {
     Stack: stack,
-    Addresses: addressesOf(services.map(({ spec }) => spec)),
+    Addresses: addressesOf(services.flatMap(({ spec }) => policyOf(spec).routes)),
     Commit: toCommit(last?.commit),
     DeployedAt: last && fromMillis(last.endedAt),
   };

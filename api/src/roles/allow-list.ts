@@ -1,3 +1,4 @@
+import { nearestLabel, needsAdmin } from "@creel/shared/labels";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Scope } from "./scope.ts";
 
@@ -41,16 +42,15 @@ export function only(what: string, test: RegExp): (values: string | string[]) =>
   return (values) => [values].flat().flatMap((value) => (test.test(value) ? [] : `${what} ${value}`));
 }
 
-/** Labels by which Creel or the engine is told something. */
-const RESERVED_LABEL = /^(creel\.|com\.docker\.swarm\.)/;
-/** Those of them that affect nothing but the object that has them. Routes have a check of their own. */
-const ALLOWED_LABEL =
-  /^creel\.(drain|check|keep-old|standby|failover|docker\.shared|volumes|path|anonymous|project|run|implied-job|pre-start|container-name|members(\.(primary|serving))?|dns\.starting|schedule(\.(timezone|overlap|deadline|timeout))?|backup(\.(dump|restore|path|exclude|schedule|verify|continuous|synchronous))?|(http|scale)\..+)$/;
+/** Each takes about a millisecond. */
+const MAX_SUGGESTIONS = 50;
 
 /** Names the labels that the user may not set. */
 export function unlistedLabels(scope: Scope, labels: Record<string, string>): string[] {
-  return Object.entries(labels).flatMap(([name, value]) => {
+  return Object.entries(labels).flatMap(([name, value], i) => {
     if (name === STACK_LABEL) return scope.hasStack(value) ? [] : `the label ${name}=${value}`;
-    return RESERVED_LABEL.test(name) && !ALLOWED_LABEL.test(name) ? `the label ${name}` : [];
+    if (!needsAdmin(name) && !name.startsWith("com.docker.swarm.")) return [];
+    const meant = i < MAX_SUGGESTIONS && nearestLabel(name);
+    return `the label ${name}${meant ? ` (did you mean ${meant}?)` : ""}`;
   });
 }

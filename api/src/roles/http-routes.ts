@@ -5,11 +5,10 @@ import {
   ANY_HOST,
   type LabelledRoute,
   nameCandidates,
-  routeLabels,
-  routesOf,
+  policyOf,
   secretsOfRoute,
-  validRoutesOf,
-} from "@creel/shared/route-labels";
+  validPolicyOf,
+} from "@creel/shared/policy";
 import { matchesHost } from "./grants.ts";
 import type { Scope } from "./scope.ts";
 
@@ -19,10 +18,10 @@ export function unlistedInRoutes(
   spec: ServiceSpec,
   existing: ServiceSpec | undefined,
 ): string[] {
-  if (Object.keys(routeLabels(spec)).length === 0) return [];
-  const before = validRoutesOf(existing);
+  if (!policyOf(spec).wantsRoutes) return [];
+  const before = policyOf(existing).routes;
   const others = scope.view.services().filter((service) => !scope.owns(service.spec));
-  const taken = new Set(others.flatMap((service) => validRoutesOf(service.spec).map(({ host }) => host)));
+  const taken = new Set(others.flatMap((service) => policyOf(service.spec).routes.map(({ host }) => host)));
   const takenWildcards = new Set([...taken].map(wildcardOf));
   // another path of a host, or a name below a wildcard, would get requests that go to the other stack today
   const isOfOthers = (host: string) =>
@@ -50,7 +49,7 @@ export function unlistedInRoutes(
 /** A deployment has many services, so the error for an invalid label names this one. */
 function checkedRoutesOf(spec: ServiceSpec): LabelledRoute[] {
   try {
-    return routesOf(spec);
+    return validPolicyOf(spec, "routes").routes;
   } catch (error) {
     throw invalid(`service ${spec.name}: ${messageOf(error)}`);
   }
@@ -72,11 +71,11 @@ function mayMean(scope: Scope, spec: ServiceSpec, name: string): boolean {
 /** Refuses routes that a service of another stack claims. */
 export function checkOwnsRoutes(scope: Scope, ids: string[]): void {
   for (const { spec } of scope.view.services())
-    if (validRoutesOf(spec).some(({ id }) => ids.includes(id)))
+    if (policyOf(spec).routes.some(({ id }) => ids.includes(id)))
       scope.checkOwns("change a route of the service", spec);
 }
 
 /** Whether another stack has a host name, whose requests come to the ports 80 and 443. */
 export function hasRoutesOfOthers(scope: Scope): boolean {
-  return scope.view.services().some(({ spec }) => validRoutesOf(spec).length > 0 && !scope.owns(spec));
+  return scope.view.services().some(({ spec }) => policyOf(spec).routes.length > 0 && !scope.owns(spec));
 }

@@ -108,6 +108,8 @@ type Limit<T> = (whole: T, scope: Scope, currentScope: () => Promise<Scope>) => 
 const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
   backups: limitedVolumes,
   sites: limitedRoutes,
+  // it only judges the caller's own request
+  policy: (policy) => policy,
   failover: (failover, scope) =>
     onlyMethods<Served["failover"]>(
       {

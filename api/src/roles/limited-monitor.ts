@@ -1,5 +1,5 @@
 import type { OverviewChanges } from "@creel/shared/api/overview";
-import type { ClusterStatus, Problem, Subject } from "@creel/shared/api/status";
+import type { ClusterStatus, Problem, Risk, Subject } from "@creel/shared/api/status";
 import { EXPIRING_USERS_ID } from "@creel/shared/api/status";
 import type { ManagerBackend } from "../backend.ts";
 import type { Scope } from "./scope.ts";
@@ -51,11 +51,21 @@ function mayLookInto({ Kind, ID, Name }: Subject, scope: Scope): boolean {
   return Kind !== "backups";
 }
 
+/** An ignored key's message may quote its value, such as a hook's command. */
+function limitedRisk(risk: Risk, scope: Scope): Risk {
+  const { Kind, ID, Name } = risk.Subject;
+  const isHidden =
+    risk.Kind === "ineffective-setting" && Kind === "service" && !scope.owns(scope.view.service(ID)?.spec);
+  return isHidden ? { ...risk, Summary: `service ${Name} has a setting without effect` } : risk;
+}
+
 function limitedStatus(status: ClusterStatus, scope: Scope): ClusterStatus {
   return {
     ...status,
     Problems: status.Problems.map((problem) => limitedProblem(problem, scope)),
-    Risks: (status.Risks ?? []).filter(({ Subject }) => mayLookInto(Subject, scope)),
+    Risks: (status.Risks ?? [])
+      .filter(({ Subject }) => mayLookInto(Subject, scope))
+      .map((risk) => limitedRisk(risk, scope)),
   };
 }
 

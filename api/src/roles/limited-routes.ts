@@ -1,5 +1,5 @@
 import type { Served } from "@creel/manager";
-import { hostName } from "@creel/shared/route-labels";
+import { hostName } from "@creel/shared/policy";
 import type { Scope } from "./scope.ts";
 import { withoutCommands } from "./task-errors.ts";
 

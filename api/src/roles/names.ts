@@ -1,9 +1,11 @@
 // The names under which other services find a deployer's.
+
 import { isCreelError } from "@creel/shared";
 import { NodeDescription, type ServiceSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameTemplate } from "@creel/shared/members";
 import { isInOtherDomain } from "@creel/shared/owners";
-import { CONTAINER_NAME_LABEL, STACK_LABEL, stackDomain } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
+import { STACK_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
 import type { Scope } from "./scope.ts";
 
@@ -48,7 +50,7 @@ function namesOf(spec: ServiceSpec): Name[] {
   const names: Name[] = [
     ["name", spec.name],
     ["host name", hostnameOf(spec)],
-    ["container name", spec.labels[CONTAINER_NAME_LABEL] ?? ""],
+    ["container name", factsIn(spec.labels).containerName ?? ""],
     ...(spec.task?.networks ?? []).flatMap(({ aliases }) => aliases.map((alias): Name => ["alias", alias])),
   ];
   // longer ones are no names of DNS

@@ -8,7 +8,7 @@ import {
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, withoutDigest, withoutTag } from "@creel/shared/image-reference";
-import { RULE_LABELS, SCALE_LABEL, scaleLabels } from "@creel/shared/scale-labels";
+import { policyOf, RULE_LABELS } from "@creel/shared/policy";
 import { credentialsFor } from "@creel/shared/stack";
 import type { ImageContext } from "../image-digest.ts";
 import { only, unlisted, unlistedLabels } from "./allow-list.ts";
@@ -17,8 +17,6 @@ import type { Scope } from "./scope.ts";
 import { unlistedInService, unlistedInTask } from "./service-spec.ts";
 
 const REGISTRY_TIMEOUT_MS = 20_000;
-/** They say what Creel reads from a service's tasks, and `creel why` shows it. */
-const METRIC_LABELS = [`${SCALE_LABEL}metric`, `${SCALE_LABEL}metric.name`];
 /** The two kinds of files that services get. */
 export type FileKind = "secret" | "config";
 
@@ -82,11 +80,9 @@ function keepRegistryAuth({ task }: ServiceSpec, existing: ServiceSpec): void {
 }
 
 function isOnlyScaled(spec: ServiceSpec, existing: ServiceSpec): boolean {
-  const [rule, formerRule] = [scaleLabels(spec), scaleLabels(existing)];
-  if (
-    METRIC_LABELS.some((name) => name in rule) &&
-    METRIC_LABELS.some((name) => rule[name] !== formerRule[name])
-  )
+  // the metric says what Creel reads from the tasks, and `creel why` shows it
+  const [metric, former] = [spec, existing].map((each) => policyOf(each).wantedScaling?.metric);
+  if (metric && (metric.port !== former?.port || metric.path !== former.path || metric.name !== former.name))
     return false;
   // `--no-rule` takes a rule from the containers' labels too, but nothing may be put there
   const labelsOf = ({ task }: ServiceSpec) => task?.container?.labels ?? {};

@@ -20,11 +20,10 @@ import {
 import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
+import { rowOf } from "@creel/shared/labels";
 import type { ClusterView } from "../backend.ts";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, shownError } from "./task-errors.ts";
-
-const COMMAND_LABEL = /^creel\.(backup\.(dump|restore|verify)|members\.(primary|serving))$/;
 
 const PLAIN_OPTION = /^(encrypted|com\.docker\.network\.driver\.mtu)$/;
 
@@ -42,7 +41,7 @@ const hideAttachments = <A extends { driverOptions: Record<string, string> }>(al
 
 const hideLabels = (labels: Record<string, string>) =>
   Object.fromEntries(
-    Object.entries(labels).map(([name, value]) => [name, COMMAND_LABEL.test(name) ? HIDDEN : value]),
+    Object.entries(labels).map(([name, value]) => [name, rowOf(name, labels)?.sensitive ? HIDDEN : value]),
   );
 
 /** The names of options, without their values. */

@@ -1,7 +1,7 @@
 import { CreelError } from "@creel/shared";
-import { SHARED_LABEL } from "@creel/shared/api/users";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { inheritedVolumes, matchesStack, Owners } from "@creel/shared/owners";
+import { sharedWith } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend.ts";
 import { Granted } from "./grants.ts";
@@ -58,9 +58,9 @@ export class Scope {
 
   /** Whether the user's services may use the network, secret or config. */
   mayUse(object: Named | undefined): boolean {
-    const shared = object?.labels[SHARED_LABEL]?.split(",").map((stack) => stack.trim()) ?? [];
     return (
-      this.owns(object) || shared.some((stack) => this.hasStack(stack) || this.user.stacks.includes(stack))
+      this.owns(object) ||
+      sharedWith(object).some((stack) => this.hasStack(stack) || this.user.stacks.includes(stack))
     );
   }
 

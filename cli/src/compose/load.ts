@@ -146,7 +146,7 @@ function dropMalformedBuilds(services: Record<string, Service>, o: LoadOptions, 
   for (const [name, { build, ...rest }] of Object.entries(services)) {
     if (build?.error === undefined) continue;
     if (!rest.image || o.build) problems.add(undefined, "", build.error);
-    else problems.warnings.add(ignoredText(`services.${name}.build`, build.error));
+    else problems.ignore(`services.${name}.build`, ignoredText(`services.${name}.build`, build.error));
     services[name] = rest;
   }
 }

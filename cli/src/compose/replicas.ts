@@ -1,4 +1,4 @@
-import { validRuleOf } from "@creel/shared/scale-labels";
+import { policyOfService } from "../policy.ts";
 import type { Service } from "./model.ts";
 
 /** Whether no two tasks of the service run at the same time. */
@@ -6,6 +6,6 @@ export function hasOneTask({ deploy = {}, scale, labels }: Service): boolean {
   const startsFirst = [deploy.update_config, deploy.rollback_config].some(
     (each) => each?.order === "start-first",
   );
-  const most = validRuleOf({ labels: { ...labels, ...deploy.labels } })?.max ?? deploy.replicas ?? scale ?? 1;
+  const most = policyOfService({ labels, deploy }).wantedScaling?.max ?? deploy.replicas ?? scale ?? 1;
   return !deploy.mode?.startsWith("global") && most <= 1 && !startsFirst;
 }

@@ -5,7 +5,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { MAX_PREVIEW_NAME, PREVIEW_PREFIX, PREVIEW_PREFIX_RULE } from "@creel/shared/api/previews";
 import { durationInNanos } from "@creel/shared/duration";
 import { invalid } from "@creel/shared/errors";
-import { hostName } from "@creel/shared/route-labels";
+import { hostName } from "@creel/shared/policy";
 import { STACK_NAME } from "@creel/shared/stack";
 import { readText } from "@creel/shared/text";
 import { COMPOSE_FILES } from "../compose/find-files.ts";

@@ -1,8 +1,9 @@
 // What two environments on one cluster would both use, although each is meant to have its own.
 
 import { isCreelError } from "@creel/shared/errors";
-import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import { ROUTE_LABEL } from "@creel/shared/labels";
 import type { Model } from "../compose/model.ts";
+import { composeLabels } from "../policy.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { loadEnvironment } from "./load.ts";
 
@@ -100,7 +101,7 @@ export function writtenUses(environment: StackEnvironment, folder: string): Use[
         name: name ?? (external ? key : `${environment.stack}_${key}`),
       }),
     ),
-    ...Object.values(services).flatMap(({ labels, deploy }) => hostsIn({ ...labels, ...deploy?.labels })),
+    ...Object.values(services).flatMap((service) => hostsIn(composeLabels(service))),
   ];
 }
 

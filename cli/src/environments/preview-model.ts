@@ -1,11 +1,12 @@
 // What a compose file means in a preview: nothing in it is shared with another stack, and it runs only while somebody looks.
-import { ROUTE_LABEL } from "@creel/shared/route-labels";
-import { SCALE_LABEL } from "@creel/shared/scale-labels";
-import { isScheduled } from "@creel/shared/schedule";
-import { runsOnce } from "../compose/convert/jobs.ts";
+
+import { ROUTE_LABEL, SCALE_LABEL } from "@creel/shared/labels";
+import { sectionOf } from "@creel/shared/policy";
+import { roleOf } from "../compose/convert/jobs.ts";
 import { clusterName, imageName } from "../compose/convert/names.ts";
 import { dependenciesOf, JOINING_KEYS, referencedService, volumesSource } from "../compose/dependencies.ts";
 import type { Model, Service } from "../compose/model.ts";
+import { composeLabels, policyOfService } from "../policy.ts";
 import type { PreviewOptions } from "../stack-environment.ts";
 import { hostOf, plainName } from "./preview-names.ts";
 
@@ -45,11 +46,6 @@ export function makePreview(
 const labelSets = (service: Service | undefined): Labels[] =>
   [service?.labels, service?.deploy?.labels].filter((labels) => labels !== undefined);
 
-const allLabels = (service: Service | undefined): Labels => ({
-  ...service?.labels,
-  ...service?.deploy?.labels,
-});
-
 function dropLabels(service: Service, isDropped: (name: string) => boolean): void {
   for (const labels of labelSets(service))
     for (const name of Object.keys(labels).filter(isDropped)) delete labels[name];
@@ -57,16 +53,17 @@ function dropLabels(service: Service, isDropped: (name: string) => boolean): voi
 
 const isHostsLabel = (name: string): boolean => name.startsWith(ROUTE_LABEL) && name.endsWith(".hosts");
 
-const isSite = (service: Service | undefined): boolean => Object.keys(allLabels(service)).some(isHostsLabel);
+const isSite = (service: Service | undefined): boolean =>
+  Object.keys(composeLabels(service)).some(isHostsLabel);
 
 /** A scheduled job is left out. One that the user asks for runs once. */
 function dropSchedules({ services }: Model, named: string[]): string[] {
   for (const [key, service] of Object.entries(services)) {
-    if (!named.includes(key) || !isScheduled(allLabels(service))) continue;
-    dropLabels(service, (label) => label.startsWith("creel.schedule"));
+    if (!named.includes(key) || !policyOfService(service).wantsSchedule) continue;
+    dropLabels(service, (label) => sectionOf(label) === "schedule");
     service.deploy = { restart_policy: { condition: "none" }, ...service.deploy, mode: "replicated-job" };
   }
-  const keys = Object.keys(services).filter((key) => isScheduled(allLabels(services[key])));
+  const keys = Object.keys(services).filter((key) => policyOfService(services[key]).wantsSchedule);
   for (const key of keys) {
     delete services[key];
     for (const { depends_on } of Object.values(services)) delete depends_on?.[key];
@@ -215,7 +212,7 @@ function useOwnHosts({ services }: Model, { hostTemplate, label }: PreviewOption
 
 /** Drops the routes that lead visitors away from the preview, as from www to production's host. */
 function dropRedirects(service: Service, isOwn: (host: string) => boolean): void {
-  const labels = allLabels(service);
+  const labels = composeLabels(service);
   const prefixes = Object.keys(labels)
     .filter(isHostsLabel)
     .map((name) => name.slice(0, -"hosts".length));
@@ -231,7 +228,7 @@ function dropRedirects(service: Service, isOwn: (host: string) => boolean): void
 /** Each service sleeps with those that need it, also by way of a job; one that none needs sleeps with the sites. */
 function letSleep(model: Model, stack: string, sites: string[], idle: string): void {
   const { services } = model;
-  const lasting = Object.keys(services).filter((key) => runsOnce(key, model) === "no");
+  const lasting = Object.keys(services).filter((key) => roleOf(key, model).kind !== "job");
   const needs = (key: string): string[] =>
     [...dependenciesOf(services[key] ?? {}, services).keys()].flatMap((other) =>
       lasting.includes(other) ? [other] : needs(other),

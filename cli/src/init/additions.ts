@@ -1,6 +1,6 @@
 // The compose file that `creel init` adds to a project's own: a route, and the cluster's values in place of files that CI lacks.
 import { existsSync } from "node:fs";
-import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import { ROUTE_LABEL } from "@creel/shared/labels";
 import type { Model, Service } from "../compose/model.ts";
 import type { Answers } from "./answers.ts";
 import { HOST_VARIABLE, HOSTS_LABEL, type ProjectFiles } from "./project.ts";

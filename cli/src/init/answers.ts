@@ -1,6 +1,6 @@
 // The questions of `creel init`. Each has an option, and is asked only without it.
 import { invalid, isCreelError } from "@creel/shared/errors";
-import { hostName } from "@creel/shared/route-labels";
+import { hostName } from "@creel/shared/policy";
 import { STACK_NAME } from "@creel/shared/stack";
 import { checkName } from "../config/contexts.ts";
 import type { ProjectFiles } from "./project.ts";

@@ -2,7 +2,7 @@
 import { basename } from "node:path";
 import { placeholderFor } from "@creel/shared/env-placeholders";
 import { invalid, isCreelError } from "@creel/shared/errors";
-import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import { ROUTE_LABEL } from "@creel/shared/labels";
 import { type LoadedStack, loadStack } from "../compose/load.ts";
 import { differingPaths } from "../differences.ts";
 import type { Answers } from "./answers.ts";

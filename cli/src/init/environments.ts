@@ -1,6 +1,8 @@
 // The creel.yaml that `creel init` writes, and what its environments still need.
+
 import { isCreelError } from "@creel/shared/errors";
-import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import { ROUTE_LABEL } from "@creel/shared/labels";
+import { composeLabels } from "../policy.ts";
 import type { Answers } from "./answers.ts";
 import type { ProjectFiles } from "./project.ts";
 import { usedVariables } from "./values.ts";
@@ -81,7 +83,7 @@ export function exclusiveParts(project: ProjectFiles, files: string[]): string[]
   return Object.entries(project.load(files, { namesOnly: true }).model.services).flatMap(
     ([key, { ports = [] }]) => [
       ...ports.flatMap(({ published }) => (published ? `port ${published} of ${key}` : [])),
-      ...Object.entries({ ...written[key]?.labels, ...written[key]?.deploy?.labels })
+      ...Object.entries(composeLabels(written[key]))
         .filter(
           ([label, hosts]) =>
             label.startsWith(ROUTE_LABEL) && label.endsWith(".hosts") && !hosts.includes("$"),

@@ -88,8 +88,8 @@ export function pipelineOf(
           ? [of("PRODUCTION", production), of("STAGING", staging)]
           : [of("PRODUCTION", production, ...(staging ? [staging] : []))],
       commands: [
-        ...(staging ? ["creel up -e staging --build --prune"] : []),
-        `creel up -e ${production.name} ${source} --prune`,
+        ...(staging ? ["creel up -e staging --build --prune --strict"] : []),
+        `creel up -e ${production.name} ${source} --prune --strict`,
       ],
     },
     previews:
@@ -115,7 +115,7 @@ export function signIn(deployers: Deployer[]): string[] {
 
 /** Deploys the preview that `$PREVIEW` names, and leaves its address in `$address`. */
 export const PREVIEW_UP = [
-  'creel up --preview="$PREVIEW" --json > "$DOCKER_CONFIG/preview.json"',
+  'creel up --preview="$PREVIEW" --strict --json > "$DOCKER_CONFIG/preview.json"',
   `address="$(node -p 'require(process.argv[1]).Address ?? ""' "$DOCKER_CONFIG/preview.json")"`,
 ];
 

@@ -3,12 +3,13 @@
 import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join, relative, resolve, sep } from "node:path";
 import { invalid } from "@creel/shared/errors";
-import { ROUTE_LABEL } from "@creel/shared/route-labels";
+import { ROUTE_LABEL } from "@creel/shared/labels";
 import { COMPOSE_FILES } from "../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../compose/load.ts";
 import type { Service } from "../compose/model.ts";
 import { trackedFiles } from "../compose/paths/git.ts";
 import { type Lookup, variablesIn } from "../compose/variables.ts";
+import { composeLabels } from "../policy.ts";
 
 /** The label of a service's main route. */
 export const HOSTS_LABEL = `${ROUTE_LABEL}hosts`;
@@ -112,7 +113,7 @@ export class ProjectFiles {
   sites(files = this.production): Site[] {
     const { services } = this.load(files, { namesOnly: true, raw: true }).model;
     return Object.entries(services).flatMap(([service, { labels, deploy }]) => {
-      const hosts = deploy?.labels?.[HOSTS_LABEL] ?? labels?.[HOSTS_LABEL];
+      const hosts = composeLabels({ labels, deploy })[HOSTS_LABEL];
       return hosts === undefined ? [] : { service, hosts };
     });
   }

@@ -51,11 +51,11 @@ export function defineInspect(
   command: Command,
   bind: Bind,
   argument: string,
-  find: (context: Context, name: string) => Promise<unknown>,
+  find: (context: Context, name: string, o: InspectOptions) => Promise<unknown>,
 ): void {
   inspectOptions(command.argument(argument)).action(
     bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) => find(context, name)),
+      inspectEach(context, names, o, (name) => find(context, name, o)),
     ),
   );
 }

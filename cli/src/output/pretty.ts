@@ -7,6 +7,15 @@ const UNITS: [RegExp, (value: number) => string][] = [
   [/NanoCPUs$/, (value) => `${value / 1e9}`],
 ];
 
+/** A field that is already formatted. */
+export class Lines {
+  readonly lines: string[];
+
+  constructor(lines: string[]) {
+    this.lines = lines;
+  }
+}
+
 /** Formats an object for people: a line for each field, nested fields indented, empty fields left out. */
 export function pretty(value: object): string[] {
   return Object.entries(value).flatMap(([name, field]) => lines(name, field));
@@ -18,7 +27,7 @@ function lines(name: string, value: unknown): string[] {
     return value.length === 0 ? [] : [`${name}: ${value.join(", ")}`];
   }
   if (typeof value === "object" && value !== null) {
-    const inner = pretty(value);
+    const inner = value instanceof Lines ? value.lines : pretty(value);
     return inner.length === 0 ? [] : [`${name}:`, ...inner.map((line) => ` ${line}`)];
   }
   if (value === undefined || value === null || value === "") return [];

@@ -1,5 +1,5 @@
 // Resolves one name of a command line within an environment.
-import { hostName } from "@creel/shared/route-labels";
+import { hostName } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { DaemonError, unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";

@@ -1,11 +1,11 @@
 // Wakes a sleeping service for a command, and keeps it awake until this process exits.
+
 import type { Service } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
-import { SCALE_LABEL } from "@creel/shared/scale-labels";
-import { sleepOptionsOf, WITH_LABEL } from "@creel/shared/sleep-labels";
 import { debug } from "../debug.ts";
 import { errorText } from "../error.ts";
 import { polled } from "../live/follow.ts";
+import { policyOfSpec } from "../policy.ts";
 import type { Client } from "../rest/client.ts";
 
 /** A quarter of the shortest lease. */
@@ -20,15 +20,15 @@ const leased = new Set<string>();
  * and {@link refuseSleeper} explains a missing one.
  */
 export async function keepAwake(client: Client, { ID: id, Spec }: Service): Promise<void> {
-  const labels = { ...Spec.TaskTemplate.ContainerSpec.Labels, ...Spec.Labels };
-  if (Number(labels[`${SCALE_LABEL}min`]) !== 0 && !labels[WITH_LABEL]) return;
+  const { sleep } = policyOfSpec(Spec);
+  if (!sleep) return;
   const renew = () =>
     client.call("POST /creel/services/:id/wake", { params: { id }, signal: AbortSignal.timeout(RENEWAL_MS) });
   const log = (error: unknown): void => debug(`cannot keep ${Spec.Name} awake: ${errorText(error)}`);
   if (!leased.has(id)) setInterval(() => void renew().catch(log), RENEWAL_MS).unref();
   leased.add(id);
   try {
-    const signal = AbortSignal.timeout(sleepOptionsOf({ labels }).waitMs);
+    const signal = AbortSignal.timeout(sleep.waitMs);
     for await (const { State } of polled(renew, { everyMs: POLL_MS, signal })) if (State !== "waking") return;
   } catch (error) {
     log(error);

@@ -1,7 +1,10 @@
 // Creel's labels for the Traefik routers of a stack's services.
+
 import { isDeepStrictEqual } from "node:util";
-import { ROUTE_LABEL, routesOf } from "@creel/shared/route-labels";
+import { ROUTE_LABEL } from "@creel/shared/labels";
+import { validPolicyOf } from "@creel/shared/policy";
 import type { Service } from "../compose/model.ts";
+import { composeLabels } from "../policy.ts";
 import { labelsOf, middlewareLabels, type RouteLabels, redirectsUrl } from "./middlewares.ts";
 import { append } from "./order.ts";
 import { type Draft, holdBackNeighbours, holdBackOutranked, shareHost } from "./overlaps.ts";
@@ -42,7 +45,7 @@ export const isTraefik = (image: string | undefined): boolean => /(^|\/)traefik(
 
 /** A service's labels for Traefik, without `traefik.`, in the form of its versions 2 and 3. */
 export function traefikLabels({ labels, deploy }: Service): Settings {
-  const all = new Settings(Object.entries({ ...labels, ...deploy?.labels })).at("traefik");
+  const all = new Settings(Object.entries(composeLabels({ labels, deploy }))).at("traefik");
   if (all.isFalse("enable")) return new Settings();
   return all.names().some((name) => ["http", "tcp", "udp"].includes(name)) ? all : fromVersion1(all);
 }
@@ -205,7 +208,7 @@ function holdBackInvalid(drafts: Draft[]): void {
   for (const [i, draft] of drafts.entries()) {
     const { labels } = named(draft, i, drafts);
     try {
-      routesOf({ labels: { ...accepted, ...labels } });
+      validPolicyOf({ labels: { ...accepted, ...labels } }, "routes");
     } catch (error) {
       draft.missing.push((error as Error).message);
     }

@@ -1,5 +1,5 @@
 // Holds back routes that would get requests which Traefik gives to another router, and so let them past its guard.
-import { ANY_HOST } from "@creel/shared/route-labels";
+import { ANY_HOST } from "@creel/shared/policy";
 import { type RouteLabels, redirectsUrl } from "./middlewares.ts";
 import { type Match, matchesHost } from "./rule.ts";
 

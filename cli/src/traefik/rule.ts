@@ -1,5 +1,5 @@
 // The rule of a Traefik router, as hosts and paths.
-import { ANY_HOST } from "@creel/shared/route-labels";
+import { ANY_HOST } from "@creel/shared/policy";
 
 /** What has no equivalent among Creel's labels. */
 export class Untranslatable extends Error {}

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { hostName } from "@creel/shared/route-labels";
+import { hostName } from "@creel/shared/policy";
 import { clusterName } from "../../src/compose/convert/names.ts";
 import type { Model } from "../../src/compose/model.ts";
 import { allPreviews, parseEnvironments, previewNamed } from "../../src/environments/file.ts";

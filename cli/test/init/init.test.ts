@@ -203,8 +203,8 @@ secrets: {url: {file: url.txt}}`,
       });
       const { files, steps } = await init({ ...ALL, ci: "gitlab" });
       assert.deepEqual(files.get(".gitlab-ci.yml")?.match(/creel up -e.*/g), [
-        "creel up -e staging --build --prune",
-        `creel up -e production ${source} --prune`,
+        "creel up -e staging --build --prune --strict",
+        `creel up -e production ${source} --prune --strict`,
       ]);
       assert.match(steps.join(), /--stack shop-staging --image acme\/shop --output/);
     });

@@ -1,5 +1,5 @@
 import { type Clock, elapsed, type Logger, sleep } from "@creel/shared";
-import { answerText, checksOf } from "@creel/shared/checks";
+import { answerText } from "@creel/shared/checks";
 import { type Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Answer,
@@ -9,6 +9,7 @@ import {
   type ReachRequest,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ProxyProblem, ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { checksOf, policyOfTask } from "@creel/shared/policy";
 import type { EngineClient, ProbeFailure } from "@creel/worker";
 import { ask } from "./ask.ts";
 import { listenersOf, listenerText } from "./listeners.ts";
@@ -61,7 +62,7 @@ export class TaskChecks {
     try {
       while (!signal.aborted) {
         // the routes may be corrected meanwhile
-        const checks = checksOf({ labels: task.serviceLabels, task: task.spec }, this.#routesOf(serviceId));
+        const checks = checksOf(policyOfTask(task), this.#routesOf(serviceId));
         if (checks.length === 0) return false;
         local ??= await findTask(id, () => !signal.aborted, this.#tools);
         const tries = local ? await tryPorts(local, checks, timeoutMs) : [];

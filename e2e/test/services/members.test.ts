@@ -225,7 +225,7 @@ describe("members of a cluster", () => {
       "creel.members=yes",
       "shop_db",
     );
-    assert.match(wrong.stderr, /label creel.members: use true or false/);
+    assert.match(wrong.stderr, /creel.members must be true or false/);
     const other = await addUser(lab, config, "eve", "--role", "deployer", "--stack", "blog");
     const taken = await other.docker.fails(
       ...["service", "create", "-d", "--no-resolve-image", "--name", "blog_web", "--hostname", "shop_db-1"],

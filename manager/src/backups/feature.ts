@@ -2,7 +2,6 @@ import type { ManagerFeature } from "../feature.ts";
 import { workflowLoop } from "../runner/loop.ts";
 import { VolumeAdmin } from "./admin.ts";
 import { StreamController } from "./continuous/controller.ts";
-import { checkBackupLabels } from "./labels.ts";
 import { VOLUME_OPERATIONS } from "./operations/phases.ts";
 import { VolumeController } from "./operations/volumes.ts";
 import { backupFindings, dataWithoutBackups, servicesOnHold } from "./status.ts";
@@ -12,10 +11,6 @@ import { BACKUP_WRITES } from "./writes.ts";
 /** Backups, restores and moves of volumes. */
 export const backups = {
   writes: BACKUP_WRITES,
-  checkService(spec, existing) {
-    checkBackupLabels(spec, existing?.spec);
-    return [];
-  },
   loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
   controllers: ({ peers }) => ({
     "volume operations": new VolumeController(peers),

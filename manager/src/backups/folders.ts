@@ -8,14 +8,14 @@ import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
+import { isTemplate, policyOf, volumeBackupOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { findHome, mountsFolder } from "../locations/folder-homes.ts";
-import { isTemplate } from "../locations/mod.ts";
-import { nodePathsOf, runsAnywhere } from "../locations/node-paths.ts";
+import { nodePathsOf } from "../locations/node-paths.ts";
 import { isLive, isPerNode, isReady, type StoreView, stackOf } from "../store/mod.ts";
 import { type Holding, stateOn } from "./holding.ts";
-import { exclusionBy, isAskedFor, mountsOf, writersOf } from "./labels.ts";
+import { exclusionBy, mountsOf, writersOf } from "./labels.ts";
 import { writerOf } from "./recovery.ts";
 import { configIn } from "./settings.ts";
 
@@ -56,8 +56,9 @@ export function foreignReason(
   if (isTemplate(path)) return gap("its path differs between tasks");
   if (isWithin(path, configIn(view)?.repository?.location.replace(/^local:/, "") ?? ""))
     return gap("the repository is in it");
-  if (isAskedFor(service, mount)) return undefined;
-  if (runsAnywhere(service)) return { text: "its service has creel.volumes=anywhere", isChosen: true };
+  if (policyOf(service.spec).backup.isEnabled || volumeBackupOf(mount).isEnabled) return undefined;
+  if (policyOf(service.spec).data.isCache)
+    return { text: "its service has creel.volumes=anywhere", isChosen: true };
   if (mount.readOnly && !isOfProject(view, service, path))
     return gap(
       "its tasks only read it, and need it on a new machine too; the label creel.backup=true backs it up",

@@ -1,14 +1,14 @@
 // Every place that tasks write to, the paths of nodes that they read, and whether it is backed up.
+
 import type { BackupPlace } from "@creel/shared/api/backups";
 import { isWithin } from "@creel/shared/data-files";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
-import { dataMounts } from "../locations/mod.ts";
-import { runsAnywhere } from "../locations/node-paths.ts";
 import { isPerNode, type StoreView } from "../store/mod.ts";
 import { folderHoldings, foreignReason, isNodeInterface, type Reason } from "./folders.ts";
 import type { Holding } from "./holding.ts";
@@ -111,8 +111,8 @@ function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
         : unused)
     );
   if (mount.type === "tmpfs" || mount.volumeOptions.type === "tmpfs") return chosen("it is in memory");
-  if (runsAnywhere(service)) return chosen("its service has creel.volumes=anywhere");
-  if (dataMounts(service.spec).includes(mount)) return unused;
+  if (policyOf(service.spec).data.isCache) return chosen("its service has creel.volumes=anywhere");
+  if (policyOf(service.spec).data.volumes.includes(mount)) return unused;
   if (!["", "local"].includes(mount.volumeDriver))
     return gap(`the plugin ${mount.volumeDriver} has its data`);
   const { device } = mount.volumeOptions;

@@ -55,13 +55,7 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [
-      ...ruled.warnings,
-      ...warnings,
-      ...more,
-      ...labelWarnings(resolved),
-      ...unfitWarnings(view, service),
-    ],
+    warnings: [...ruled.warnings, ...warnings, ...more, ...unfitWarnings(view, service)],
   };
 }
 
@@ -108,14 +102,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [
-      ...ruled.warnings,
-      ...oneMode.warnings,
-      ...warnings,
-      ...more,
-      ...labelWarnings(resolved),
-      ...unfitWarnings(view, service),
-    ],
+    warnings: [...ruled.warnings, ...oneMode.warnings, ...warnings, ...more, ...unfitWarnings(view, service)],
   };
 }
 
@@ -203,8 +190,4 @@ function checkPublishedPorts(id: string, spec: ServiceSpec, view: StoreView): vo
   const clash = findPortClash(view.services(), id, spec, { ingressOnly: false });
   if (clash) throw new CreelError("published_port_taken", clash);
   checkListeners(id, spec, view);
-}
-
-function labelWarnings({ task }: ServiceSpec): string[] {
-  return task?.container?.selinuxLabel ? ["the SELinux label has no effect: Creel sets no labels"] : [];
 }

@@ -10,7 +10,7 @@ import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/
 import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
-import { STARTING_LABEL } from "@creel/shared/stack";
+import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
 import { affectedLostTasks, backendTasks, dependentServices, isAbandoned } from "../loops/lost-tasks.ts";
 import { heldUntil } from "../loops/replacement.ts";
@@ -76,12 +76,6 @@ const SHORT_ID = 12;
 
 function isStarting(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_STARTING && task.desiredState === TaskState.TASK_STATE_RUNNING;
-}
-
-/** Whether `tasks.NAME` also means the service's tasks that are starting. */
-function namesStartingTasks(service: Service | undefined): boolean {
-  const { labels, task } = service?.spec ?? {};
-  return (labels?.[STARTING_LABEL] ?? task?.container?.labels[STARTING_LABEL]) === "true";
 }
 
 /** Of the balancers without an address: one adds further tasks to `tasks.NAME`, and one has the names of members. */
@@ -202,7 +196,7 @@ export class Endpoints {
         (differs(acceptsTraffic) ||
           this.#holds.has(task.serviceId) ||
           hasMembers(view.service(task.serviceId)) ||
-          (differs(isStarting) && namesStartingTasks(view.service(task.serviceId))))
+          (differs(isStarting) && policyOf(view.service(task.serviceId)?.spec).resolvesStartingTasks))
       ) {
         services.add(task.serviceId);
       }
@@ -297,7 +291,10 @@ export class Endpoints {
     const until = serving.length === 0 && !hasMembers(service) ? heldUntil(view, service) : undefined;
     const hold = until !== undefined && now < until;
     if (hold) this.#holds.set(service.id, until);
-    const [withStarting, withHealthy] = [namesStartingTasks(service), hasMemberCheck(service)];
+    const [withStarting, withHealthy] = [
+      policyOf(service?.spec).resolvesStartingTasks,
+      hasMemberCheck(service),
+    ];
     const further =
       withStarting || withHealthy
         ? view

@@ -3,11 +3,12 @@ import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type Node, NodeDescription, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
+import { isTemplate, policyOf } from "@creel/shared/policy";
 import { serviceImages } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
-import { dataMounts, isActive, isTemplate, leavesOriginals, replacesData } from "../locations/mod.ts";
-import { replicasIn, ruleInForce, scalesToZero } from "../scaling-rule.ts";
+import { isActive, leavesOriginals, replacesData } from "../locations/mod.ts";
+import { replicasIn } from "../scaling-rule.ts";
 import { type ChangeSet, changesOf, isJob, nextTask, type StoreView } from "../store/mod.ts";
 
 /** Of the slots that a template gives a volume each, so many are looked at for each node. */
@@ -66,7 +67,7 @@ function hasNeeds(service: Service | undefined): boolean {
 
 function volumesOf(view: StoreView, service: Service): Need[] {
   const sleeper = maySleep(service) ? service.spec.name : "";
-  const data = dataMounts(service.spec);
+  const data = policyOf(service.spec).data.volumes;
   // The managers do not record where the others are: caches, and those of drivers. An awake service has a container that keeps them.
   const mounts = sleeper ? service.spec.task.container.mounts.filter(isNamedVolume) : data;
   return mounts.map((mount) => ({
@@ -97,7 +98,7 @@ function expandedNames(service: Service, source: string, { id, description }: No
   if (!isTemplate(source)) return [source];
   const task = nextTask(service).toTask();
   const node = description ?? NodeDescription.fromPartial({});
-  const slots = Math.min(ruleInForce(service.spec)?.max ?? replicasIn(service.spec), MAX_SLOTS);
+  const slots = Math.min(policyOf(service.spec).scaling?.max ?? replicasIn(service.spec), MAX_SLOTS);
   try {
     return Array.from({ length: slots }, (_, i) =>
       expandName(source, { task: { ...task, slot: i + 1 }, nodeId: id, node }, "mount source"),
@@ -146,5 +147,5 @@ function arrivingVolumes(view: StoreView): Need[] {
 
 /** By its spec alone, so that nodes get no message at each sleep and wake. */
 function maySleep({ spec }: Service): boolean {
-  return replicasIn(spec) > 0 && scalesToZero(spec);
+  return replicasIn(spec) > 0 && policyOf(spec).sleep !== undefined;
 }

@@ -4,7 +4,7 @@ import type { Millis } from "@creel/shared";
 import type { MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { routesOf } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import { parseCertificate } from "../sites/secrets.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -58,7 +58,9 @@ export function planCertificates(
     else if (
       !hasAcme &&
       plan.ports.includes("80/tcp") &&
-      specs.some((spec) => routesOf(spec).some((route) => route.host === host && route.https === "redirect"))
+      specs.some((spec) =>
+        policyOf(spec).routes.some((route) => route.host === host && route.https === "redirect"),
+      )
     )
       risks.add(
         `${host} has plain HTTP, and Creel would redirect it to HTTPS without a trusted certificate: ${advice}, or set the label creel.http.https=off`,

@@ -10,15 +10,13 @@ import type {
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
 import { hostPathOf, isNamedVolume } from "@creel/shared/volume-mounts";
 import { isSystemPath } from "../backups/folders.ts";
 import { createdOn, Locations } from "../locations/mod.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
 import type { Surveys } from "./nodes.ts";
-
-/** The label of a service that shares its files with Docker's containers on purpose. */
-export const SHARED_LABEL = "creel.docker.shared";
 
 /** What a deployment should know of Docker. */
 export interface DockerNotices {
@@ -28,11 +26,8 @@ export interface DockerNotices {
 }
 
 /** The paths of nodes in which a service may keep a database. */
-export function writtenPaths(
-  { labels, task }: ServiceSpec,
-  mounts: Mount[] = task.container.mounts,
-): string[] {
-  if ((labels[SHARED_LABEL] ?? task.container.labels[SHARED_LABEL]) === "true") return [];
+export function writtenPaths(spec: ServiceSpec, mounts: Mount[] = spec.task.container.mounts): string[] {
+  if (policyOf(spec).data.isSharedWithDocker) return [];
   return mounts
     .flatMap((mount) => (!mount.readOnly && hostPathOf(mount)) || [])
     .filter((path) => !isSystemPath(path));
@@ -46,7 +41,7 @@ export function writerTexts(
   const does = running ? "can write to" : "starts again with dockerd, and then writes to";
   return [
     `Docker's container ${container} on ${node} ${does} the database in ${database}`,
-    `to stop it permanently, run on ${node}: docker update --restart=no ${container} && docker stop ${container}. If both are meant to share the files, give the service the label ${SHARED_LABEL}=true`,
+    `to stop it permanently, run on ${node}: docker update --restart=no ${container} && docker stop ${container}. If both are meant to share the files, give the service the label creel.docker.shared=true`,
   ];
 }
 

@@ -6,6 +6,7 @@ import type { NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { policyOf } from "@creel/shared/policy";
 import { allRecordedHoldings, isPerNodeHolding } from "../backups/inventory.ts";
 import { moveOf, numbered } from "../backups/requests.ts";
 import { ended, isActive, operationsIn, replacementText, replacesData } from "../locations/mod.ts";
@@ -22,8 +23,8 @@ export function movableVolumes(view: StoreView, nodeId: string): string[] {
 /** Names a service whose data is in a folder of the node. Creel does not move those. */
 export function tiedFolder(view: StoreView, nodeId: string): string | undefined {
   for (const service of view.services()) {
-    const { name, labels, task } = service.spec;
-    if (isPerNode(service) || labels["creel.volumes"] === "anywhere") continue;
+    const { name, task } = service.spec;
+    if (isPerNode(service) || policyOf(service.spec).data.isCache) continue;
     const path = view
       .of(STACK_RECORDS)
       .get(stackOf(service) ?? "")

@@ -1,6 +1,6 @@
 // Keeps a stack from beginning to use the volumes, paths, networks, secrets and configs of an environment.
+
 import { CreelError } from "@creel/shared";
-import { SHARED_LABEL } from "@creel/shared/api/users";
 import { isWithin } from "@creel/shared/data-files";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackRecord, StackSource } from "@creel/shared/gen/cluster/v1/stack_records.ts";
@@ -8,6 +8,7 @@ import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.t
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf, matchesStack, ownersOf, type Use } from "@creel/shared/owners";
+import { sharedWith } from "@creel/shared/policy";
 import { createdOn } from "../locations/mod.ts";
 import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
 import { sourceAfter } from "./target.ts";
@@ -117,8 +118,7 @@ function isListed({ kind, name }: Use, shared: string[]): boolean {
 
 function isSharedByLabel(view: StoreView, { kind, name, declared }: Use, stack: string): boolean {
   if (declared || (kind !== "network" && kind !== "secret" && kind !== "config")) return false;
-  const stacks = view[`${kind}ByName`](name)?.spec.labels[SHARED_LABEL]?.split(",") ?? [];
-  return stacks.some((given) => matchesStack(given.trim(), stack));
+  return sharedWith(view[`${kind}ByName`](name)?.spec).some((given) => matchesStack(given, stack));
 }
 
 function overlap(a: Use, b: Use): boolean {

@@ -16,6 +16,7 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import { leaseTermMs } from "@creel/shared/leases";
 import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
 import { VolumeAdmin } from "../backups/admin.ts";
 import { holdingText } from "../backups/holding.ts";
 import { numbered } from "../backups/requests.ts";
@@ -25,7 +26,7 @@ import type { ManagerParts } from "../feature.ts";
 import { ended, isActive } from "../locations/mod.ts";
 import { type ChangeSet, changesOf, isDown, isReady, isShuttingDown, type StoreView } from "../store/mod.ts";
 import { Grants } from "./grants.ts";
-import { isFailoverOn, isLeaseOf, maxLossOf, type Protected, protectedIn } from "./policy.ts";
+import { isFailoverOn, isLeaseOf, type Protected, protectedIn } from "./policy.ts";
 import { bestSource } from "./readiness.ts";
 import { changed, recordWrites, restoreUnder } from "./records.ts";
 import { checkLoss, requestFor } from "./restore.ts";
@@ -48,7 +49,7 @@ export class FailoverController implements Controller {
   }
 
   concerns(changes: ChangeSet): boolean {
-    const isLabelled = changes.services.values().some(({ after }) => after && maxLossOf(after.spec));
+    const isLabelled = changes.services.values().some(({ after }) => after && policyOf(after.spec).failover);
     // the operator may have removed the obstacle
     if (isLabelled || changes.nodes.values().some(({ before, after }) => !isReady(before) && isReady(after)))
       for (const attempt of this.#attempts.values())
@@ -82,7 +83,7 @@ export class FailoverController implements Controller {
       view().of(LEASES).size + view().of(FAILOVERS).size > 0 ||
       view()
         .services()
-        .some(({ spec }) => maxLossOf(spec));
+        .some(({ spec }) => policyOf(spec).failover);
     return isInUse ? clock.now() + TICK_MS : undefined;
   }
 

@@ -5,7 +5,7 @@ import { FAILOVERS } from "@creel/shared/kinds/failover";
 import { writable } from "../control/writes.ts";
 import type { ManagerFeature } from "../feature.ts";
 import { FailoverController } from "./controller.ts";
-import { checkLabel, protectedIn } from "./policy.ts";
+import { protectedIn } from "./policy.ts";
 import { failoverCauses, failoverFindings, failoverRisks, statusOf } from "./report.ts";
 import { spareImages } from "./spare-images.ts";
 /** Automatic failover of services with volumes. */
@@ -15,7 +15,6 @@ export const failover = {
       throw invalid("only the leader records a failover");
     }),
   ],
-  checkService: (spec, existing, { view }) => checkLabel(spec, existing?.spec, view),
   controllers: (parts) => ({
     failover: new FailoverController(parts),
     "spare images": spareImages(parts.peers),

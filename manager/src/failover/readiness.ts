@@ -3,6 +3,7 @@
 import type { Millis } from "@creel/shared";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
+import { isOftenEnough } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { streamOf } from "../backups/continuous/status.ts";
 import { type Holding, holdingText } from "../backups/holding.ts";
@@ -10,7 +11,7 @@ import { continuousOf } from "../backups/labels.ts";
 import { standbyOf } from "../locations/mod.ts";
 import { currentCopy, groupsIn } from "../standby/groups.ts";
 import { acceptsTasks, isJob, isReady, type StoreView } from "../store/mod.ts";
-import { hasEnoughManagers, isFailoverOn, isOftenEnough, leaseOf, type Protected } from "./policy.ts";
+import { hasEnoughManagers, isFailoverOn, leaseOf, type Protected } from "./policy.ts";
 
 /** docs/data/point-in-time-recovery.md */
 const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };

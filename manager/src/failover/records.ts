@@ -7,11 +7,12 @@ import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
+import { policyOf } from "@creel/shared/policy";
 import { allHoldings, recordedHoldings } from "../backups/inventory.ts";
 import { isFenced } from "../dispatcher/leases.ts";
 import { isActive, operationsIn } from "../locations/mod.ts";
 import { isFinished, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { isLeaseOf, maxLossOf, type Protected } from "./policy.ts";
+import { isLeaseOf, type Protected } from "./policy.ts";
 
 /** A write that fails if the lease has changed meanwhile. */
 export function changed(lease: Lease, change: Partial<Lease>): ObjectWrite {
@@ -72,7 +73,7 @@ function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
   const services = holdings
     .filter(({ nodeId }) => nodeId === restore.toNodeId)
     .flatMap((each) => each.services);
-  const service = services.find(({ spec }) => maxLossOf(spec)) ?? services[0];
+  const service = services.find(({ spec }) => policyOf(spec).failover?.maxLossMs) ?? services[0];
   return (
     service && {
       id: restore.id,

@@ -4,12 +4,13 @@ import { compareIds, elapsed, messageOf } from "@creel/shared";
 import type { ContainerSpec, Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { digestOf } from "@creel/shared/image-reference";
+import { policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import { doStep } from "../backups/steps.ts";
 import type { Controller } from "../controllers/controller.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView, stackOf } from "../store/mod.ts";
-import { maxLossOf, protectedIn } from "./policy.ts";
+import { protectedIn } from "./policy.ts";
 
 const COPIES = 2;
 const TICK_MS = 10_000;
@@ -24,7 +25,7 @@ export function spareImages(peers: NodeConnector): Controller {
     concerns: ({ services }) =>
       dueAt.size > 0
         ? services.size > 0
-        : services.values().some(({ after }) => after && maxLossOf(after.spec)),
+        : services.values().some(({ after }) => after && policyOf(after.spec).failover),
     async run({ view, clock, signal, logger }) {
       const wanted = wantedCopies(view());
       for (const key of dueAt.keys()) if (!wanted.has(key)) dueAt.delete(key);
@@ -50,7 +51,7 @@ export function spareImages(peers: NodeConnector): Controller {
       }
       return view()
         .services()
-        .some(({ spec }) => maxLossOf(spec))
+        .some(({ spec }) => policyOf(spec).failover)
         ? clock.now() + TICK_MS
         : undefined;
     },

@@ -2,9 +2,9 @@ import type { Millis, WhyCause } from "@creel/shared";
 import type { Job, JobRun } from "@creel/shared/api/jobs";
 import { nextTime, timeText } from "@creel/shared/cron";
 import type { Service, JobRun as StoredRun } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { newCause } from "../causes/format.ts";
-import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { resultOfTasks } from "./runs.ts";
 import { isSuspended } from "./schedules.ts";
@@ -17,7 +17,7 @@ export function describeJobs(view: StoreView, now: Millis): Job[] {
 
 /** A job with its last runs. Of one without a schedule, only the current run is known. */
 export function describeJob(view: StoreView, job: Service, now: Millis): Job {
-  const schedule = validScheduleOf(job);
+  const { schedule } = policyOf(job.spec);
   const status = job.jobStatus!;
   const Paused = schedule !== undefined && isSuspended(view, status);
   const next = schedule && !Paused ? nextTime(schedule, status.schedule?.handledUntil ?? now) : undefined;
@@ -41,7 +41,7 @@ export function describeJob(view: StoreView, job: Service, now: Millis): Job {
 /** Why the last run of a job with a schedule has not succeeded. */
 export function scheduleCauses(job: Service): WhyCause[] {
   if (!hasSchedule(job.spec)) return [];
-  if (!validScheduleOf(job))
+  if (!policyOf(job.spec).schedule)
     return [newCause("job-failed", 0, "it never runs: its label creel.schedule is invalid")];
   const last = job.jobStatus?.schedule?.runs.findLast(({ endedAt }) => endedAt > 0);
   if (!last || last.result === "succeeded") return [];

@@ -1,6 +1,7 @@
+import { checkTimes } from "@creel/shared/cron";
+import { policyOf } from "@creel/shared/policy";
 import type { ManagerFeature } from "../feature.ts";
 import { isJob } from "../store/mod.ts";
-import { checkSchedule } from "./checks.ts";
 import { describeJobs, scheduleCauses } from "./describe.ts";
 import { pauseJob, runJob } from "./requests.ts";
 import { schedules } from "./schedules.ts";
@@ -12,8 +13,10 @@ export const jobs = {
     runJob: { propose: runJob, retries: true },
     pauseJob: { propose: pauseJob },
   },
-  checkService(spec, existing, { clock }) {
-    checkSchedule(spec, existing?.spec, clock.now());
+  checkService(spec, _existing, { clock }) {
+    const { schedule } = policyOf(spec);
+    // a valid expression may name only past years
+    if (schedule) checkTimes("the label creel.schedule", schedule, clock.now());
     return [];
   },
   loops: ({ planning }) => (planning ? [] : [{ name: "schedules", run: schedules() }]),

@@ -1,7 +1,7 @@
 import { CreelError, invalid } from "@creel/shared";
+import { policyOf } from "@creel/shared/policy";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
-import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun } from "./runs.ts";
 import { withSchedule } from "./schedules.ts";
 
@@ -12,7 +12,7 @@ export function runJob(id: string, { view, clock }: RequestContext): Proposal {
   const { name } = job.spec;
   if (!job.jobStatus) throw invalid(`service ${name} is not a job`);
   const now = clock.now();
-  const schedule = validScheduleOf(job);
+  const { schedule } = policyOf(job.spec);
   if (!schedule && hasSchedule(job.spec)) throw invalid(`job ${name} has an invalid label creel.schedule`);
   let status = schedule ? withSchedule(job.jobStatus, schedule, now) : job.jobStatus;
   if (isResting(job)) status = { ...status, schedule: undefined, restingIteration: status.iteration };
@@ -33,7 +33,7 @@ export function pauseJob(
 ): Proposal {
   const job = view.service(id);
   if (!job) throw new CreelError("no_such_service", { id });
-  const schedule = job.jobStatus && validScheduleOf(job);
+  const schedule = job.jobStatus && policyOf(job.spec).schedule;
   if (!job.jobStatus || !schedule) throw invalid(`service ${job.spec?.name} is not a job with a schedule`);
   const status = withSchedule(job.jobStatus, schedule, clock.now());
   const before = status.schedule!;

@@ -3,9 +3,9 @@ import { nextTime } from "@creel/shared/cron";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { JobSchedule, JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
-import { hasSchedule, isResting, type Schedule } from "@creel/shared/schedule";
+import { policyOf, type Schedule } from "@creel/shared/policy";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { changedServices } from "../loops/changed-services.ts";
-import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import type { Loop } from "../loops/loop.ts";
 import type { StoreView } from "../store/mod.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withoutRun } from "./runs.ts";
@@ -34,7 +34,7 @@ export function schedules(): Loop {
       if (!job?.jobStatus || !(job.jobStatus.schedule || hasSchedule(job.spec) || isUnrecorded(job)))
         continue;
       due.set(id, Number.POSITIVE_INFINITY);
-      const schedule = validScheduleOf(job);
+      const { schedule } = policyOf(job.spec);
       const status = schedule ? advance(view, job, schedule, now) : withoutSchedule(job);
       if (status !== job.jobStatus) actions.push(setJobStatus(job, status));
       if (schedule) due.set(id, dueAt(status, schedule, isSuspended(view, status)));

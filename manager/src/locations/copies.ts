@@ -1,8 +1,8 @@
 import type { Node, NodeDescription, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { isTemplate, policyOf } from "@creel/shared/policy";
 import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { StoreView } from "../store/mod.ts";
-import { dataMounts, isTemplate } from "./names.ts";
 
 /** `createdAt` of a copy whose volume was missing when the managers first recorded it. */
 export const LOST = -1;
@@ -41,7 +41,7 @@ export function isSameDisk({ engineId }: VolumeCopy, { description }: Node): boo
  */
 export function isNeeded(view: StoreView, name: string, copy: VolumeCopy): boolean {
   return [...new Set(Object.values(copy.users))].some((id) =>
-    dataMounts(view.service(id)?.spec).some(({ source }) => source === name || isTemplate(source)),
+    policyOf(view.service(id)?.spec).data.volumes.some(({ source }) => source === name || isTemplate(source)),
   );
 }
 

@@ -1,4 +1,5 @@
 import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isTemplate, policyOf } from "@creel/shared/policy";
 import {
   hasLeft,
   isLive,
@@ -18,7 +19,7 @@ import {
   onNode,
   UNKNOWN,
 } from "./copies.ts";
-import { dataMounts, dataVolumes, isTemplate, userName } from "./names.ts";
+import { dataVolumes, userName } from "./names.ts";
 
 /** A copy remembers so many users whose services were removed, in case they are created again. */
 const MAX_FORMER_USERS = 100;
@@ -42,7 +43,7 @@ export class Locations {
   private constructor(view: StoreView) {
     this.#view = view;
     for (const service of view.services()) {
-      const mounts = service.spec?.task?.container?.mounts.length ? dataMounts(service.spec) : [];
+      const mounts = policyOf(service.spec).data.volumes;
       if (mounts.length === 0) continue;
       for (const { source } of mounts) if (!isTemplate(source)) add(this.#services, source, service);
       for (const task of view.recordsOfService(service.id)) {

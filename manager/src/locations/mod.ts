@@ -1,8 +1,8 @@
 export { createdOn, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
 export { Locations } from "./locations.ts";
-export { dataMounts, dataVolumes, isOnEachNode, isTemplate, userName } from "./names.ts";
-export { nodePathsOf, pathUser, retieNodePath, runsAnywhere, usersOfPath } from "./node-paths.ts";
+export { dataVolumes, isOnEachNode, userName } from "./names.ts";
+export { nodePathsOf, pathUser, retieNodePath, usersOfPath } from "./node-paths.ts";
 export {
   concerns,
   ended,

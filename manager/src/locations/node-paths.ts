@@ -1,10 +1,12 @@
 // Data that stacks keep in folders of nodes, and not in volumes.
+
 import { isWithin } from "@creel/shared/data-files";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import { write } from "@creel/shared/kind";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { isLive, isPerNode, occupiesNode, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import { userName } from "./names.ts";
@@ -22,11 +24,6 @@ export function nodePathsOf(
   );
 }
 
-/** Whether a service's label says that any node's volumes and folders will do. */
-export function runsAnywhere({ spec }: Service): boolean {
-  return spec?.labels["creel.volumes"] === "anywhere";
-}
-
 /** The node of each user of a stack's path: those that are recorded, and those of the live tasks that `counts`. */
 export function usersOfPath(
   view: StoreView,
@@ -36,7 +33,7 @@ export function usersOfPath(
 ): Record<string, string> {
   const live = view
     .services()
-    .filter((service) => stackOf(service) === stack && !runsAnywhere(service))
+    .filter((service) => stackOf(service) === stack && !policyOf(service.spec).data.isCache)
     .flatMap((service) =>
       view
         .recordsOfService(service.id)

@@ -6,7 +6,7 @@ import {
   ServiceSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isTemplate } from "../locations/mod.ts";
+import { isTemplate } from "@creel/shared/policy";
 import { isWanted, type TaskRecord } from "../store/mod.ts";
 import { createTasks, newCause } from "./actions.ts";
 import type { LoopContext } from "./loop.ts";

@@ -1,8 +1,6 @@
 import { isNonEmpty, type Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { MAC_ADDRESS } from "@creel/shared/interface-options";
-import { isNamedVolume } from "@creel/shared/volume-mounts";
-import { dataMounts } from "../locations/mod.ts";
+import { policyOf } from "@creel/shared/policy";
 import {
   isFinished,
   isReplicated,
@@ -15,8 +13,6 @@ import { byAge, type SlotFinder } from "./slots.ts";
 
 /** A task keeps running for at most this long while its replacement starts on another node. */
 const HANDOVER_TIMEOUT = 120_000;
-/** Label of services that must never run two tasks of a slot at the same time. */
-export const ORDER_LABEL = "creel.drain";
 
 /** The progress of replacing a task by one on another node. */
 export interface Handover {
@@ -33,18 +29,9 @@ export interface Handover {
 
 /** The desired state of a new replacement: READY if the old task has to stop before it starts, as with a local volume. */
 export function replacementState({ spec }: Service): TaskState {
-  // a plugin's volume may be a disk that only one node can have at a time
-  const writesToPlugin = spec?.task?.container?.mounts.some(
-    (mount) => isNamedVolume(mount) && !mount.readOnly && !["", "local"].includes(mount.volumeDriver),
-  );
-  const hasMac = spec?.task?.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS]);
-  const stopFirst =
-    spec?.labels[ORDER_LABEL] === "stop-first" ||
-    dataMounts(spec).length > 0 ||
-    writesToPlugin ||
-    hasMac ||
-    spec?.task?.members;
-  return stopFirst ? TaskState.TASK_STATE_READY : TaskState.TASK_STATE_RUNNING;
+  return policyOf(spec).moves.order === "stop-first"
+    ? TaskState.TASK_STATE_READY
+    : TaskState.TASK_STATE_RUNNING;
 }
 
 /**

@@ -1,9 +1,11 @@
 // A lost task was running when its node was marked down. Its container may still run: the node has not been told to stop it.
+
 import { append, minOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { isUnderLease } from "@creel/shared/leases";
+import { areRelated } from "@creel/shared/policy";
 import { hasDataElsewhere } from "../scheduler/mod.ts";
 import {
   acceptsTraffic,
@@ -23,7 +25,7 @@ import {
   servingTasks,
   type TaskRecord,
 } from "../store/mod.ts";
-import { areRelated, requiredServices } from "./dependencies.ts";
+import { requiredServices } from "./dependencies.ts";
 import { replacementState } from "./handover.ts";
 import { byAge, SlotFinder } from "./slots.ts";
 

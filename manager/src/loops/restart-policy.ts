@@ -5,7 +5,7 @@ import {
   type Service,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { routeLabels } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { hasFailed, type TaskRecord } from "../store/mod.ts";
@@ -67,7 +67,8 @@ export function endedByItself(task: TaskRecord): boolean {
 export function isRecycled({ spec }: Service, task: TaskRecord): boolean {
   if (!endedByItself(task) || endedWithin(task, MIN_WORKER_LIFE) || restartConditionOf(spec) !== "any")
     return false;
-  if (spec.endpoint?.ports.length || Object.keys(routeLabels(spec)).length > 0) return false;
+  const { role } = policyOf(spec);
+  if (role.kind === "server" && !role.isGuess) return false;
   if (task.state === TaskState.TASK_STATE_COMPLETE) return true;
   const { command, args } = spec.task.container;
   return (

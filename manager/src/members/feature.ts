@@ -3,7 +3,6 @@ import type { ManagerFeature } from "../feature.ts";
 import type { Loop } from "../loops/loop.ts";
 import { rosterOf } from "../loops/member-turns.ts";
 import { hasMembers } from "../store/mod.ts";
-import { checkMembers } from "./checks.ts";
 import { memberCauses, memberFindings } from "./describe.ts";
 
 /** Brings a round when a member has settled, in which the next one has its turn. */
@@ -20,7 +19,10 @@ const turns: Loop = (view, _changed, { now }) => {
 
 /** Replicas that form a cluster of their own. The rule that the core's loops obey is in loops/member-turns.ts. */
 export const members = {
-  checkService: checkMembers,
+  checkService: ({ name, task }) =>
+    task.members && task.networks.length === 0
+      ? [`service ${name}: its members have no DNS names without an overlay network`]
+      : [],
   loops: () => [{ name: "member turns", run: turns }],
   serviceCauses: memberCauses,
   nodeCauses: (view, node) => view.services().flatMap((service) => memberCauses(view, service, node.id)),

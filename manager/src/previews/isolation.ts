@@ -1,12 +1,13 @@
 // A preview shares nothing with other stacks, whoever deploys it: an admin's files may name production's volumes and secrets.
+
 import { CreelError, invalid } from "@creel/shared";
-import { SHARED_LABEL } from "@creel/shared/api/users";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { previewOf } from "@creel/shared/kinds/previews";
 import { hasDriver, matchesStack, ownersOf } from "@creel/shared/owners";
+import { sharedWith } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
 import { joinedServices, STACK_LABEL } from "@creel/shared/stack";
@@ -76,12 +77,10 @@ function unsharedIn({ task }: ServiceSpec, { id: stack, prefix }: Preview, view:
   ];
   return used.flatMap(([kind, object]) => {
     if (!object) return [];
-    const { name, labels } = object.spec;
+    const { name } = object.spec;
     const isOwn =
       stackOf(object) === stack || (stackOf(object) === undefined && name.startsWith(`${stack}_`));
-    const isShared = labels[SHARED_LABEL]?.split(",").some((given) => matchesStack(given.trim(), stack));
-    return isOwn || isShared
-      ? []
-      : `the ${kind} ${name}, unless that has the label ${SHARED_LABEL}=${prefix}-*`;
+    const isShared = sharedWith(object.spec).some((given) => matchesStack(given, stack));
+    return isOwn || isShared ? [] : `the ${kind} ${name}, unless that has the label creel.stacks=${prefix}-*`;
   });
 }

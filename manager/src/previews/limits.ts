@@ -1,4 +1,5 @@
 // What the services of a preview may take.
+
 import { CreelError } from "@creel/shared";
 import { binarySize } from "@creel/shared/amounts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -6,7 +7,7 @@ import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.t
 import { RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { type Mount, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { type PreviewLimits, previewLimits, previewOf } from "@creel/shared/kinds/previews";
-import { validRuleOf } from "@creel/shared/scale-labels";
+import { policyOf, sectionOf } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import type { Fitted } from "../control/proposal.ts";
@@ -17,7 +18,6 @@ const MAX_PIDS = 2_048;
 const CPU_SHARES = 100;
 /** When a node runs out of memory, the kernel ends these tasks first. */
 const OOM_SCORE = 1_000;
-const BACKUP_LABEL = "creel.backup";
 
 /** Brings a service within the limits if it is a preview's. */
 export function fitService(spec: ServiceSpec, view: StoreView): Fitted {
@@ -64,7 +64,7 @@ export function fitted(spec: ServiceSpec, { memory, nanoCpus }: PreviewLimits): 
   return {
     spec: {
       ...spec,
-      labels: { ...withoutBackups(spec.labels), [BACKUP_LABEL]: "false" },
+      labels: { ...withoutBackups(spec.labels), "creel.backup": "false" },
       absentSections: spec.absentSections.filter((name) => name !== "Resources" && name !== "Limits"),
       task: {
         ...task,
@@ -93,9 +93,7 @@ export function fitted(spec: ServiceSpec, { memory, nanoCpus }: PreviewLimits): 
 }
 
 function withoutBackups(labels: Record<string, string>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(labels).filter(([name]) => !`${name}.`.startsWith(`${BACKUP_LABEL}.`)),
-  );
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => sectionOf(name) !== "backup"));
 }
 
 /** Refuses a service with which a preview would have more tasks than it may. */
@@ -116,5 +114,8 @@ export function checkTasks(spec: ServiceSpec, existing: ServiceSpec | undefined,
 function mostTasks(spec: ServiceSpec): number {
   const { mode } = spec;
   if (mode?.$case === "replicatedJob") return mode.value.maxConcurrent || 1;
-  return Math.max(mode?.$case === "replicated" ? mode.value.replicas : 1, validRuleOf(spec)?.max ?? 0);
+  return Math.max(
+    mode?.$case === "replicated" ? mode.value.replicas : 1,
+    policyOf(spec).wantedScaling?.max ?? 0,
+  );
 }

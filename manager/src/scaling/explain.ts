@@ -2,7 +2,7 @@
 import type { WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { floorOf, namesLoad } from "@creel/shared/scale-labels";
+import { floorOf, namesLoad } from "@creel/shared/policy";
 import { type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { newCause } from "../causes/format.ts";
 import { loadText, rounded, scaleCauseText } from "../causes/scaling.ts";

@@ -1,5 +1,4 @@
 import type { ManagerFeature } from "../feature.ts";
-import { checkRule } from "./checks.ts";
 import { scalingCauses, scalingFindings } from "./explain.ts";
 import { giveWay } from "./give-way.ts";
 import { LoadScaler } from "./load/controller.ts";
@@ -7,7 +6,6 @@ import { nodeSources } from "./load/sources.ts";
 
 /** Services whose number of replicas follows a rule. */
 export const scaling = {
-  checkService: checkRule,
   loops: () => [{ name: "scaling", run: giveWay }],
   controllers: (parts) => ({ "scaling by load": new LoadScaler(nodeSources(parts)) }),
   serviceCauses: scalingCauses,

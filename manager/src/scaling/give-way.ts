@@ -2,7 +2,7 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { floorOf } from "@creel/shared/scale-labels";
+import { floorOf } from "@creel/shared/policy";
 import { changedServices } from "../loops/changed-services.ts";
 import type { Loop } from "../loops/loop.ts";
 import { slotsOf } from "../loops/slots.ts";

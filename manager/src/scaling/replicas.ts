@@ -1,8 +1,9 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Scaling, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ScalingRule } from "@creel/shared/scale-labels";
-import { ruleInForce, type ScaleReason, withChange } from "../scaling-rule.ts";
+import type { ScalingRule } from "@creel/shared/policy";
+import { policyOf } from "@creel/shared/policy";
+import { type ScaleReason, withChange } from "../scaling-rule.ts";
 import type { StoreView } from "../store/mod.ts";
 
 /** A service with the rule that scales it, and the number of replicas that it is meant to have. */
@@ -14,7 +15,7 @@ export interface Scaled {
 
 /** Undefined if the service has no rule. */
 export function scaledOf(service: Service | undefined): Scaled | undefined {
-  const rule = service && ruleInForce(service.spec);
+  const rule = service && policyOf(service.spec).scaling;
   const mode = service?.spec.mode;
   return service && rule && mode?.$case === "replicated"
     ? { service, rule, replicas: mode.value.replicas }

@@ -1,8 +1,9 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
-import { nodePathsOf, pathUser, runsAnywhere, usersOfPath } from "../locations/mod.ts";
+import { nodePathsOf, pathUser, usersOfPath } from "../locations/mod.ts";
 import { acceptsTasks, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import { fitsSpec } from "./filters.ts";
 import type { DataNodes } from "./requirements.ts";
@@ -41,7 +42,7 @@ export class NodePathPlacement {
 
   /** The task has its data on this node from now on. */
   claim(service: Service, task: TaskRecord, nodeId: string): void {
-    if (runsAnywhere(service)) return;
+    if (policyOf(service.spec).data.isCache) return;
     for (const path of nodePathsOf(this.#view, service, task.spec))
       this.#usersOf(service, path)[pathUser(service, task)] ??= nodeId;
   }
@@ -53,7 +54,7 @@ export class NodePathPlacement {
   }
 
   #nodesOf(path: StackPath, service: Service, task: TaskRecord | undefined): string[] {
-    if (runsAnywhere(service)) return path.nodeIds;
+    if (policyOf(service.spec).data.isCache) return path.nodeIds;
     const users = this.#usersOf(service, path);
     const own = task && users[pathUser(service, task)];
     if (own) return [own];

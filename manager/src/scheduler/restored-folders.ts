@@ -1,8 +1,8 @@
 import { BACKUP_CONFIG_ID, BACKUP_RECORDS, OPERATIONS, RECOVERIES } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 import { findHome, mountsFolder } from "../locations/folder-homes.ts";
 import { isHolding, replacementText } from "../locations/mod.ts";
-import { runsAnywhere } from "../locations/node-paths.ts";
 import { isPerNode, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { commonNodes } from "./node-paths.ts";
 import type { DataNodes } from "./requirements.ts";
@@ -22,7 +22,7 @@ export function folderNodes(view: StoreView, task: TaskRecord): DataNodes | unde
     );
   if (hold) return { ids: new Set(), text: replacementText(view, hold) };
   const service = view.service(task.serviceId);
-  if (!service || isPerNode(service) || runsAnywhere(service)) return undefined;
+  if (!service || isPerNode(service) || policyOf(service.spec).data.isCache) return undefined;
   const writer = view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer;
   const homes = view
     .of(BACKUP_RECORDS)

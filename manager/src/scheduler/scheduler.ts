@@ -4,8 +4,9 @@ import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
-import { dataMounts, dataVolumes, isHolding } from "../locations/mod.ts";
+import { dataVolumes, isHolding } from "../locations/mod.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -80,7 +81,12 @@ function mayFreeResources(changed: ChangeSet): boolean {
   if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
   // the label of volumes that are only caches may have been added
   for (const { before, after } of changed.services.values())
-    if (before && after && dataMounts(after.spec).length < dataMounts(before.spec).length) return true;
+    if (
+      before &&
+      after &&
+      policyOf(after.spec).data.volumes.length < policyOf(before.spec).data.volumes.length
+    )
+      return true;
   for (const { before, after } of changed.tasks.values()) {
     if (!before || !occupiesNode(before)) continue;
     if (!after || !occupiesNode(after) || (isWanted(before) && !isWanted(after))) return true;

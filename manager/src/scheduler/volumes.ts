@@ -2,10 +2,10 @@ import { isNonEmpty, type Millis, minOf } from "@creel/shared";
 import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
+import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import {
   createdOn,
-  dataMounts,
   dataVolumes,
   failsOver,
   isHolding,
@@ -206,7 +206,7 @@ export class VolumePlacement {
     const narrow = (nodes: Node[], test: (node: Node) => boolean) =>
       nodes.some(test) ? nodes.filter(test) : nodes;
     let nodes = this.#view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec.task, node));
-    for (const { source } of companions.flatMap(({ spec }) => dataMounts(spec))) {
+    for (const { source } of companions.flatMap(({ spec }) => policyOf(spec).data.volumes)) {
       const copies = this.#copiesOf(source);
       nodes = narrow(nodes, (node) =>
         copies.length > 0
@@ -241,11 +241,11 @@ export class VolumePlacement {
     const byName = new Map([[service.spec.name, service]]);
     const coming = comingServices(this.#view, service);
     const sharing = ({ source }: { source: string }) => [
-      ...coming.filter(({ spec }) => dataMounts(spec).some((mount) => mount.source === source)),
+      ...coming.filter(({ spec }) => policyOf(spec).data.volumes.some((mount) => mount.source === source)),
       ...Locations.of(this.#view).servicesOf(source),
     ];
     for (const each of byName.values())
-      for (const other of [...dataMounts(each.spec).flatMap(sharing), ...this.#neighboursOf(each)])
+      for (const other of [...policyOf(each.spec).data.volumes.flatMap(sharing), ...this.#neighboursOf(each)])
         if (!isPerNode(other) && !byName.has(other.spec.name)) byName.set(other.spec.name, other);
     const found = [...byName.values()];
     this.#companions.set(service.id, found);

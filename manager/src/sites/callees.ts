@@ -1,8 +1,8 @@
 // The services that a route asks for its authentication and its error page, and which of them it may ask.
-import { SHARED_LABEL } from "@creel/shared/api/users";
+
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { matchesStack, Owners } from "@creel/shared/owners";
-import { type LabelledRoute, nameCandidates } from "@creel/shared/route-labels";
+import { type LabelledRoute, nameCandidates, policyOf } from "@creel/shared/policy";
 import type { ServiceUrl } from "@creel/shared/route-rules";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { StoreView } from "../store/mod.ts";
@@ -35,16 +35,15 @@ export function calleeOf(
     .map((name) => planned.find((each) => each.name === name) ?? view.serviceByName(name)?.spec)
     .find(Boolean);
   if (!spec) return { state: "missing", name: written, error: `there is no service ${written}` };
-  const { name, labels, task } = spec;
+  const { name, task } = spec;
   const stack = stackOf(view, caller);
-  const sharedWith = (labels[SHARED_LABEL] ?? task?.container?.labels[SHARED_LABEL])?.split(",") ?? [];
   // only admins have services of no stack
   const mayAsk =
     stack === undefined ||
     stack === stackOf(view, spec) ||
-    sharedWith.some((given) => given.trim() === "*" || matchesStack(given.trim(), stack));
+    policyOf(spec).sharedWith.some((given) => given === "*" || matchesStack(given, stack));
   if (!mayAsk) {
-    const error = `service ${name} is not in the stack ${stack}: it needs the label ${SHARED_LABEL}=${stack}`;
+    const error = `service ${name} is not in the stack ${stack}: it needs the label creel.stacks=${stack}`;
     return { state: "forbidden", name, error };
   }
   if (task?.hostNetwork)

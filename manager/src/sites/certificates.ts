@@ -2,7 +2,7 @@
 import type { HostCertificate } from "@creel/shared/api/http-routes";
 import type { SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ACME_CERTIFICATES, CLUSTER_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { ANY_HOST } from "@creel/shared/route-labels";
+import { ANY_HOST } from "@creel/shared/policy";
 import type { StoreView } from "../store/mod.ts";
 import { isOwnAuthority } from "./authorities.ts";
 import { type Claim, claimsOf } from "./claims.ts";

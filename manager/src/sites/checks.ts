@@ -4,25 +4,11 @@ import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { httpSettings } from "@creel/shared/kinds/routes";
-import {
-  type LabelledRoute,
-  routeLabels,
-  routesOf,
-  secretsOfRoute,
-  validRoutesOf,
-} from "@creel/shared/route-labels";
+import { type LabelledRoute, policyOf, secretsOfRoute, sectionLabels } from "@creel/shared/policy";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import { calleeProblems } from "./callees.ts";
 import { wildcardText } from "./certificates.ts";
-import {
-  type Claim,
-  claimsOf,
-  HTTP_PORT,
-  HTTPS_PORT,
-  publisherOf,
-  publishes,
-  routesOfService,
-} from "./claims.ts";
+import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, publishes } from "./claims.ts";
 import { dnsDomainOf } from "./dns-domains.ts";
 import { holdersOf, takenText } from "./port-holders.ts";
 import { loopOf } from "./redirect-loops.ts";
@@ -34,14 +20,17 @@ const MAX_ROUTES = 5_000;
 export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): string[] {
   const existing = view.service(id);
   checkProxyPorts(id, spec, view);
-  const isUnchanged = isDeepStrictEqual(routeLabels(spec), routeLabels(existing?.spec));
-  const routes = isUnchanged ? validRoutesOf(spec) : routesOf(spec);
+  const isUnchanged = isDeepStrictEqual(
+    sectionLabels(spec, "routes"),
+    sectionLabels(existing?.spec, "routes"),
+  );
+  const { routes } = policyOf(spec);
   if (routes.length === 0) return [];
   const obstacle = obstacleOf(spec, routes, view);
   if (obstacle && !(isUnchanged && obstacleOf(existing!.spec, routes, view))) throw invalid(obstacle);
   if (isUnchanged) return [];
   const { served } = claimsOf(view);
-  if (served.size - routesOfService(existing).length + routes.length > MAX_ROUTES)
+  if (served.size - policyOf(existing?.spec).routes.length + routes.length > MAX_ROUTES)
     throw invalid(`a cluster has at most ${MAX_ROUTES} routes`);
   for (const route of routes) {
     const owner = served.get(route.id)?.service;
@@ -68,7 +57,7 @@ function checkCallees(spec: ServiceSpec, routes: LabelledRoute[], view: StoreVie
 /** Refuses a deployment whose routes name a service that they cannot ask. */
 export function checkStackCallees(specs: ServiceSpec[], view: StoreView): void {
   for (const spec of specs) {
-    const [problem] = validRoutesOf(spec).flatMap((route) => calleeProblems(view, spec, route, specs));
+    const [problem] = policyOf(spec).routes.flatMap((route) => calleeProblems(view, spec, route, specs));
     if (problem) throw invalid(`service ${spec.name}: ${problem.error}`);
   }
 }
@@ -81,7 +70,7 @@ function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view
     service.id === id ? [] : [route],
   );
   const byHost = Map.groupBy([...routes, ...others], ({ host }) => host);
-  const [own, before] = [new Set(routes), new Set(routesOfService(view.service(id)).map(redirectOf))];
+  const [own, before] = [new Set(routes), new Set(policyOf(view.service(id)?.spec).routes.map(redirectOf))];
   return redirecting.flatMap((route) => {
     const loop = loopOf(route, own, byHost);
     if (!loop) return [];

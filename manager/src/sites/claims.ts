@@ -1,11 +1,12 @@
 // Which service has which host and path.
+
 import { isDeepStrictEqual } from "node:util";
 import type { Plan } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Maintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
-import { type LabelledRoute, validRoutesOf } from "@creel/shared/route-labels";
-import { type ChangeSet, isJob, type StoreView } from "../store/mod.ts";
+import { type LabelledRoute, policyOf } from "@creel/shared/policy";
+import type { ChangeSet, StoreView } from "../store/mod.ts";
 
 export const HTTP_PORT = 80;
 export const HTTPS_PORT = 443;
@@ -26,14 +27,7 @@ export interface Claims {
   byHost: ReadonlyMap<string, Claim[]>;
 }
 
-const routesBySpec = new WeakMap<ServiceSpec, LabelledRoute[]>();
 const claimsByView = new WeakMap<StoreView, Claims>();
-
-/** The routes of a stored service; the same objects as long as its spec is the same. */
-export function routesOfService(service: Service | undefined): LabelledRoute[] {
-  if (!service?.spec || isJob(service)) return [];
-  return routesBySpec.getOrInsertComputed(service.spec, () => validRoutesOf(service.spec));
-}
 
 export function claimsOf(view: StoreView): Claims {
   return claimsByView.getOrInsertComputed(view, () => collect(view));
@@ -42,10 +36,10 @@ export function claimsOf(view: StoreView): Claims {
 function collect(view: StoreView): Claims {
   const served = new Map<string, Claim>();
   const shadowed: Claim[] = [];
-  const services = view.services().filter((service) => routesOfService(service).length > 0);
+  const services = view.services().filter((service) => policyOf(service.spec).routes.length > 0);
   const age = ({ meta }: Service) => meta?.createdAt ?? 0;
   for (const service of services.sort((a, b) => age(a) - age(b) || (a.id < b.id ? -1 : 1))) {
-    for (const route of routesOfService(service)) {
+    for (const route of policyOf(service.spec).routes) {
       if (served.has(route.id)) shadowed.push({ route, service });
       else served.set(route.id, { route, service });
     }
@@ -62,7 +56,7 @@ export function maintenanceOf(view: StoreView, { route, service }: Claim): Maint
 /** Whether the spec of a service has changed that has or had routes. */
 export function routesChanged({ services }: ChangeSet): boolean {
   for (const { before, after } of services.values()) {
-    const hasRoutes = routesOfService(before).length + routesOfService(after).length > 0;
+    const hasRoutes = policyOf(before?.spec).routes.length + policyOf(after?.spec).routes.length > 0;
     if (hasRoutes && before?.spec !== after?.spec) return true;
   }
   return false;

@@ -3,7 +3,7 @@ import { minOf } from "@creel/shared";
 import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { CLUSTER_CERTIFICATES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
-import { ANY_HOST } from "@creel/shared/route-labels";
+import { ANY_HOST } from "@creel/shared/policy";
 import { ROOT_BACKDATE_MS, serialNumber, signLeaf } from "../ca/certificates.ts";
 import { exportKey, newKeys, SIGNING_ALGORITHM, x509 } from "../ca/signing-keys.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";

@@ -6,7 +6,7 @@ import type { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/route
 import { ABSENT, write } from "@creel/shared/kind";
 import { DNS_RECORDS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
-import { hostName } from "@creel/shared/route-labels";
+import { hostName } from "@creel/shared/policy";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import type { StoreView } from "../store/mod.ts";
 

@@ -1,12 +1,11 @@
 import { isCreelError, messageOf } from "@creel/shared";
-import { checksOf } from "@creel/shared/checks";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Check,
   type NodeChecksServer,
   NodeChecksService,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { validRoutesOf } from "@creel/shared/route-labels";
+import { checksOf, policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
@@ -83,8 +82,8 @@ async function tryTasks(
 
 const checksOnPorts = (spec: ServiceSpec, ports: number[]): Check[] =>
   checksOf(
-    spec,
-    validRoutesOf(spec).filter(({ port }) => ports.includes(port)),
+    policyOf(spec),
+    policyOf(spec).routes.filter(({ port }) => ports.includes(port)),
   );
 
 async function reach(

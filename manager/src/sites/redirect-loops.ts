@@ -1,4 +1,4 @@
-import type { LabelledRoute } from "@creel/shared/route-labels";
+import type { LabelledRoute } from "@creel/shared/policy";
 
 /** Browsers give up at about so many. */
 const MAX_REDIRECTS = 20;

@@ -3,7 +3,7 @@ import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "n
 import { invalid, messageOf } from "@creel/shared";
 import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyUser, SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { ANY_HOST, type LabelledRoute, nameCandidates } from "@creel/shared/route-labels";
+import { ANY_HOST, type LabelledRoute, nameCandidates } from "@creel/shared/policy";
 import { decodeText } from "@creel/shared/text";
 import type { StoreView } from "../store/mod.ts";
 

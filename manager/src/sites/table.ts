@@ -11,7 +11,7 @@ import {
   NODE_PAUSES,
   proxyAddress,
 } from "@creel/shared/kinds/routes";
-import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
+import { ANY_HOST, policyOf } from "@creel/shared/policy";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { affectedLostTasks, backendTasks, dependentServices } from "../loops/lost-tasks.ts";
 import { holdSeconds } from "../loops/replacement.ts";
@@ -29,7 +29,7 @@ import {
   updatePlanOf,
 } from "../store/mod.ts";
 import { certificateOf } from "./certificates.ts";
-import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged, routesOfService } from "./claims.ts";
+import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";
 import { probeOf } from "./name-check.ts";
 import { routeOf, rulesOf } from "./proxy-route.ts";
 import { secretsOf } from "./secrets.ts";
@@ -168,8 +168,8 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
 
 /** The ports to which the routes led in the previous spec, where they differ. Its tasks still listen there. */
 function earlierPorts(service: Service): Record<string, number> {
-  const current = new Map(routesOfService(service).map(({ id, port }) => [id, port]));
-  const moved = validRoutesOf(service.previousSpec).filter(
+  const current = new Map(policyOf(service.spec).routes.map(({ id, port }) => [id, port]));
+  const moved = policyOf(service.previousSpec).routes.filter(
     ({ id, port, redirect }) => !redirect && current.has(id) && current.get(id) !== port,
   );
   return Object.fromEntries(moved.map(({ id, port }) => [id, port]));

@@ -3,7 +3,7 @@ import { CreelError } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { ANY_HOST, hostName } from "@creel/shared/route-labels";
+import { ANY_HOST, hostName } from "@creel/shared/policy";
 import { nearest } from "@creel/shared/text";
 import { newCause } from "../causes/format.ts";
 import type { StoreView } from "../store/mod.ts";

@@ -1,6 +1,6 @@
 import { CreelError, invalid } from "@creel/shared";
 import { HTTP_SETTINGS, NODE_PAUSES } from "@creel/shared/kinds/routes";
-import { subnet } from "@creel/shared/route-labels";
+import { subnet } from "@creel/shared/policy";
 import { type WriteCheck, writable } from "../control/writes.ts";
 
 const MAX_SUBNETS = 1_000;

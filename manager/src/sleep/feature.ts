@@ -12,7 +12,7 @@ import { judgeSleeper, sleepCauses } from "./why.ts";
 /** Services that sleep while nobody calls them. */
 export const sleep = {
   requests: { wakeService: { propose: wakeService, needs: WAKING } },
-  checkService: (spec, existing, { view }) => checkSleep(spec, existing, view),
+  checkService: (spec, _existing, { view }) => checkSleep(spec, view),
   loops: (options) => [
     { name: "sleeping replicas", run: shrinkSleepers },
     { name: "sleeps", run: sleeps(options) },

@@ -1,6 +1,6 @@
 import { write } from "@creel/shared/kind";
 import { SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
-import { floorOf } from "@creel/shared/scale-labels";
+import { floorOf } from "@creel/shared/policy";
 import type { Loop } from "../loops/mod.ts";
 import { scaledOf, setReplicas } from "../scaling/replicas.ts";
 

@@ -1,25 +1,14 @@
 // Which services may sleep, and which of them depend on which.
 
-import { invalid, isCreelError, messageOf } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { connectedOldNodes } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { nameCandidates, validRoutesOf } from "@creel/shared/route-labels";
-import { scaleLabels } from "@creel/shared/scale-labels";
-import { sleepOptionsOf, WAIT_LABEL, WITH_LABEL } from "@creel/shared/sleep-labels";
-import { ruleInForce } from "../scaling-rule.ts";
+import type { SleepPolicy } from "@creel/shared/policy";
+import { nameCandidates, policyOf } from "@creel/shared/policy";
 import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
 
-/** When a service sleeps, as its labels say. */
-interface Policy {
-  /** After so long without a request. Undefined for a service without a route. */
-  idleMs: number | undefined;
-  waitMs: number;
-  /** Only while these sleep. */
-  dependents: string[];
-}
-
 /** A service that may sleep. */
-export interface Sleeper extends Omit<Policy, "dependents"> {
+export interface Sleeper extends Omit<SleepPolicy, "dependents"> {
   service: Service;
   /** The sleepers that wake after it, and fall asleep before it. */
   dependents: Sleeper[];
@@ -31,36 +20,6 @@ export interface Sleeper extends Omit<Policy, "dependents"> {
 /** Whether it has a route, and so its own requests keep it awake. */
 export function isSite({ idleMs }: Sleeper): boolean {
   return idleMs !== undefined;
-}
-
-/** Undefined for a service that is never to sleep. Throws if the labels are wrong. */
-function checkedPolicyOf(spec: ServiceSpec): Policy | undefined {
-  const { dependents, waitMs } = sleepOptionsOf(spec);
-  const idleMs = ruleInForce(spec)?.idleMs;
-  if (idleMs !== undefined) return { idleMs, waitMs, dependents };
-  if (dependents.length === 0) return undefined;
-  if (spec.mode?.$case !== "replicated")
-    throw invalid(
-      `service ${spec.name} cannot have ${WITH_LABEL}: only one with the mode replicated can sleep`,
-    );
-  if (validRoutesOf(spec).length > 0)
-    throw invalid(
-      `service ${spec.name} has a route, so besides ${WITH_LABEL} it needs creel.scale.min=0: its own requests keep it awake too`,
-    );
-  return { idleMs, waitMs, dependents };
-}
-
-const policies = new WeakMap<ServiceSpec, Policy | undefined>();
-
-function policyOf(spec: ServiceSpec): Policy | undefined {
-  return policies.getOrInsertComputed(spec, () => {
-    try {
-      return checkedPolicyOf(spec);
-    } catch {
-      // a release without sleep has accepted them; `checkSleep` tells the user
-      return undefined;
-    }
-  });
 }
 
 /** The service that a name in the label means. It is of the same stack, so that nobody starts another's. */
@@ -85,7 +44,7 @@ function collect(view: StoreView): Map<string, Sleeper> {
   const visited = new Set<string>();
   // a service in a circle meets itself, visited and not yet a sleeper
   const visit = (service: Service | undefined): Sleeper | undefined => {
-    const policy = service && policyOf(service.spec);
+    const policy = service && policyOf(service.spec).sleep;
     if (!service || !policy || visited.has(service.id)) return service && sleepers.get(service.id);
     visited.add(service.id);
     const { spec } = service;
@@ -109,29 +68,19 @@ function collect(view: StoreView): Map<string, Sleeper> {
 /** Why a service that is meant to sleep with others never does; undefined if it may, or is not meant to. */
 export function sleeplessText(view: StoreView, { id, spec }: Service): string | undefined {
   const sleepers = sleepersOf(view);
-  const names = sleepers.has(id) ? [] : (policyOf(spec)?.dependents ?? []);
+  const names = sleepers.has(id) ? [] : (policyOf(spec).sleep?.dependents ?? []);
   const name = names.find((each) => !sleepers.has(dependentOf(view, spec, each)?.id ?? ""));
   if (name === undefined) return undefined;
   const what = dependentOf(view, spec, name) ? "does not sleep" : "is not a service of its stack";
-  return `it stays awake: its label ${WITH_LABEL} names ${name}, which ${what}`;
+  return `it stays awake: its label creel.scale.with names ${name}, which ${what}`;
 }
 
-/** Refuses wrong labels. A service keeps those that an earlier release has accepted, with a warning. */
-export function checkSleep(spec: ServiceSpec, existing: Service | undefined, view: StoreView): string[] {
-  let policy: Policy | undefined;
-  try {
-    policy = checkedPolicyOf(spec);
-  } catch (error) {
-    const textOf = (of: ServiceSpec): string =>
-      `${scaleLabels(of)[WITH_LABEL]} ${scaleLabels(of)[WAIT_LABEL]}`;
-    const wasAccepted = existing && isWrong(existing.spec) && textOf(existing.spec) === textOf(spec);
-    if (!wasAccepted || !isCreelError(error, "invalid_parameter")) throw error;
-    return [`service ${spec.name} does not sleep: ${messageOf(error)}`];
-  }
-  if (!policy) return [];
+/** Refuses a cycle, and returns warnings. */
+export function checkSleep(spec: ServiceSpec, view: StoreView): string[] {
+  if (!policyOf(spec).sleep) return [];
   if (leadsBack(view, spec))
     throw invalid(
-      `${WITH_LABEL} of service ${spec.name} forms a cycle: none of these services could wake first`,
+      `creel.scale.with of service ${spec.name} forms a cycle: none of these services could wake first`,
     );
   return spec.endpoint?.ports.length
     ? [
@@ -140,20 +89,10 @@ export function checkSleep(spec: ServiceSpec, existing: Service | undefined, vie
     : [];
 }
 
-function isWrong(spec: ServiceSpec): boolean {
-  try {
-    checkedPolicyOf(spec);
-    return false;
-  } catch {
-    // that is the answer
-    return true;
-  }
-}
-
 function leadsBack(view: StoreView, start: ServiceSpec): boolean {
   const reached = new Set([start]);
   for (const spec of reached) {
-    for (const name of policyOf(spec)?.dependents ?? []) {
+    for (const name of policyOf(spec).sleep?.dependents ?? []) {
       const next = dependentOf(view, spec, name)?.spec;
       if (next ? next.name === start.name : nameCandidates(spec, name).includes(start.name)) return true;
       if (next) reached.add(next);

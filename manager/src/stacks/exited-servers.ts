@@ -1,18 +1,16 @@
-// `restart: on-failure` leaves a server stopped that exits with 0. Nothing declares whether a service is a server or a one-time command.
+// `restart: on-failure` leaves a server stopped that exits with 0.
+
 import { minOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { contextIn, policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endedWithin } from "../loops/restart-policy.ts";
 import { slotsOf } from "../loops/slots.ts";
 import { ALERT_DELAY_MS, type ServiceHealth } from "../status/services.ts";
 import { isJob, isLive, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
-import { checksOfService } from "./probes/judgement.ts";
-
-/** A service without a port, a route or a needed health check counts as a server if it has run for this long. */
-const SERVER_LIFE_MS = { withDependents: 60_000, alone: 3_600_000 };
 
 const restartsOnFailure = ({ spec }: Service): boolean => spec.task.restart?.condition === "on-failure";
 
@@ -23,17 +21,13 @@ export function exitedTasks(
   stack: StackService[],
 ): TaskRecord[] {
   if (!service || isJob(service) || restartConditionOf(service.spec) === "any") return [];
-  const conditions = stack
-    .flatMap(({ dependsOn }) => dependsOn.filter((each) => each.service === service.spec.name))
-    .map(({ condition }) => condition);
-  const serves = checksOfService(service.spec).length > 0 || conditions.includes("healthy");
-  if (conditions.includes("completed") || !(serves || restartsOnFailure(service))) return [];
-  const minLife = serves ? 0 : conditions.length > 0 ? SERVER_LIFE_MS.withDependents : SERVER_LIFE_MS.alone;
+  const { role } = policyOf(service.spec, contextIn(stack, service.spec.name));
+  if (role.isGuess && !restartsOnFailure(service)) return [];
   return [...slotsOf(view, service).values()].flatMap((slot) => {
     const last = slot.at(-1);
     const hasExited =
       last?.state === TaskState.TASK_STATE_COMPLETE && last.desiredState !== TaskState.TASK_STATE_REMOVE;
-    return hasExited && !slot.some(isLive) && !endedWithin(last, minLife) ? last : [];
+    return hasExited && !slot.some(isLive) && !endedWithin(last, role.doneWithinMs) ? last : [];
   });
 }
 

@@ -7,11 +7,11 @@ import {
   NodeStacksService,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { policyOf } from "@creel/shared/policy";
 import { pinnedImages, serviceImages } from "@creel/shared/stack";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
-import { scalesToZero } from "../scaling-rule.ts";
 import { changesOf, isReady, type StoreView } from "../store/mod.ts";
 import { removeOldImages } from "./node-resources.ts";
 
@@ -81,7 +81,9 @@ export function keptImages(peers: NodeConnector): Controller {
 }
 
 function imagesToWake(services: (Service | undefined)[]): string[] {
-  return pinnedImages(services.map((each) => (each && scalesToZero(each.spec) ? each.spec : undefined)));
+  return pinnedImages(
+    services.map((each) => (each && policyOf(each.spec).sleep !== undefined ? each.spec : undefined)),
+  );
 }
 
 /** Those of the newest deployments first. */

@@ -157,7 +157,7 @@ export function forgetStack(stack: string, { view }: RequestContext): Proposal {
   return { actions: writes.length > 0 ? [write(writes)] : [], id: stack, warnings: [] };
 }
 
-/** Whether only lines of the compose file have moved, or files have changed that no image has taken. */
+/** Whether only lines of the compose file have moved, ignored keys differ, or files have changed that no image has taken. */
 function haveSameMeaning(a: StackContent, b: StackContent): boolean {
   const meaning = (content: StackContent) =>
     contentValue("", {
@@ -166,6 +166,7 @@ function haveSameMeaning(a: StackContent, b: StackContent): boolean {
         ...each,
         origin: "",
         buildInputs: "",
+        ignored: [],
         ownImage: undefined,
       })),
     }).id;

@@ -1,7 +1,9 @@
 // A job that a deployment has started may be a migration, so only the user ends it.
+
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { contextIn, policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { isUnderWay } from "../loops/jobs/run.ts";
 import { isJob, type StoreView, stackOf } from "../store/mod.ts";
@@ -26,9 +28,8 @@ export function runningJobs(view: StoreView, stack: string): RunningJob[] {
       steps.find((step) => step.service === name && step.attempts > 0);
     const starter = deploymentsOf(view, stack).findLast(stepIn);
     if (!starter) return [];
-    const mayBeServer = contentOf(view, starter.content).services.some(
-      (each) => each.spec.name === name && each.mayKeepRunning,
-    );
+    const { services } = contentOf(view, starter.content);
+    const mayBeServer = policyOf(service.spec, contextIn(services, name)).role.isGuess;
     const isAwaited = starter.state === "running" && stepIn(starter)?.state !== "done";
     return mayBeServer && !isAwaited ? [] : [{ service, name, startedBy: starter.number }];
   });

@@ -2,11 +2,12 @@ import { elapsed, type Millis, messageOf } from "@creel/shared";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { write } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
+import { policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { type ChangeSet, isReady } from "../store/mod.ts";
 import { type Fate, fateOf } from "./disposal.ts";
-import { currentCopy, groupsIn, intervalOf, isCopyable } from "./groups.ts";
+import { currentCopy, groupsIn, isCopyable } from "./groups.ts";
 import { ask, type Refreshing, refresh } from "./refresh.ts";
 
 const TICK_MS = 2_000;
@@ -27,7 +28,7 @@ export class StandbyController implements Controller {
   }
 
   concerns({ services }: ChangeSet): boolean {
-    return [...services.values()].some(({ after }) => after && intervalOf(after.spec));
+    return [...services.values()].some(({ after }) => after && policyOf(after.spec).standby);
   }
 
   async run(given: ControllerContext): Promise<Millis | undefined> {
@@ -53,7 +54,7 @@ export class StandbyController implements Controller {
     this.#began = new Map([...this.#began].filter(([key]) => jobs.some((job) => job.key === key)));
     for (const job of jobs.sort((a, b) => (this.#began.get(a.key) ?? 0) - (this.#began.get(b.key) ?? 0)))
       this.#startIfDue(context, job);
-    return copies.length > 0 || view.services().some(({ spec }) => intervalOf(spec))
+    return copies.length > 0 || view.services().some(({ spec }) => policyOf(spec).standby)
       ? context.clock.now() + TICK_MS
       : undefined;
   }

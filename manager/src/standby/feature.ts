@@ -1,11 +1,12 @@
 import { type Millis, minOf } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
+import { policyOf } from "@creel/shared/policy";
 import { type Finding, serviceSubject } from "../causes/finding.ts";
 import type { ManagerFeature } from "../feature.ts";
 import { standbyOf } from "../locations/mod.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import { StandbyController } from "./controller.ts";
-import { checkLabel, currentCopy, groupsIn, intervalOf, isCopyable } from "./groups.ts";
+import { currentCopy, groupsIn, isCopyable } from "./groups.ts";
 
 /** A copy is stale after two intervals and this. */
 const SLACK_MS = 60_000;
@@ -16,7 +17,7 @@ function staleCopies(view: StoreView, now: Millis): Finding[] {
   return groupsIn(view).flatMap((group): Finding | [] => {
     const { holdings, intervalMs } = group;
     const copy = currentCopy(view, group);
-    const service = holdings.flatMap(({ services }) => services).find(({ spec }) => intervalOf(spec));
+    const service = holdings.flatMap(({ services }) => services).find(({ spec }) => policyOf(spec).standby);
     if (!copy || !service || !isCopyable(view, group)) return [];
     const time = minOf(holdings.map((each) => standbyOf(view, each)?.time ?? 0));
     const since =
@@ -45,7 +46,6 @@ function staleCopies(view: StoreView, now: Millis): Finding[] {
 
 /** Copies of volumes on a second node. */
 export const standby = {
-  checkService: (spec, existing, { view }) => checkLabel(spec, existing?.spec, view),
   controllers: ({ peers }) => ({ "standby copies": new StandbyController(peers) }),
   findings: ({ view, now }) => staleCopies(view, now),
 } satisfies ManagerFeature;

@@ -1,21 +1,16 @@
 // Which volumes need a standby copy.
 
-import { invalid, minOf, type NonEmpty } from "@creel/shared";
-import { durationInMillis } from "@creel/shared/duration";
-import { type Feature, requireFeatures } from "@creel/shared/features";
-import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { minOf, type NonEmpty } from "@creel/shared";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
-import { hostPathOf } from "@creel/shared/volume-mounts";
+import { policyOf } from "@creel/shared/policy";
 import type { Holding } from "../backups/holding.ts";
 import { allHoldings, isPerNodeHolding } from "../backups/inventory.ts";
-import { dataMounts, isCopyOf, replacementOf } from "../locations/mod.ts";
+import { owningServices } from "../backups/labels.ts";
+import { isCopyOf, replacementOf } from "../locations/mod.ts";
 import { isPerNode, isPreview, type StoreView, stackOf } from "../store/mod.ts";
-
-const LABEL = "creel.standby";
-const INTERVAL_MS = { min: 10_000, max: 24 * 3_600_000 };
-const STANDBY_VOLUMES: Feature = { what: `the label ${LABEL}`, level: 4, everywhere: true };
 
 /** The volumes and folders of one node that share tasks. They are copied at one moment, and restored together. */
 export interface Group {
@@ -23,47 +18,18 @@ export interface Group {
   intervalMs: number;
 }
 
-const labelOf = (spec: ServiceSpec | undefined): string | undefined =>
-  spec?.labels[LABEL] ?? spec?.task?.container?.labels[LABEL];
-
-/** Undefined without a valid label. */
-export function intervalOf(spec: ServiceSpec): number | undefined {
-  const text = labelOf(spec);
-  const ms = (text && durationInMillis(text)) || 0;
-  return ms >= INTERVAL_MS.min && ms <= INTERVAL_MS.max ? ms : undefined;
-}
-
-/** Throws for a new label that cannot work, and returns warnings. */
-export function checkLabel(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): string[] {
-  if ([undefined, "off", labelOf(existing)].includes(labelOf(spec))) return [];
-  if (intervalOf(spec) === undefined)
-    throw invalid(`${LABEL} must be off, or an interval from 10s to 24h, such as 1m`);
-  if (spec.mode?.$case === "global" || spec.mode?.$case === "globalJob")
-    throw invalid(`${LABEL} is not for a global service, whose volumes belong to their nodes`);
-  requireFeatures([STANDBY_VOLUMES], view.nodes());
-  return hasLocalData(spec) ? [] : [`service ${spec.name} has no local volume, so ${LABEL} has no effect`];
-}
-
-/** Whether the service has a volume or folder that could be copied. */
-export function hasLocalData(spec: ServiceSpec): boolean {
-  const hasFolder =
-    stackOf({ spec }) !== undefined &&
-    spec.task.container.mounts.some((mount) => !mount.readOnly && hostPathOf(mount));
-  return dataMounts(spec).length > 0 || hasFolder;
-}
-
 /** Also those whose node is down. Previews get no copies. */
 export function groupsIn(view: StoreView): Group[] {
-  if (!view.services().some(({ spec }) => intervalOf(spec))) return [];
+  if (!view.services().some(({ spec }) => policyOf(spec).standby)) return [];
   return sharingTasks(view).flatMap(({ holdings, services }) => {
-    const intervals = services.flatMap(({ spec }) => intervalOf(spec) ?? []);
+    const intervals = services.flatMap(({ spec }) => policyOf(spec).standby?.intervalMs ?? []);
     return intervals.length > 0 ? { holdings, intervalMs: minOf(intervals) } : [];
   });
 }
 
 interface Sharing {
   holdings: NonEmpty<Holding>;
-  /** Without those of previews. */
+  /** The owners of the data, without those of previews. */
   services: Service[];
 }
 
@@ -92,7 +58,7 @@ function findSharing(view: StoreView): Sharing[] {
           holdings.push(other);
         }
     const services = holdings
-      .flatMap((each) => each.services)
+      .flatMap((each) => owningServices(each.services, each.name))
       .filter((service) => !isPreview(view, stackOf(service)));
     groups.push({ holdings, services });
   }

@@ -7,9 +7,8 @@ import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { hasChangedIn, SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
-import { scaleLabels } from "@creel/shared/scale-labels";
+import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import { WITH_LABEL } from "@creel/shared/sleep-labels";
 import type { ChangeSet } from "./changes.ts";
 import { changesOf } from "./kinds.ts";
 import { isPreview } from "./preview-state.ts";
@@ -101,7 +100,7 @@ export function sleepsEndedBy(view: StoreView, { steps, content }: Deployment): 
 export function isWokenByJob(view: StoreView, service: Service, job: Service): boolean {
   const stack = stackOf(job);
   if (stack === undefined || stackOf(service) !== stack) return false;
-  if (scaleLabels(service.spec)[WITH_LABEL] || isPreview(view, stack)) return true;
+  if (policyOf(service.spec).sleep?.dependents.length || isPreview(view, stack)) return true;
   const { runOf } = factsIn(job.spec.labels);
   return runOf !== undefined && service.spec.name === `${stack}_${runOf}`;
 }

@@ -12,11 +12,10 @@ import {
   type Traffic,
 } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import { namesLoad } from "@creel/shared/scale-labels";
+import { namesLoad, policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import { LOAD_NAMES, PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
 import { taskName } from "../causes/format.ts";
-import { ruleInForce } from "../scaling-rule.ts";
 import type { StoreView } from "../store/mod.ts";
 import { NodeCalls } from "./node-calls.ts";
 
@@ -95,7 +94,7 @@ export class ClusterUsage {
   async #loadHistory(view: StoreView, request: HistoryRequest): Promise<UsageHistory["Load"]> {
     const [id = "", ...others] = request.series;
     const service = others.length === 0 ? view.service(id) : undefined;
-    const rule = service && ruleInForce(service.spec);
+    const rule = service && policyOf(service.spec).scaling;
     if (!rule || !namesLoad(rule)) return undefined;
     const managers = view.nodes().filter(({ manager }) => manager);
     const { answers } = await this.#load.askAll(managers, (calls) => calls.history(request));

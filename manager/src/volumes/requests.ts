@@ -2,18 +2,10 @@ import { CreelError } from "@creel/shared";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { isTemplate, policyOf } from "@creel/shared/policy";
 import { requireIdle } from "../backups/requests.ts";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
-import {
-  createdOn,
-  dataMounts,
-  hasUnreportedVolumes,
-  isTemplate,
-  Locations,
-  newCopy,
-  putVolume,
-  stateOf,
-} from "../locations/mod.ts";
+import { createdOn, hasUnreportedVolumes, Locations, newCopy, putVolume, stateOf } from "../locations/mod.ts";
 import { isDown, occupiesNode, type StoreView } from "../store/mod.ts";
 
 /**
@@ -65,8 +57,10 @@ export function volumeWarnings(
   view: StoreView,
 ): string[] {
   const before = existing ? sharingWarnings(existing) : [];
-  const known = dataMounts(existing).map(({ source }) => source);
-  const added = dataMounts(spec).filter(({ source }) => !isTemplate(source) && !known.includes(source));
+  const known = policyOf(existing).data.volumes.map(({ source }) => source);
+  const added = policyOf(spec).data.volumes.filter(
+    ({ source }) => !isTemplate(source) && !known.includes(source),
+  );
   return [
     ...sharingWarnings(spec).filter((warning) => !before.includes(warning)),
     ...(replicasOf(spec) === 1 ? added.flatMap(({ source }) => ambiguity(source, view) ?? []) : []),
@@ -76,7 +70,7 @@ export function volumeWarnings(
 /** Where the spec asks for two tasks that write to one volume. */
 function sharingWarnings(spec: ServiceSpec): string[] {
   if (spec.task?.members) return [];
-  const written = dataMounts(spec).filter(({ readOnly }) => !readOnly);
+  const written = policyOf(spec).data.volumes.filter(({ readOnly }) => !readOnly);
   const isStartFirst = spec.update?.order === "start-first" || spec.rollback?.order === "start-first";
   const isOnePerNode = spec.task?.placement?.maxReplicas === 1;
   return written.flatMap(({ source }) => [

@@ -5,6 +5,7 @@ import type { DataImpact, NodeFailure, Outcome, ServiceImpact, SiteImpact } from
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { type Holding, holdingText } from "../backups/holding.ts";
 import { allHoldings } from "../backups/inventory.ts";
@@ -13,7 +14,7 @@ import { followedHost } from "../dns/hosts.ts";
 import { leaseOf, protectedIn } from "../failover/policy.ts";
 import { type Blocker, bestSource } from "../failover/readiness.ts";
 import { standbyOf } from "../locations/mod.ts";
-import { type Claim, claimsOf, routesOfService } from "../sites/claims.ts";
+import { type Claim, claimsOf } from "../sites/claims.ts";
 import { acceptsTraffic, isJob, isLive, isPerNode, type StoreView, stackOf } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { type Aftermath, NEEDS_CAPACITY } from "./rehearsal.ts";
@@ -153,7 +154,7 @@ function siteImpact(
 ): SiteImpact {
   const stack = stackOf(service);
   const others = [...impacts].filter(
-    ([other]) => stack !== undefined && stackOf(other) === stack && routesOfService(other).length === 0,
+    ([other]) => stack !== undefined && stackOf(other) === stack && policyOf(other.spec).routes.length === 0,
   );
   const own = impacts.get(service);
   const [worst] = [...(own ? [own] : []), ...others.map(([, impact]) => impact)].sort(bySeverity);

@@ -8,9 +8,9 @@ import { isCurrent, receiverFor } from "../../src/backups/continuous/streams.ts"
 import { breakIn, lateBaseText, unstoredText } from "../../src/backups/continuous/troubles.ts";
 import type { Holding } from "../../src/backups/holding.ts";
 import { holdingsNamed } from "../../src/backups/inventory.ts";
-import { checkBackupLabels } from "../../src/backups/labels.ts";
 import { resultOf } from "../../src/backups/results.ts";
 import { defaultConfig } from "../../src/backups/settings.ts";
+import { admit } from "../../src/policy/admission.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -29,7 +29,7 @@ describe("continuous backups", () => {
     const check = (labels: Record<string, string>, targets = ["/data"], replicas = 1) => {
       const mounts = targets.map((target, i) => ({ type: "volume", source: `v${i}`, target }));
       const task = aTaskSpec({ container: { image: "postgres", mounts } });
-      return () => checkBackupLabels(aServiceSpec("db", replicas, { task, labels }), undefined);
+      return () => admit(aServiceSpec("db", replicas, { task, labels }), undefined);
     };
     const labels = { "creel.backup.continuous": "postgres" };
     check(labels)();

@@ -5,7 +5,7 @@ import { write } from "@creel/shared/kind";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { DIRECTORY_ID, directoryOf, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
-import { CONTAINER_NAME_LABEL, STACK_LABEL } from "@creel/shared/stack";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/users/checks.ts";
 import { checkNewStacks, withoutImages } from "../../src/users/names.ts";
 import { Sim } from "../support/sim.ts";
@@ -42,7 +42,7 @@ describe("the records of owners", () => {
       volumeLabels: declared.includes(source) ? labels : {},
     }));
     return aServiceSpec(name, replicas, {
-      labels: { ...labels, ...(containerName && { [CONTAINER_NAME_LABEL]: containerName }) },
+      labels: { ...labels, ...(containerName && { "creel.container-name": containerName }) },
       task: aTaskSpec({ container: { image, mounts } }),
     });
   };

@@ -4,9 +4,9 @@ import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
-import { checkSchedule } from "../../src/jobs/checks.ts";
 import { describeJob } from "../../src/jobs/describe.ts";
 import { pauseJob, runJob } from "../../src/jobs/requests.ts";
+import { admit } from "../../src/policy/admission.ts";
 import { isLive, occupiesNode } from "../../src/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aTaskSpec } from "../support/specs.ts";
@@ -223,7 +223,6 @@ describe("jobs with a schedule", () => {
       [spec("0 3 * * *", { zone: "UTC" }), /unknown label creel.schedule.zone/],
       [{ ...spec("0 3 * * *"), mode: { $case: "global", value: {} } }, /is not a job/],
     ];
-    for (const [wrong, expected] of rows)
-      assert.throws(() => checkSchedule(wrong, undefined, 1.8e12), expected);
+    for (const [wrong, expected] of rows) assert.throws(() => admit(wrong), expected);
   });
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { ScaleChange } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { ruleOf, type ScalingRule } from "@creel/shared/scale-labels";
+import { policyOf, type ScalingRule } from "@creel/shared/policy";
 import {
   decide,
   isUrgent,
@@ -16,7 +16,8 @@ const MINUTE = 60_000;
 
 /** A service whose replicas are ready at once. A load is given as the number of replicas that it needs. */
 class Service implements Standing {
-  readonly rule = ruleOf({ labels: { "creel.scale.min": "2", "creel.scale.max": "40" } }) as ScalingRule;
+  readonly rule = policyOf({ labels: { "creel.scale.min": "2", "creel.scale.max": "40" } })
+    .wantedScaling as ScalingRule;
   readonly changes: ScaleChange[] = [];
   replicas: number;
   now = 0;

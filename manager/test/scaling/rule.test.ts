@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { ruleOf } from "@creel/shared/scale-labels";
-import { checkRule } from "../../src/scaling/checks.ts";
+import { type PolicySpec, policyOf } from "@creel/shared/policy";
+import { admit } from "../../src/policy/admission.ts";
 import { aService, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
+const ruleOf = (spec: PolicySpec) => policyOf(spec).wantedScaling;
 const ROUTE = { "creel.http.hosts": "shop.internal" };
 const labelsOf = (text: string): Record<string, string> =>
   Object.fromEntries(text.split(" ").map((pair) => `creel.scale.${pair}`.split("=")));
@@ -39,14 +40,14 @@ describe("a scaling rule", () => {
     };
     for (const [text, message] of Object.entries(wrong))
       assert.throws(
-        () => checkRule(aServiceSpec("web", 1, { labels: { ...ROUTE, ...labelsOf(text) } }), undefined),
+        () => admit(aServiceSpec("web", 1, { labels: { ...ROUTE, ...labelsOf(text) } }), undefined),
         message,
       );
   });
 
   it("has to suit its service", () => {
     const check = (text: string, more = {}, labels = {}) =>
-      checkRule(aServiceSpec("web", 1, { labels: { ...labelsOf(text), ...labels }, ...more }), undefined);
+      admit(aServiceSpec("web", 1, { labels: { ...labelsOf(text), ...labels }, ...more }), undefined);
     const mounting = (source: string, readOnly = false) => ({
       task: aTaskSpec({ container: { mounts: [{ type: "volume", source, target: "/data", readOnly }] } }),
     });
@@ -59,15 +60,16 @@ describe("a scaling rule", () => {
     );
     for (const volume of ["data", "data-{{.Task.Slot}}"])
       assert.throws(() => check("max=2 cpu=70%", mounting(volume)), /scales between 0 and 1 at most/);
-    assert.deepEqual(check("min=0 max=1", mounting("data"), ROUTE), []);
-    assert.deepEqual(check("max=2 cpu=70%", mounting("data", true)), []);
-    assert.deepEqual(check("max=2 cpu=70%", mounting("data"), { "creel.volumes": "anywhere" }), []);
+    assert.doesNotThrow(() => check("min=0 max=1", mounting("data"), ROUTE));
+    assert.doesNotThrow(() => check("max=2 cpu=70%", mounting("data", true)));
+    assert.doesNotThrow(() => check("max=2 cpu=70%", mounting("data"), { "creel.volumes": "anywhere" }));
   });
 
   it("does not keep a service from being updated whose labels an earlier release has accepted", () => {
     const spec = aServiceSpec("web", 1, { labels: labelsOf("hint=large") });
-    assert.match(checkRule({ ...spec }, aService("w", spec)).join(), /web is not autoscaled/);
+    admit({ ...spec }, aService("w", spec));
+    assert.equal(policyOf(spec).scaling, undefined);
     const other = { ...spec, labels: labelsOf("hint=small") };
-    assert.throws(() => checkRule(other, aService("w", spec)), /unknown label/);
+    assert.throws(() => admit(other, aService("w", spec)), /unknown label/);
   });
 });

@@ -121,7 +121,7 @@ describe("the label creel.keep-old", () => {
 
   it("is ignored with a warning if it is no duration", async () => {
     const { warnings } = await new ProbedCluster(stack(1)).deploy(stack(2, "long"));
-    assert.match(warnings.join(), /creel.keep-old is ignored: give it a duration/);
+    assert.match(warnings.join(), /creel.keep-old must be a duration/);
   });
 });
 

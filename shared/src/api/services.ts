@@ -74,6 +74,16 @@ export type ImageQuery = {
   details?: boolean;
 };
 
+/** One thing that Creel has concluded about a service. The texts are for people. */
+export interface PolicyFact {
+  /** Such as `updates`. It repeats for each volume, check and dependency. */
+  Name: string;
+  Value: string;
+  Reason: string;
+  /** A guess can be overridden with a label. */
+  Guess: boolean;
+}
+
 /** The REST routes of services. */
 export interface ServiceApi {
   "GET /services": {
@@ -93,6 +103,8 @@ export interface ServiceApi {
     body: ServiceBody;
     response: ServiceNotes;
   };
+  /** Returns what Creel has concluded about a service, and why. */
+  "GET /creel/services/:id/policy": { response: PolicyFact[] };
   /** Replaces the service's tasks, and changes nothing else. */
   "POST /creel/services/:id/restart": { status: 204 };
   /** Wakes a service that sleeps, and keeps it awake for at least a minute. Repeat it to wait for the service, or to keep it longer. */

@@ -5,7 +5,11 @@ import { OpenPreviewSchema } from "./previews.ts";
 import { maybe, Nanos, type Static, Type } from "./schema.ts";
 import { DataSpecSchema } from "./secrets.ts";
 import { ServiceSpecSchema } from "./service-spec.ts";
+import type { PolicyFact } from "./services.ts";
 import { RecordSchema, type ScopedObject, type StackMemory, StackTargetSchema } from "./stack-records.ts";
+
+/** How many ignored settings of a service are stored, and the length of each. */
+export const MAX_IGNORED = { count: 20, length: 500 };
 
 const Text = maybe(Type.String({ maxLength: 4_096 }));
 const Flag = maybe(Type.Boolean());
@@ -39,6 +43,8 @@ const StackServiceSchema = Type.Object({
   MayKeepRunning: Flag,
   /** A task that ends with status 0 is done, although the service has no restart policy. */
   MayEnd: Flag,
+  /** The settings that the client has left out of `Spec`, each with the cause. They become risks in the status. */
+  Ignored: maybe(Type.Array(Type.String({ maxLength: MAX_IGNORED.length }))),
 });
 /** A service in the body of a deployment. */
 export type StackService = Static<typeof StackServiceSchema>;
@@ -75,6 +81,8 @@ export const DeploySchema = Type.Object({
   Prune: Flag,
   /** Cancels the deployments ahead, has no probation, and is not undone if it fails. */
   Now: Flag,
+  /** Refuses the deployment if a setting cannot take effect. */
+  Strict: Flag,
   /** Deploys on Creel's outdated volumes of a stack that has gone back to Docker. */
   AcceptOutdated: Flag,
   /** These are only some of the stack's services. */
@@ -133,6 +141,8 @@ export interface StackPaths {
   Volumes: string[];
   /** The caller is a deployer. */
   Limited?: boolean;
+  /** This manager honours `Strict` in a deployment. Absent before release 0.6.0. */
+  SupportsStrict?: boolean;
   /** The managers whose release cannot run deployments. Always empty since 0.6.0. */
   OutdatedManagers: string[];
   Memory: StackMemory;
@@ -204,6 +214,8 @@ export interface DeployResponse {
   Deployment: Deployment;
   /** False if this is the last deployment, which does or did the same. */
   New: boolean;
+  /** The settings that cannot take effect. Absent before release 0.6.0. */
+  Ineffective?: string[];
   Warnings: string[];
 }
 
@@ -211,6 +223,10 @@ export interface DeployResponse {
 export interface StackPlan extends PlanResponse {
   /** Those of the warnings that are about data which Docker has, and the stack would lack. */
   DockerData?: string[];
+  /** The settings that cannot take effect. Absent before release 0.6.0. */
+  Ineffective?: string[];
+  /** By the names of the services. Absent before release 0.6.0. */
+  Policies?: Record<string, PolicyFact[]>;
   Changes: StackChange[];
 }
 

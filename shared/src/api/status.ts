@@ -76,6 +76,7 @@ export type RiskKind =
   | "closed-ports"
   | "overlapping-network"
   | "full-network"
+  | "ineffective-setting"
   | "no-failover"
   | "no-backups"
   | "alerts-refused"

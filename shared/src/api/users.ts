@@ -4,9 +4,6 @@ import { maybe, type Static, Type } from "./schema.ts";
 export const ROLES = ["viewer", "deployer", "admin"] as const;
 export type Role = (typeof ROLES)[number];
 
-/** The label by which an admin lets the deployers of other stacks use a network, secret or config: their names, with commas. */
-export const SHARED_LABEL = "creel.stacks";
-
 const names = () => maybe(Type.Array(Type.String({ maxLength: 4100 })));
 const GRANTS = {
   Images: names(),

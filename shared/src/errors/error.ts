@@ -55,3 +55,8 @@ export function unless(...codes: (ErrorCode | `E${Uppercase<string>}`)[]): (erro
     return undefined;
   };
 }
+
+/** The message of anything that was thrown. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

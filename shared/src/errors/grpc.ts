@@ -5,7 +5,7 @@ import {
   type ServiceError,
   status,
 } from "@grpc/grpc-js";
-import { CreelError, invalid } from "./error.ts";
+import { CreelError, invalid, messageOf } from "./error.ts";
 import { ERRORS, type ErrorCode } from "./registry.ts";
 
 const CODE = "creel-code";
@@ -63,11 +63,6 @@ export function fromGrpc(error: unknown, target: string): CreelError {
     return new CreelError(reason, { addr: target, message: cause }, { cause: error });
   }
   return new CreelError("internal", { message: `${target}: ${text}` }, { cause: error });
-}
-
-/** The message of anything that was thrown. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 /** The message with the hint on what to do, if there is one. */

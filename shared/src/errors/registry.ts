@@ -438,6 +438,10 @@ export const ERRORS = {
     ...INVALID,
     text: "port '{port}' is already in use by service '{service}' as an ingress port",
   },
+  ineffective_settings: {
+    ...INVALID,
+    text: "nothing was deployed, because --strict found settings without effect:{settings}",
+  },
   host_access_denied: {
     ...INVALID,
     status: 403,

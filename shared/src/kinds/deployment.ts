@@ -5,6 +5,7 @@ import {
   type DeploymentStep,
   ManualChange,
   StackContent,
+  type StackService,
   StackValue,
 } from "../gen/creel/cluster/v1/stacks.ts";
 import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
@@ -46,6 +47,16 @@ export function hasEnded({ state }: Deployment): boolean {
 /** The deployment of a stack that is under way; later ones wait for it. */
 export function currentDeployment(view: View, stack: string | undefined): Deployment | undefined {
   return deploymentsOf(view, stack).find((each) => !hasEnded(each));
+}
+
+/** The services of the deployment that is under way, or else of the last completed one, or else of the last attempt. */
+export function deployedServices(view: View, stack: string | undefined): StackService[] {
+  const history = deploymentsOf(view, stack);
+  const deployment =
+    history.find((each) => !hasEnded(each)) ??
+    history.findLast(({ state }) => state === "completed") ??
+    history.at(-1);
+  return contentOf(view, deployment?.content ?? "").services;
 }
 
 /** The last completed deployment before the newest one. After a rollback, that is one before the deployment it has restored. */

@@ -3,7 +3,8 @@ import type { Ownership } from "../gen/creel/cluster/v1/users.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { repositoryOf } from "../image-reference.ts";
 import { isLasting, OWNERSHIPS, SERVICE_LIMITS } from "../kinds/owners.ts";
-import { CONTAINER_NAME_LABEL, STACK_LABEL } from "../stack.ts";
+import { factsIn } from "../policy/facts.ts";
+import { STACK_LABEL } from "../stack.ts";
 import { isNamedVolume } from "../volume-mounts.ts";
 import { driverDigest, hasDriver } from "./resources.ts";
 import { type OwnersView, StackNames } from "./stack-names.ts";
@@ -202,10 +203,10 @@ export class Owners {
 
   /** A name stays with its stack while that is down, unless an admin gives it to another. */
   #addContainerNames(): void {
-    const nameOf = ({ spec }: Service) => spec?.labels[CONTAINER_NAME_LABEL] ?? spec?.name ?? "";
+    const nameOf = ({ spec }: Service) => factsIn(spec?.labels).containerName ?? spec?.name ?? "";
     const stackOf = ({ spec }: Service) => spec?.labels[STACK_LABEL] ?? "";
     for (const [name, services] of Map.groupBy(this.#services, nameOf)) {
-      if (!services.some(({ spec }) => spec?.labels[CONTAINER_NAME_LABEL])) continue;
+      if (!services.some(({ spec }) => factsIn(spec?.labels).containerName)) continue;
       const recorded = this.get("container-name", name)?.stack;
       const [heir] = services.filter((each) => recorded === undefined || !this.#isOfDeployer(each));
       const isKept = recorded !== undefined && services.some((each) => stackOf(each) === recorded);

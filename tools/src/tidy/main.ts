@@ -7,6 +7,7 @@ import { checkDocs } from "./docs.ts";
 import { checkClosedFeatures, checkFeatures } from "./features.ts";
 import { pages, sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
+import { checkPolicy } from "./policy.ts";
 import { checkPurity } from "./purity.ts";
 import { checkReference } from "./reference.ts";
 import { checkRemovals } from "./removals.ts";
@@ -26,6 +27,7 @@ const complaints = [
   checkSpreads,
   checkSwallowedErrors,
   checkReference,
+  checkPolicy,
   checkDocs,
   checkPathsInDocs,
   () => checkAnchors(pages()),

@@ -1,8 +1,9 @@
-import { labelGroups } from "@creel/shared/labels";
+import { LABELS } from "@creel/shared/labels";
 import { CLIENT_VARIABLES, DAEMON_VARIABLES, OTHER_VARIABLES } from "../generate/reference/variables.ts";
 import type { Source } from "./files.ts";
 
-const PRODUCT = /^(shared|manager|worker|api|builder|bus|daemon|cli|dashboard)\/src\/.*\.tsx?$/;
+/** The TypeScript sources that are shipped. */
+export const PRODUCT = /^(shared|manager|worker|api|builder|bus|daemon|cli|dashboard)\/src\/.*\.tsx?$/;
 /** At the start of a string. One that ends with a dot is the prefix of several. */
 const LABEL = /["`](creel\.[a-z][a-z0-9.-]*)/g;
 /** Files, annotations, options of networks and keys of other data. */
@@ -13,18 +14,18 @@ const VARIABLE =
 
 /** Checks that the reference has each label and environment variable that the code names. */
 export function checkReference(files: Source[]): string[] {
-  const labels = labelGroups().flatMap((group) => Object.keys(group.labels));
+  const labels = Object.keys(LABELS);
   const variables = [...Object.keys({ ...CLIENT_VARIABLES, ...DAEMON_VARIABLES }), ...OTHER_VARIABLES];
   const isKnown = (name: string): boolean =>
     NO_LABELS.test(name) ||
     labels.some((label) => (name.endsWith(".") ? label.startsWith(name) : label === name));
   return files
-    .filter(({ path }) => PRODUCT.test(path) && path !== "shared/src/labels.ts")
+    .filter(({ path }) => PRODUCT.test(path) && !path.startsWith("shared/src/labels/"))
     .flatMap(({ path, lines }) =>
       lines.flatMap((line, i) =>
         [
           ...[...line.matchAll(LABEL)].flatMap(([, name = ""]) =>
-            isKnown(name) ? [] : `the label ${name} is not in shared/src/labels.ts`,
+            isKnown(name) ? [] : `the label ${name} is not in shared/src/labels/table.ts`,
           ),
           ...[...line.matchAll(VARIABLE)].flatMap(([, read, name = read ?? ""]) =>
             variables.includes(name)

@@ -1,7 +1,7 @@
 import { elapsed } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
-import { routeLabels } from "@creel/shared/route-labels";
+import { policyOfTask } from "@creel/shared/policy";
 import type { ProbeFailure } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
@@ -53,8 +53,7 @@ export class Readiness {
   #askRoute(task: Task): "asked" | "none" {
     const { proxy, signal } = this.#env;
     // a proxy that is being adopted does not know its routes yet
-    const hasLabels = Object.keys(routeLabels({ labels: task.serviceLabels, task: task.spec })).length > 0;
-    if (!proxy || !(hasLabels || proxy.hasRoutes(task.serviceId))) return "none";
+    if (!proxy || !(policyOfTask(task).wantsRoutes || proxy.hasRoutes(task.serviceId))) return "none";
     const ended = AbortSignal.any([signal, this.#ended.signal]);
     const tell = (failure: ProbeFailure) => {
       const told = this.#obstacles;

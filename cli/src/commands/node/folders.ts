@@ -3,6 +3,7 @@
 import type { RecordedPath } from "@creel/shared/api/stack-records";
 import { isSystemPath, isWithin } from "@creel/shared/data-files";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
+import { policyOfSpec } from "../../policy.ts";
 import type { Client } from "../../rest/client.ts";
 import { fetchStackPaths } from "../../rest/stack-paths.ts";
 
@@ -25,12 +26,7 @@ export async function foldersOn(client: Client, nodeId: string): Promise<NodeFol
   const found: NodeFolder[] = [];
   for (const { ID, Spec } of services) {
     const binds = (Spec.TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Type }) => Type === "bind");
-    if (
-      binds.length === 0 ||
-      Spec.Mode.Global ||
-      Spec.Mode.GlobalJob ||
-      Spec.Labels?.["creel.volumes"] === "anywhere"
-    )
+    if (binds.length === 0 || Spec.Mode.Global || Spec.Mode.GlobalJob || policyOfSpec(Spec).data.isCache)
       continue;
     const stack = Spec.Labels?.[STACK_LABEL] ?? "";
     if (stack !== "" && !records.has(stack)) records.set(stack, await recordedPaths(client, stack));

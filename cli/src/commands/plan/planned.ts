@@ -4,6 +4,7 @@ import type { DefineCommand } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
+import { ineffectiveLines } from "../../output/policy.ts";
 import type { ResolvedCall } from "../../rest/calls.ts";
 import { Client, type Query } from "../../rest/client.ts";
 import { planLines } from "./show.ts";
@@ -98,12 +99,13 @@ async function planRequests(
 /** Prints a plan after the lines `before`. `changes`: whether those tell of a change. */
 export function showPlan(
   { print, warn }: Context,
-  plan: PlanResponse,
+  plan: PlanResponse & { Ineffective?: string[] },
   o: { json?: boolean },
   { before = [] as string[], changes = false } = {},
 ): void {
-  for (const warning of new Set(plan.Warnings)) warn(warning);
+  for (const warning of new Set(plan.Warnings).difference(new Set(plan.Ineffective))) warn(warning);
   if (o.json) print(JSON.stringify(plan, undefined, 2));
   else for (const line of [...before, ...planLines(plan, changes)]) print(line);
+  for (const line of ineffectiveLines(plan.Ineffective)) warn(line);
   if (!plan.Fits) throw new Exit(DOES_NOT_FIT_STATUS);
 }

@@ -6,6 +6,7 @@ import type { Service } from "../../compose/model.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { readTextFile } from "../../options/files.ts";
+import { composeLabels } from "../../policy.ts";
 import { type ConvertedService, convertServices, middlewaresOf } from "../../traefik/convert.ts";
 import { flatten, listOf, Settings } from "../../traefik/settings.ts";
 import { collectFiles, type FileOptions, loadFiles, projectOptions } from "../stack/files.ts";
@@ -67,7 +68,7 @@ function middlewaresIn(context: Context, path: string): [string, string][] {
 /** The hosts of a service's rules as its file has them, with their variables. */
 function writtenHosts(service: Service | undefined, asWritten: Service | undefined): Map<string, string> {
   const quoted = (it: Service | undefined): string[] =>
-    Object.entries({ ...it?.labels, ...it?.deploy?.labels })
+    Object.entries(composeLabels(it))
       .filter(([key]) => /^traefik\..*\.rule$/i.test(key))
       .flatMap(([, rule]) => rule.match(/(?<=[(,]\s*`)[^`]*(?=`)/g) ?? []);
   const [values, written] = [quoted(service), quoted(asWritten)];

@@ -1,5 +1,5 @@
 import { invalid } from "@creel/shared/errors";
-import { hostName } from "@creel/shared/route-labels";
+import { hostName } from "@creel/shared/policy";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";

@@ -1,9 +1,10 @@
 // The flags of `creel service scale` that write a service's scaling rule into its labels.
 
 import type { ServiceSpec } from "@creel/shared/api/services";
+import { exactDuration } from "@creel/shared/duration";
 import { invalid } from "@creel/shared/errors";
-import type { LabelledSpec } from "@creel/shared/route-labels";
-import { DEFAULT_REQUESTS, RULE_LABELS, SCALE_LABEL, type ScalingRule } from "@creel/shared/scale-labels";
+import { SCALE_LABEL } from "@creel/shared/labels";
+import { DEFAULT_REQUESTS, RULE_LABELS, type ScalingRule } from "@creel/shared/policy";
 import type { Command } from "commander";
 
 /** As a flag's value: removes that part of the rule. */
@@ -76,11 +77,6 @@ export function withRuleChanges(spec: ServiceSpec, changes: Map<string, string |
   return { ...result, Labels: labels };
 }
 
-/** The labels of a spec, as rules are read from them. */
-export function labelled({ Labels, TaskTemplate }: ServiceSpec): LabelledSpec {
-  return { labels: Labels ?? {}, task: { container: { labels: TaskTemplate.ContainerSpec.Labels ?? {} } } };
-}
-
 /** A rule in a sentence, without its subject. */
 export function ruleText(rule: ScalingRule | undefined): string {
   if (!rule) return "has no autoscaling rule";
@@ -93,11 +89,6 @@ export function ruleText(rule: ScalingRule | undefined): string {
   return [
     `scales between ${min} and ${max} replicas`,
     ...(loads.length > 0 ? [`targeting ${loads.join(" or ")} per replica`] : []),
-    ...(idleMs === undefined ? [] : [`and scales to zero after ${durationText(idleMs)} without a request`]),
+    ...(idleMs === undefined ? [] : [`and scales to zero after ${exactDuration(idleMs)} without a request`]),
   ].join(", ");
-}
-
-function durationText(ms: number): string {
-  if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
-  return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1000}s`;
 }

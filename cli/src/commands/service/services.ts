@@ -1,20 +1,17 @@
 import type { ImageQuery, Service, ServiceNotes, ServiceSpec } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
-import { goesOnText, ruleOf, validRuleOf } from "@creel/shared/scale-labels";
+import { goesOnText } from "@creel/shared/policy";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
+import { unlessOlderDaemon } from "../../error.ts";
 import { defineInspect } from "../../output/inspect.ts";
+import { policyLine } from "../../output/policy.ts";
+import { Lines } from "../../output/pretty.ts";
+import { policyOfSpec } from "../../policy.ts";
 import { clientWithAuth } from "../image/pull.ts";
-import {
-  labelled,
-  type RuleOptions,
-  ruleChanges,
-  ruleOptions,
-  ruleText,
-  withRuleChanges,
-} from "./scale-rule.ts";
+import { type RuleOptions, ruleChanges, ruleOptions, ruleText, withRuleChanges } from "./scale-rule.ts";
 import { applyOptions, type FindId } from "./spec.ts";
 import { changeOptions, createOptions, type SpecOptions, specOptions } from "./spec-options.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "./tasks.ts";
@@ -147,12 +144,12 @@ async function scaleServices(context: Context, args: string[], o: WaitOptions & 
       await applyOptions(service.Spec, { replicas, healthcheck: true }, noLookup),
       changes,
     );
-    const rule = changes.size > 0 ? ruleText(ruleOf(labelled(spec))) : undefined;
+    const rule = changes.size > 0 ? ruleText(policyOfSpec(spec).wantedScaling) : undefined;
     showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
     ids.push(service.ID);
     // the managers cannot tell this from an update that leaves the number alone
     const kept =
-      replicas && replicas === service.Spec.Mode.Replicated?.Replicas && validRuleOf(labelled(spec));
+      replicas && replicas === service.Spec.Mode.Replicated?.Replicas && policyOfSpec(spec).wantedScaling;
     if (kept && !rule) context.warn(goesOnText(name, replicas, kept));
     const stack = spec.Labels?.["com.docker.stack.namespace"];
     if (rule && stack !== undefined)
@@ -178,7 +175,15 @@ export function ps(command: Command, bind: Bind): void {
 }
 
 export function inspect(command: Command, bind: Bind): void {
-  defineInspect(command, bind, "<service...>", (context, name) => findService(context, name));
+  defineInspect(command, bind, "<service...>", async (context, name, o) => {
+    const service = await findService(context, name);
+    if (!o.pretty) return service;
+    // Docker, and managers before 0.6.0, have no such route
+    const facts = await context.client
+      .call("GET /creel/services/:id/policy", { params: { id: service.ID } })
+      .catch(unlessOlderDaemon);
+    return { ...service, Policy: new Lines(facts?.map(policyLine) ?? []) };
+  });
   examples(command, "creel service inspect web", "creel service inspect -f '{{json .Spec.Mode}}' web");
 }
 

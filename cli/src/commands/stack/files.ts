@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import type { StackTarget } from "@creel/shared/api/stack-records";
 import { CreelError, invalid } from "@creel/shared/errors";
+import { factsIn } from "@creel/shared/service-facts";
 import { validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { findFiles } from "../../compose/find-files.ts";
@@ -12,9 +13,6 @@ import { UnnamedEnvironment } from "../../error.ts";
 import { readFileOrStdin } from "../../options/files.ts";
 import { collect } from "../../options/values.ts";
 import { stackFilter } from "./objects.ts";
-
-/** The label of services whose stack has kept its name, although `.env` has this one. */
-export const ENV_NAME_LABEL = "creel.project";
 
 /** Options that select a stack and its files. */
 export interface FileOptions {
@@ -136,7 +134,7 @@ export async function stackName(
   const services = await servicesOf(own);
   if (services.length === 0 || (await servicesOf(wanted)).length > 0) return validStackName(wanted);
   const history = await client.call("GET /creel/deployments", { query: { stack: own } });
-  const hasKeptName = services.some(({ Spec }) => Spec.Labels?.[ENV_NAME_LABEL] === wanted);
+  const hasKeptName = services.some(({ Spec }) => factsIn(Spec.Labels).project === wanted);
   if (history.length > 0 && !hasKeptName && !stack.isNameFromFurtherFile) return validStackName(wanted);
   warn(
     `.env names the stack ${wanted}, but it was deployed as ${own} and keeps that name: for a second stack, use --project ${wanted}`,

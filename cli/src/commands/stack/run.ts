@@ -20,6 +20,7 @@ import { environment } from "../../options/key-values.ts";
 import { collectPorts, type PublishedPort } from "../../options/ports.ts";
 import { shellWords } from "../../options/shell-words.ts";
 import { collect } from "../../options/values.ts";
+import { policyOfSpec } from "../../policy.ts";
 import { copyOutput, exitForFailure, forwardSignals, ignoreDisconnect } from "../container/foreground.ts";
 import { followSize, forwardInput, resize } from "../container/terminal.ts";
 import { portConfigs } from "../service/spec.ts";
@@ -162,10 +163,12 @@ function oneOff(
   o: RunOptions,
 ): ServiceSpec {
   const { ContainerSpec: container } = task;
-  const kept = Object.entries(Labels ?? {}).filter(
-    ([name]) => name.startsWith("com.docker.stack.") || name === "creel.volumes",
-  );
-  const labels = { ...Object.fromEntries(kept), ...labelsFor({ runOf: key }) };
+  const kept = Object.entries(Labels ?? {}).filter(([name]) => name.startsWith("com.docker.stack."));
+  const labels = {
+    ...Object.fromEntries(kept),
+    ...(policyOfSpec({ Labels }).data.isCache && { "creel.volumes": "anywhere" }),
+    ...labelsFor({ runOf: key }),
+  };
   const suffix = `-run-${randomBytes(3).toString("hex")}`;
   const Command = o.entrypoint === undefined ? container.Command : shellWords(o.entrypoint);
   const Ports = [...((o.servicePorts && EndpointSpec?.Ports) || []), ...portConfigs(o.publish ?? [])];

@@ -2,6 +2,7 @@
 
 import { posix } from "node:path";
 import { ANONYMOUS_LABEL, NOT_HANDED_ON } from "@creel/shared/volume-mounts";
+import { policyOfSpec } from "../../policy.ts";
 import { type DeployedMount, volumeName } from "../paths/known.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
 
@@ -31,8 +32,7 @@ export function handOnVolumes(
   deployed: DeployedMount[],
 ): void {
   const container = spec.TaskTemplate.ContainerSpec;
-  if ("ReplicatedJob" in spec.Mode || "GlobalJob" in spec.Mode || spec.Labels["creel.volumes"] === "anywhere")
-    return;
+  if ("ReplicatedJob" in spec.Mode || "GlobalJob" in spec.Mode || policyOfSpec(spec).data.isCache) return;
   const mounts = container.Mounts ?? [];
   const targets = [...mounts, ...(container.SentFiles ?? [])].map(({ Target }) => posix.resolve(Target));
   const earlier = deployed.flatMap(({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] ?? []);

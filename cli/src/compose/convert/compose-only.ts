@@ -1,6 +1,7 @@
 // The keys of compose files that only `docker compose` applies, and that `docker stack` ignores.
+
 import type { RunOptions, Hook as TaskHook } from "@creel/shared/api/task-options";
-import { CONTAINER_NAME_LABEL } from "@creel/shared/stack";
+import { labelsFor } from "@creel/shared/service-facts";
 import { JOINING_KEYS, joinedBy } from "../dependencies.ts";
 import type { Hook, Model, Service } from "../model.ts";
 import { bytes } from "../read/values.ts";
@@ -32,7 +33,7 @@ export function applyComposeOnlyKeys(
   if (isJoined && task.ContainerSpec.IpcMode !== "host") task.ContainerSpec.IpcMode = "shareable";
 
   const { container_name: name } = service;
-  if (name) spec.Labels[CONTAINER_NAME_LABEL] = name;
+  Object.assign(spec.Labels, labelsFor({ containerName: name }));
   for (const { Aliases } of task.Networks) if (name && Aliases && !Aliases.includes(name)) Aliases.push(name);
   if (service.network_mode === "host" || options.NoNetwork || options.NetworkOf) {
     // as with docker compose, ports are not published

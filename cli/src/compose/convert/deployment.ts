@@ -1,25 +1,22 @@
 import type { DeployBody, StackService } from "@creel/shared/api/stacks";
+import { MAX_IGNORED } from "@creel/shared/api/stacks";
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
+import type { Role } from "@creel/shared/policy";
+import { policyOfService } from "../../policy.ts";
 import { dependenciesOf } from "../dependencies.ts";
 import type { LoadedStack } from "../load.ts";
-import type { Model } from "../model.ts";
+import type { Service } from "../model.ts";
 import type { Place } from "../paths/places.ts";
 import { originOf } from "../problems.ts";
 import { useFixedAddresses } from "./addresses.ts";
 import { applyComposeOnlyKeys } from "./compose-only.ts";
 import { reservedDevices } from "./devices.ts";
 import { useInterfaces } from "./interfaces.ts";
-import { conditionsOn, mayEnd, useJobMode } from "./jobs.ts";
+import { CONDITIONS, roleOf, useJobMode } from "./jobs.ts";
 import { clusterName } from "./names.ts";
 import { usePlaces, type Values } from "./places.ts";
 import type { FileSpec, StackServiceSpec, StackSpecs } from "./specs.ts";
-
-const CONDITIONS = {
-  service_started: "started",
-  service_healthy: "healthy",
-  service_completed_successfully: "completed",
-} as const;
 
 /** A service of a deployment, with its key in the compose file. */
 export type DeployedService = Omit<StackService, "Spec"> & { key: string; Spec: StackServiceSpec };
@@ -27,7 +24,7 @@ export type DeployedService = Omit<StackService, "Spec"> & { key: string; Spec: 
 /** Adds what a compose file means beyond `docker stack` to the specs of these services. `handOn` names anonymous volumes. */
 export function deployedServices(
   specs: StackSpecs,
-  { model, positions }: LoadedStack,
+  { model, positions, ignored }: LoadedStack,
   keys: string[],
   places: ReadonlyMap<string, Place>,
   values: Values,
@@ -39,14 +36,17 @@ export function deployedServices(
     applyComposeOnlyKeys(Spec, key, model, specs.name, foreign);
     useInterfaces(Spec, key, model, specs.name);
     useFixedAddresses(Spec, key, model, specs);
-    const isJob = useJobMode(Spec, key, model);
+    const service = model.services[key]!;
+    const role = roleOf(key, model);
+    const isJob = role.kind === "job";
+    if (isJob) useJobMode(Spec, key, model);
     usePlaces(Spec, places, values);
     handOn(Spec, key);
-    if (isJob === "no" && mayOverlap(Spec, key, model)) {
+    if (!isJob && mayOverlap(Spec, service, role)) {
       Spec.UpdateConfig = { Parallelism: 1, Order: "start-first" };
       Spec.RollbackConfig ??= Spec.UpdateConfig;
     }
-    const DependsOn = [...dependenciesOf(model.services[key]!, model.services)].map(
+    const DependsOn = [...dependenciesOf(service, model.services)].map(
       ([other, { condition, restart, required }]) => ({
         Service: clusterName(specs.name, other),
         Condition: CONDITIONS[condition ?? "service_started"],
@@ -59,8 +59,11 @@ export function deployedServices(
       Spec,
       DependsOn,
       Origin: originOf(`services.${key}`, positions),
-      MayKeepRunning: isJob === "maybe",
-      MayEnd: isJob === "no" && mayEnd(key, model),
+      Ignored: [...ignored]
+        .filter(([path]) => `${path}.`.startsWith(`services.${key}.`))
+        .map(([, text]) => text.slice(0, MAX_IGNORED.length)),
+      MayKeepRunning: isJob && role.isGuess,
+      MayEnd: role.mayEnd && !service.restart && !service.deploy?.restart_policy,
     };
   });
 }
@@ -68,19 +71,16 @@ export function deployedServices(
 /** Whether a new task starts before the old one stops: for servers that are only built, and have nothing that two would fight for. */
 function mayOverlap(
   { TaskTemplate: { ContainerSpec, Networks }, UpdateConfig }: StackServiceSpec,
-  key: string,
-  model: Model,
+  service: Service,
+  role: Role,
 ): boolean {
-  const service = model.services[key]!;
-  const { image, ports = [], expose = [], network_mode, labels, deploy } = service;
-  const hasRoute = Object.keys({ ...labels, ...deploy?.labels }).some((label) =>
-    label.startsWith("creel.http."),
-  );
-  const isServer = ports.length + expose.length + conditionsOn(key, model).length > 0 || hasRoute;
+  const { image, ports = [], expose = [], network_mode, deploy } = service;
+  const isServer = role.clients !== undefined || (role.isGuess && expose.length > 0);
   const writes =
     ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Source && !ReadOnly) || ContainerSpec.Devices;
   const isExclusive =
     writes ||
+    policyOfService(service).copies.singleton ||
     reservedDevices(service).length > 0 ||
     network_mode ||
     Networks.some(({ DriverOpts }) => DriverOpts?.[MAC_ADDRESS]) ||

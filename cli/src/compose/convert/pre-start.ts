@@ -1,5 +1,7 @@
 // The hooks of `pre_start` become jobs that their service waits for.
+
 import { labelsFor } from "@creel/shared/service-facts";
+import { policyOfSpec } from "../../policy.ts";
 import type { Model, PreStartHook } from "../model.ts";
 import type { DeployedService } from "./deployment.ts";
 import { clusterName } from "./names.ts";
@@ -13,7 +15,7 @@ export type PreStartJob = DeployedService & { ownImage: string | undefined };
 export function takePreStartJobs(service: DeployedService, model: Model, stack: string): PreStartJob[] {
   return (model.services[service.key]!.pre_start ?? []).map((hook, i) => {
     const Spec = jobSpec(clusterName(stack, `${service.key}-pre-start-${i + 1}`), service.Spec, hook);
-    const job = { ...service, Spec, MayKeepRunning: false, MayEnd: false, ownImage: hook.image };
+    const job = { ...service, Spec, MayKeepRunning: false, MayEnd: false, Ignored: [], ownImage: hook.image };
     service.DependsOn = [
       ...(service.DependsOn ?? []),
       { Service: Spec.Name, Condition: "completed", Restart: true },
@@ -27,9 +29,7 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
   const { ContainerSpec: container, Networks, Placement, LogDriver } = service.TaskTemplate;
   const { Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig } = structuredClone(container);
   const { NoNetwork, NetworkOf, Links, ApiSocket } = container.RunOptions ?? {};
-  const kept = Object.entries(service.Labels).filter(([name]) =>
-    [NAMESPACE, IMAGE, "creel.volumes"].includes(name),
-  );
+  const kept = Object.entries(service.Labels).filter(([name]) => [NAMESPACE, IMAGE].includes(name));
   const own = Object.entries(hook.environment ?? {}).filter(([, value]) => value !== null);
   const inherited = container.Env?.filter((line) => !own.some(([name]) => line.split("=")[0] === name));
   const isPerNode = "Global" in service.Mode || "GlobalJob" in service.Mode;
@@ -38,13 +38,14 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
     Labels: {
       ...Object.fromEntries(kept),
       ...(hook.image && { [IMAGE]: hook.image }),
+      ...(policyOfSpec(service).data.isCache && { "creel.volumes": "anywhere" }),
       ...labelsFor({ isImpliedJob: true, preStartOf: service.Name }),
     },
     Mode: isPerNode ? { GlobalJob: {} } : { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
     TaskTemplate: {
       ContainerSpec: {
         ...{ Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig },
-        Labels: { [NAMESPACE]: service.Labels[NAMESPACE] },
+        Labels: { [NAMESPACE]: service.Labels[NAMESPACE] ?? "" },
         Args: hook.command,
         Env: [...(inherited ?? []), ...own.map((pair) => keepAsText(pair.join("=")))],
         User: hook.user ?? (hook.image ? undefined : container.User),

@@ -67,6 +67,7 @@ export interface StackServiceSpec {
     Placement?: { Platforms?: unknown[]; Constraints?: string[] };
     ContainerSpec: {
       Image: string;
+      Labels?: Record<string, string>;
       Env?: string[];
       Mounts?: MountSpec[];
       RunOptions?: RunOptions;

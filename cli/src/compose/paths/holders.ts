@@ -2,6 +2,7 @@
 
 import type { StackPaths } from "@creel/shared/api/stacks";
 import { isSystemPath } from "@creel/shared/data-files";
+import { policyOfService } from "../../policy.ts";
 import type { MountedPath, Mounting } from "./mounted.ts";
 
 /** The nodes that count for a path, and what the user should know if that is not certain. */
@@ -23,7 +24,7 @@ export function holdersOf(
     ({ deploy }) =>
       deploy?.mode?.startsWith("global") ||
       deploy?.placement?.max_replicas_per_node ||
-      deploy?.labels?.["creel.volumes"] === "anywhere",
+      policyOfService({ deploy }).data.isCache,
   );
   const isPinned = constraints.some((each) => /^\s*node\.(hostname|id)\s*==/.test(each));
   const contents = new Set(nodes.map(({ Contents }) => Contents?.[path]));

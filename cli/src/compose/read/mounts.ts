@@ -76,7 +76,8 @@ export const tmpfs: Reader<string[]> = oneOrList((node, scope) => {
       ? sizeInBytes(option.slice("size=".length)) !== undefined
       : /^(mode=[0-7]{1,4}|[ug]id=\d+|exec|ro)$/i.test(option);
     if (!known && !["", "rw", "noexec", "nosuid", "nodev"].includes(option))
-      scope.problems.warnings.add(
+      scope.problems.ignore(
+        `${scope.path}.${option}`,
         `${scope.path}: the option ${option} is ignored: only size, mode, uid, gid, exec and ro are supported`,
       );
     return known;

@@ -65,6 +65,7 @@ export class Scope {
     const problems = new Problems();
     const value = read(node, new Scope(problems, this.#base, this.positions, this.path));
     for (const warning of problems.warnings) this.problems.warnings.add(warning);
+    for (const [path, warning] of problems.ignored) this.problems.ignore(path, warning);
     return { value, error: problems.lines[0] };
   }
 

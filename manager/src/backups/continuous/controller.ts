@@ -1,9 +1,9 @@
 import { BACKUP_CONFIGS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { type ChangeSet, changesOf } from "../../store/mod.ts";
 import { includedHoldings } from "../inventory.ts";
-import { hasContinuousLabel } from "../labels.ts";
 import { StreamKeeper } from "./keeper.ts";
 import { StreamNodes } from "./nodes.ts";
 import { wantedFor } from "./streams.ts";
@@ -21,7 +21,7 @@ export class StreamController implements Controller {
 
   concerns(changes: ChangeSet): boolean {
     for (const [id, { after }] of changes.services)
-      if (this.#labelled.has(id) || (after && hasContinuousLabel(after))) return true;
+      if (this.#labelled.has(id) || (after && policyOf(after.spec).backup.continuous)) return true;
     if (this.#labelled.size + this.#keepers.size === 0) return false;
     const objects = changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length;
     const isOfDatabase = [...changes.tasks.values()].some(({ after }) =>
@@ -35,7 +35,7 @@ export class StreamController implements Controller {
     this.#labelled = new Set(
       view
         .services()
-        .filter(hasContinuousLabel)
+        .filter(({ spec }) => policyOf(spec).backup.continuous)
         .map(({ id }) => id),
     );
     const wanted =

@@ -1,13 +1,15 @@
 // What users are told of streams.
+
 import type { BackupResult } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
 import { type Finding, serviceSubject } from "../../causes/finding.ts";
 import { isLive, type StoreView } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
 import { holdingText } from "../holding.ts";
 import { allHoldings, includedHoldings } from "../inventory.ts";
-import { continuousOf, hasContinuousLabel, writersOf } from "../labels.ts";
+import { continuousOf, writersOf } from "../labels.ts";
 import type { BackupProblem } from "../problems.ts";
 import { hasBase, isCurrent, wantedFor } from "./streams.ts";
 
@@ -60,7 +62,7 @@ export function waitingCommits(view: StoreView): Finding[] {
       if (!synchronous || streaming || !trouble) return [];
       const holding = allHoldings(view).find(({ series, state }) => series === id && state === "present");
       const writers = writersOf(holding?.services ?? [], volume);
-      const service = writers.find(hasContinuousLabel) ?? writers[0];
+      const service = writers.find(({ spec }) => policyOf(spec).backup.continuous) ?? writers[0];
       if (!service || !view.recordsOfService(service.id).some(isLive)) return [];
       const advice = continuousOf([service], volume)?.synchronous
         ? "to continue without a receiver, remove the label creel.backup.synchronous"

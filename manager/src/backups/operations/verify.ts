@@ -1,6 +1,7 @@
 import { type Service, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
 import { joinedServices, sentParts } from "@creel/shared/stack";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { assignedData } from "../../dispatcher/secrets.ts";
@@ -8,7 +9,7 @@ import { isJob, isReady, type StoreView } from "../../store/mod.ts";
 import { secondText } from "../continuous/points.ts";
 import { isNodeInterface } from "../folders.ts";
 import { type Holding, holdingText } from "../holding.ts";
-import { mayBeTried, restorerOf, writersOf } from "../labels.ts";
+import { restorerOf, writersOf } from "../labels.ts";
 import { requireNewest } from "../plan/planner.ts";
 import { STATE_SERIES } from "../settings.ts";
 import { aManager, checkPassword } from "./repository.ts";
@@ -124,7 +125,7 @@ function lastVerified(view: StoreView, [first]: Holding[]): number {
 function obstacleOf(service: Service): string {
   const { container, reservations } = service.spec.task;
   const { privileged, devices, pidMode, ipcMode, mounts, secrets } = container;
-  if (!mayBeTried(service)) return "has the label creel.backup.verify=files";
+  if (policyOf(service.spec).backup.verify === "files") return "has the label creel.backup.verify=files";
   if (isJob(service)) return "is a job";
   const hasInterface = mounts
     .flatMap((mount) => hostPathOf(mount) ?? [])

@@ -16,7 +16,7 @@ import {
 } from "@creel/shared/kinds/deployment";
 import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import { routesOf } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { isOnEachNode, newCopy, putVolume } from "../../locations/mod.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { isDown, isIngress, listenersOn, occupiesNode, portName, stackOf } from "../../store/mod.ts";
@@ -119,7 +119,7 @@ export function hasServed(turn: MigrationTurn): boolean {
       const isDirect =
         !ports.every(isIngress) ||
         spec.task.networks.some(({ target }) => stackOf(view.network(target)) !== procedure.subject);
-      const isBalanced = ports.length + routesOf(spec).length > 0;
+      const isBalanced = ports.length + policyOf(spec).routes.length > 0;
       return view
         .recordsOfService(id)
         .some(({ nodeId, runningSince }) => (isDirect ? nodeId !== "" : isBalanced && runningSince > 0));

@@ -5,7 +5,7 @@ import { MigratedContainer, type MigrationPlan } from "@creel/shared/gen/cluster
 import { digestOf } from "@creel/shared/image-reference";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { isNodeData, recordOf } from "@creel/shared/kinds/stack-record";
-import { routesOf } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { Locations, replacementOf, stateOf } from "../../locations/mod.ts";
 import { stackOf } from "../../store/mod.ts";
@@ -48,7 +48,9 @@ export function planReturn(draft: Draft): Draft {
         `Docker may have another image for ${name} than Creel runs: make sure that it can read the data`,
       );
   }
-  const routed = view.services().find((each) => stackOf(each) !== stack && routesOf(each.spec).length > 0);
+  const routed = view
+    .services()
+    .find((each) => stackOf(each) !== stack && policyOf(each.spec).routes.length > 0);
   if (routed && origin?.ports.some((port) => WEB_PORTS.includes(port)))
     risks.add(
       `Creel keeps ports 80 and 443 for the routes of ${routed.spec.name}, so Docker's containers with these ports will not start`,
@@ -72,7 +74,7 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
       : Number(
           mode
             ? mode.$case === "global"
-            : wasStopped && draft.specs.some((spec) => routesOf(spec).length > 0),
+            : wasStopped && draft.specs.some((spec) => policyOf(spec).routes.length > 0),
         );
   };
   plan.containers = draft.replicas

@@ -8,10 +8,11 @@ import { NodeDescription, Service, type ServiceSpec, Task } from "@creel/shared/
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { hostnameOf } from "@creel/shared/node-name";
+import { isTemplate, policyOf } from "@creel/shared/policy";
 import { expandName } from "@creel/shared/task-template";
 import { hostPathOf, NOT_HANDED_ON, PATH_LABEL } from "@creel/shared/volume-mounts";
 import { isSystemPath } from "../../backups/folders.ts";
-import { createdOn, dataMounts, isTemplate, Locations, replacementOf } from "../../locations/mod.ts";
+import { createdOn, Locations, replacementOf } from "../../locations/mod.ts";
 import { isJob, isPerNode } from "../../store/mod.ts";
 import { type Draft, type Located, megabytes, nameInDocker } from "./draft.ts";
 
@@ -42,7 +43,9 @@ export function volumeNames(specs: ServiceSpec[]): string[] {
   return [
     ...new Set(
       specs.flatMap((spec) =>
-        dataMounts(spec).flatMap((mount) => slotsOf(spec).map((slot) => volumeName(spec, mount, slot))),
+        policyOf(spec).data.volumes.flatMap((mount) =>
+          slotsOf(spec).map((slot) => volumeName(spec, mount, slot)),
+        ),
       ),
     ),
   ];
@@ -77,7 +80,7 @@ export function matchData(draft: Draft): void {
         const [theirs, nodeId = ""] = [mountAt(container, mount), container?.nodeId];
         if (theirs && hostPathOf(mount) === theirs.path && !isSystemPath(theirs.path))
           add(draft, draft.plan.folders, { nodeId, name: theirs.path, path: theirs.path, users: [user] });
-        if (!dataMounts(spec).includes(mount) || PATH_LABEL in mount.volumeLabels) continue;
+        if (!policyOf(spec).data.volumes.includes(mount) || PATH_LABEL in mount.volumeLabels) continue;
         const ours = { name: volumeName(spec, mount, slot), labels: mount.volumeLabels, users: [user] };
         if (!theirs) unmatched.push(ours);
         else

@@ -1,6 +1,6 @@
 // How visitors and other containers reach the project, before and after.
 
-import { routesOf } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { portName } from "../../store/mod.ts";
 import type { Draft, Located } from "./draft.ts";
 
@@ -17,7 +17,7 @@ function portsOf({ swarm }: Draft, { service, ports }: Located): string[] {
 export function planPorts(draft: Draft): void {
   const { plan, lines, risks } = draft;
   const running = draft.replicas.filter((each) => each.running);
-  const routes = draft.specs.flatMap((spec) => routesOf(spec));
+  const routes = draft.specs.flatMap((spec) => policyOf(spec).routes);
   const published = draft.specs.flatMap(({ endpoint }) => endpoint?.ports.map(portName) ?? []);
   const routed = routes.length > 0 ? WEB_PORTS.filter((port) => !published.includes(port)) : [];
   plan.ports = [...new Set(running.flatMap((each) => portsOf(draft, each)))].sort();

@@ -1,8 +1,8 @@
 import type { Millis } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
 import { hasLeft, isDrained, type StoreView, type TaskRecord } from "../../store/mod.ts";
-import { validScheduleOf } from "../jobs/schedule.ts";
 import { runsOnce } from "../restart-policy.ts";
 
 const NODE_TIMEOUT_MS = 10 * 60_000;
@@ -18,7 +18,7 @@ export function awaitedUntil(view: StoreView, node: Node, task: TaskRecord): Mil
   if (!job || !runsOnce(job) || task.state !== TaskState.TASK_STATE_RUNNING) return 0;
   if (hasLeft(node) || isDrained(node)) return 0;
   const since = node.status?.since ?? 0;
-  const schedule = validScheduleOf(job);
+  const { schedule } = policyOf(job.spec);
   const next = (schedule && nextTime(schedule, since)) ?? Number.POSITIVE_INFINITY;
   return Math.min(since + NODE_TIMEOUT_MS, next - BEFORE_NEXT_RUN_MS);
 }

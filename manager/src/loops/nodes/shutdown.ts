@@ -1,9 +1,10 @@
 // What happens to the tasks of a node that has announced its shutdown.
+
 import type { Millis } from "@creel/shared";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { dataMounts as writtenData } from "@creel/shared/volume-mounts";
-import { dataMounts } from "../../locations/mod.ts";
 import {
   acceptsTraffic,
   isJob,
@@ -41,7 +42,7 @@ export function tasksToHandOver(view: StoreView, nodeId: string, now: Millis): T
 export function hasExclusiveTask(view: StoreView, nodeId: string): boolean {
   return view.recordsOnNode(nodeId).some((task) => {
     const service = view.service(task.serviceId);
-    if (!service || !isLive(task) || dataMounts(service.spec).length > 0) return false;
+    if (!service || !isLive(task) || policyOf(service.spec).data.volumes.length > 0) return false;
     return (
       isJob(service) ||
       replacementState(service) === TaskState.TASK_STATE_READY ||

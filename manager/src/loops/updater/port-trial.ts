@@ -1,4 +1,5 @@
 // A change of labels replaces no task, so nothing else would notice a route that leads to a port on which the tasks do not listen.
+
 import type { Millis } from "@creel/shared";
 import {
   PortTrial,
@@ -6,7 +7,7 @@ import {
   type ServiceSpec,
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { validRoutesOf } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { acceptsTraffic, canAskTasks, isUpdating, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import type { Failure } from "./failures.ts";
 
@@ -14,7 +15,7 @@ import type { Failure } from "./failures.ts";
 const TRIAL_TIMEOUT_MS = 30_000;
 
 const routesToTasks = (spec: ServiceSpec | undefined) =>
-  validRoutesOf(spec).filter(({ redirect }) => redirect === "");
+  policyOf(spec).routes.filter(({ redirect }) => redirect === "");
 
 const askableTasks = (view: StoreView, { id }: Service): TaskRecord[] =>
   view.recordsOfService(id).filter((task) => acceptsTraffic(task) && canAskTasks(view.node(task.nodeId)));

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { isCreelError, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoadValues } from "@creel/shared/gen/cluster/v1/load.ts";
-import { namesLoad, type ScalingRule } from "@creel/shared/scale-labels";
+import { namesLoad, type ScalingRule } from "@creel/shared/policy";
 import { LOAD_NAMES } from "@creel/shared/usage-series";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { byAge } from "../../loops/slots.ts";

@@ -2,7 +2,7 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { MissingLoad, Shortage } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { floorOf, type ScalingRule } from "@creel/shared/scale-labels";
+import { floorOf, type ScalingRule } from "@creel/shared/policy";
 import type { StoreView } from "../../store/mod.ts";
 import { hasFailedSpec, isChanging, unplacedReplicas } from "../give-way.ts";
 import { noteScaling, type Scaled, setReplicas } from "../replicas.ts";

@@ -1,7 +1,7 @@
 // How many replicas a load needs: up quickly, down slowly. Pure: all that it knows is in its arguments.
 import { type Millis, maxOf } from "@creel/shared";
 import type { Load, ScaleChange } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { floorOf, type ScalingRule, withinRule } from "@creel/shared/scale-labels";
+import { floorOf, type ScalingRule, withinRule } from "@creel/shared/policy";
 import type { ScaleReason } from "../../scaling-rule.ts";
 
 /** A load may be so much above its target without more replicas, and has to be so far below it for fewer. */

@@ -3,7 +3,7 @@ import { type Millis, maxOf } from "@creel/shared";
 import type { ProcessorTime, TaskLoad, TaskQuestion } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { Load, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import type { Metric, ScalingRule } from "@creel/shared/scale-labels";
+import type { Metric, ScalingRule } from "@creel/shared/policy";
 import { nodeName, taskName } from "../../causes/format.ts";
 import type { ActivityReading } from "../../proxies/activity.ts";
 import type { StoreView, TaskRecord } from "../../store/mod.ts";

@@ -1,4 +1,5 @@
 // A new image may convert its data to a format that the old one cannot read. Going back would then make things worse.
+
 import {
   type Service,
   type ServiceSpec,
@@ -8,11 +9,10 @@ import {
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import { contentOf } from "@creel/shared/kinds/deployment";
+import { isTemplate, policyOf } from "@creel/shared/policy";
 import { dataMounts } from "@creel/shared/volume-mounts";
 import { currentTasks } from "../../causes/progress.ts";
-import { isTemplate } from "../../locations/mod.ts";
 import { acceptsTraffic, couldNotStart, isLive, type StoreView, type TaskRecord } from "../../store/mod.ts";
-import { checksOfService } from "../probes/judgement.ts";
 
 /** By its digest, as each service has its own tag for an image that several build. */
 const imageOf = ({ container }: TaskSpec): string => digestOf(container.image) ?? container.image;
@@ -32,7 +32,7 @@ export function convertedData(
   // The old image can read the data from which it still serves, as a site does beside its worker or its new version.
   const readers = deployment.steps
     .flatMap((step) => view.serviceByName(step.service) ?? [])
-    .filter((each) => each.id === service.id || checksOfService(each.spec).length > 0)
+    .filter((each) => each.id === service.id || policyOf(each.spec).checks.length > 0)
     .flatMap((each) => view.recordsOfService(each.id).filter(acceptsTraffic))
     .filter(({ spec }) => imageOf(spec) === imageOf(before.task));
   const isRead = (source: string, { nodeId }: TaskRecord): boolean =>

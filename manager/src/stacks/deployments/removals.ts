@@ -7,7 +7,7 @@ import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v
 import type { Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
-import { validRoutesOf } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import type { RequestContext } from "../../control/proposal.ts";
 import { createService } from "../../control/services.ts";
@@ -99,7 +99,7 @@ function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec)
     );
   const published = portsOf(old).find((each) => portsOf(wanted).includes(each));
   if (published) return `port ${published}`;
-  const routesOf = (spec: ServiceSpec) => validRoutesOf(spec).map(({ id }) => id);
+  const routesOf = (spec: ServiceSpec) => policyOf(spec).routes.map(({ id }) => id);
   const route = routesOf(old).find((id) => routesOf(wanted).includes(id));
   if (route) return `route ${route}`;
   const blocks = (a: ServiceSpec, b: ServiceSpec, port: number) =>

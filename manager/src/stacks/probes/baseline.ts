@@ -1,11 +1,13 @@
 // Records how the old version responds, before any of its tasks is stopped.
+
 import { append, type Clock, sleep } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Baseline, type Check, Overlap, type Page } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
 import { acceptsTraffic, canAskTasks, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import { SERIES } from "./comparison.ts";
-import { checksOfService, NO_VISITS, sum } from "./judgement.ts";
+import { NO_VISITS, sum } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
 import { loadPage, type Site } from "./page.ts";
 import { checkFor, siteOf } from "./site-map.ts";
@@ -32,7 +34,7 @@ export async function takeBaseline(
   rollout: Rollout,
 ): Promise<Baseline> {
   const tasks = baselineTasks(view, service, rollout);
-  const checks = checksOfService(service.spec);
+  const { checks } = policyOf(service.spec);
   const baseline: Baseline = { answers: {}, pages: {}, visits: NO_VISITS };
   const takeAnswers = async (check: Check): Promise<void> => {
     for (const task of tasks.slice(0, 2)) {

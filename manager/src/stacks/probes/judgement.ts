@@ -1,11 +1,8 @@
 // When a new version is worse than the old one.
 
-import { checksOf } from "@creel/shared/checks";
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Answer, type Check, Outcome, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { isStepOver } from "@creel/shared/kinds/deployment";
-import { validRoutesOf } from "@creel/shared/route-labels";
 
 /** How unlikely a difference must be by chance: at one of the many looks of a probation, and at its last. */
 export const CHANCE = { early: 0.002, last: 0.01 };
@@ -13,11 +10,6 @@ export const CHANCE = { early: 0.002, last: 0.01 };
 export const BAD_SHARE = 0.2;
 
 export const NO_VISITS: Visits = { requests: 0, errors: 0 };
-
-/** The requests by which the tasks of a spec are tried. */
-export function checksOfService(spec: ServiceSpec | undefined): Check[] {
-  return spec ? checksOf(spec, validRoutesOf(spec), spec.endpoint?.ports) : [];
-}
 
 /** Whether the step's service serves the version that it is to get. */
 export const isSettled = (step: DeploymentStep): boolean =>

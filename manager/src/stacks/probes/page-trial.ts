@@ -1,7 +1,6 @@
-import { hasCheckLabel } from "@creel/shared/checks";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Check, Page } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { routesOfService } from "../../sites/claims.ts";
+import { policyOf } from "@creel/shared/policy";
 import type { Result } from "./comparison.ts";
 import { loadPage, type Site } from "./page.ts";
 import {
@@ -53,7 +52,7 @@ export async function tryPage(trial: PageTrial): Promise<Result> {
 
 /** A probe lacks the headers that a route's rules and logins add. Without an old version, its errors may be due to that. */
 function isPlain({ service }: PageTrial): boolean {
-  return routesOfService(service).every(({ rules, basicAuth }) => !rules && basicAuth === "");
+  return policyOf(service.spec).routes.every(({ rules, basicAuth }) => !rules && basicAuth === "");
 }
 
 /** For the end of the probation, when caches are warm. */
@@ -69,7 +68,7 @@ export async function warningsOf({
     if (isMuchSlower(page, before) && attempt < ATTEMPTS) continue;
     const unjudged = before ? undefined : pageError(check, page);
     return [
-      ...pageWarnings(check, page, before, hasCheckLabel(service.spec)),
+      ...pageWarnings(check, page, before, policyOf(service.spec).checkPath !== undefined),
       ...(unjudged ? [unjudged] : []),
     ].map((text) => `WARNING: service ${service.spec.name} ${text}`);
   }

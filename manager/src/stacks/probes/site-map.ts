@@ -1,12 +1,12 @@
 // Finds the task for a URL as the proxies would. Probes go straight to tasks, so no fallback to the old version can hide an error.
-import { checksOf } from "@creel/shared/checks";
+
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Answer, type Check } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
-import { ANY_HOST, type LabelledRoute } from "@creel/shared/route-labels";
+import { ANY_HOST, checksOf, type LabelledRoute, policyOf } from "@creel/shared/policy";
 import { type Claim, claimsOf } from "../../sites/claims.ts";
 import { addressedTasks, canAskTasks, type StoreView, stackOf, type TaskRecord } from "../../store/mod.ts";
-import { checksOfService, isSettled } from "./judgement.ts";
+import { isSettled } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
 import type { Send, Site } from "./page.ts";
 
@@ -46,7 +46,7 @@ export function siteOf(
     if (route.redirect)
       return async () => Answer.fromPartial({ status: 308, content: { location: route.redirect + path } });
     const to = owner.id === service.id ? task : settledTask(view, owner);
-    const [ofRoute] = checksOf(owner.spec, [route]);
+    const [ofRoute] = checksOf(policyOf(owner.spec), [route]);
     const https = route.https === "redirect" || url.protocol === "https:";
     return to && ofRoute?.path
       ? sender(owner, to, { ...ofRoute, host: url.hostname, path, https })
@@ -58,7 +58,7 @@ export function siteOf(
 /** The same request for any task: the route of an earlier version may lead to another port. */
 export function checkFor({ previousSpec, specVersion }: Service, task: TaskRecord, check: Check): Check {
   if (task.specVersion === specVersion) return check;
-  const { port, h2c } = checksOfService(previousSpec).find(({ name }) => name === check.name) ?? check;
+  const { port, h2c } = policyOf(previousSpec).checks.find(({ name }) => name === check.name) ?? check;
   return { ...check, port, h2c };
 }
 

@@ -9,11 +9,12 @@ import {
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
 import { Progress } from "../../causes/progress.ts";
 import { acceptsTraffic, hasFailed, isJob, type StoreView, updatePlanOf } from "../../store/mod.ts";
 import { isRecovering } from "../excuses.ts";
 import { baselinePage } from "./baseline.ts";
-import { checksOfService, isSettled } from "./judgement.ts";
+import { isSettled } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
 import { loadPage, type Site } from "./page.ts";
 import { isBroken, mayBeStarting, pageRegression } from "./page-comparison.ts";
@@ -102,7 +103,7 @@ export class SiteProbe implements Probe {
   #targetOf(page: WatchedPage): Target | undefined {
     const view = this.#context.view();
     const service = view.serviceByName(page.service);
-    const check = checksOfService(service?.spec).find((each) => pageKey(each) === page.check);
+    const check = policyOf(service?.spec).checks.find((each) => pageKey(each) === page.check);
     const task = service && probedTask(view, service);
     return (
       service && check && { service, check, site: task && siteOf(view, this.#nodes, service, task, check) }
@@ -185,7 +186,7 @@ export class SiteProbe implements Probe {
     return await lostPort(
       view,
       this.#nodes,
-      changed.filter(({ spec }) => checksOfService(spec).length === 0),
+      changed.filter(({ spec }) => policyOf(spec).checks.length === 0),
     );
   }
 
@@ -195,7 +196,7 @@ export class SiteProbe implements Probe {
     const needed = services.flatMap(({ dependsOn }) => dependsOn.map(({ service }) => service));
     // the project's own code that nothing depends on, unlike a database that nobody has named in depends_on
     const workers = services.filter(
-      ({ spec, ownImage }) => ownImage && !needed.includes(spec.name) && checksOfService(spec).length === 0,
+      ({ spec, ownImage }) => ownImage && !needed.includes(spec.name) && policyOf(spec).checks.length === 0,
     );
     const hasRestarted = steps
       .filter(({ service }) => !workers.some(({ spec }) => spec.name === service))

@@ -4,6 +4,7 @@ import type { Check, Objection } from "@creel/shared/gen/cluster/v1/probation.ts
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
 import {
   acceptsTraffic,
   type ReadyTasks,
@@ -15,7 +16,7 @@ import {
 import { isRecovering, lastNodeOutage, wasUnproven } from "../excuses.ts";
 import { baselineTasks, takeBaseline } from "./baseline.ts";
 import { compare, compareWithUnproven, type Result, SERIES, type Trial } from "./comparison.ts";
-import { checksOfService, isError, NO_VISITS, sum } from "./judgement.ts";
+import { isError, NO_VISITS, sum } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
 import { type PageTrial, tryPage, warningsOf } from "./page-trial.ts";
 import { portChange } from "./ports.ts";
@@ -199,7 +200,7 @@ export class TaskProbe implements Probe {
       state.rollout.waiting?.taskId === task.id;
     this.#tried.add(task.id);
     let hasAnswered = false;
-    const trials = checksOfService(state.service.spec).flatMap((check) => {
+    const trials = policyOf(state.service.spec).checks.flatMap((check) => {
       const trial = this.#trial(state, task, check);
       // what may not speak HTTP is left alone in between
       const isHttp = trial.check.path !== "" && (check.isRoute || trial.before !== undefined);
@@ -285,8 +286,8 @@ export class TaskProbe implements Probe {
   }
 
   async #warnings(state: RolloutState, task: TaskRecord): Promise<string[]> {
-    const pages = checksOfService(state.service.spec)
-      .map((check) => this.#pageTrial(state, task, check))
+    const pages = policyOf(state.service.spec)
+      .checks.map((check) => this.#pageTrial(state, task, check))
       .filter(({ check, before }) => check.path !== "" && (check.isRoute || before));
     return (await Promise.all(pages.map(warningsOf))).flat();
   }
@@ -300,7 +301,7 @@ export class TaskProbe implements Probe {
 
   async #count(state: RolloutState, look: Look): Promise<Pick<Rollout, "visits" | "warnings">> {
     const { view, service, rollout, deployment, old, fresh } = state;
-    const routes = checksOfService(service.spec).filter(({ isRoute }) => isRoute);
+    const routes = policyOf(service.spec).checks.filter(({ isRoute }) => isRoute);
     if (fresh.length === 0 || routes.length === 0) return { visits: 0, warnings: [] };
     const counts = await visitsOf(view, this.#nodes, [...old, ...fresh]);
     const [mine = [], theirs = []] = [fresh, old].map((tasks) =>

@@ -1,16 +1,16 @@
 // Decides which services get a rollout, and stores its first state.
+
 import { isDeepStrictEqual } from "node:util";
 import { append, type Millis } from "@creel/shared";
-import { CHECK_LABEL, hasWrongCheckLabel } from "@creel/shared/checks";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { isJob, isLive, taskPorts, updatePlanOf } from "../../store/mod.ts";
 import { wasUnproven } from "../excuses.ts";
 import { baselineTasks } from "../probes/baseline.ts";
-import { checksOfService } from "../probes/judgement.ts";
 import type { Round } from "../round.ts";
 import { stopKeptTask } from "./keep-old.ts";
 import { ordersFor } from "./machine.ts";
@@ -34,7 +34,7 @@ export function rolloutIn({ view, deployment }: Round, { id }: Service): Rollout
 /** Whether the requests that try a service differ between two of its specs in more than their hosts. */
 export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpec | undefined): boolean {
   const ways = (spec: ServiceSpec | undefined) =>
-    checksOfService(spec).map(({ port, path, h2c }) => `${port} ${path} ${h2c}`);
+    policyOf(spec).checks.map(({ port, path, h2c }) => `${port} ${path} ${h2c}`);
   return ways(after).some((way) => !ways(before).includes(way));
 }
 
@@ -76,14 +76,10 @@ export function beginAfterFailure(round: Round, { id }: Service, spec: ServiceSp
 
 function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollout>): void {
   const { view, deployment } = round;
-  const hasChecks = checksOfService(spec).length > 0;
+  const hasChecks = policyOf(spec).checks.length > 0;
   const isPeriodic =
     !hasChecks && restartConditionOf(spec) === "any" && (spec.task?.restart?.delay ?? 0) >= PERIODIC_MS;
   if (isJob({ spec }) || isPeriodic) return;
-  if (hasWrongCheckLabel(spec))
-    round.warnings.push(
-      `service ${spec.name}: the label ${CHECK_LABEL} is ignored: give it a path such as /shop, or none`,
-    );
   const step = deployment.steps.find(({ service }) => service === spec.name);
   if (step) step.wasOnProbation = true;
   const stored = view.of(ROLLOUTS).get(id);

@@ -3,6 +3,7 @@
 import type { Millis } from "@creel/shared";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
+import { contextIn, ONE_OFF_MS, policyOf } from "@creel/shared/policy";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { spareReplicas } from "../../scaling/give-way.ts";
 import {
@@ -22,9 +23,6 @@ import { faultsOf, lostNodesCause } from "./faults.ts";
 import type { Capacity, Conditions, Wait } from "./machine.ts";
 import { siteWatchOf } from "./sites.ts";
 import type { Subject } from "./subject.ts";
-
-/** How long a job that may be a server is waited for. */
-const MAY_KEEP_RUNNING_MS = 60_000;
 
 export function conditionsOf(subject: Subject): Conditions {
   const { round, service, rollout, verdict } = subject;
@@ -81,11 +79,16 @@ export function hasAllSlots({ service, rollout, ready, deferred, verdict: { prog
 /** Whether a job has turned out to be a server. */
 export function keepsRunning({ round, step, verdict: { state, progress } }: Subject): boolean {
   const { timeout } = round.deployment;
+  const { role } = policyOf(
+    serviceIn(round, step.service).spec,
+    contextIn(round.content.services, step.service),
+  );
   return (
     state !== "converged" &&
-    serviceIn(round, step.service).mayKeepRunning &&
+    role.kind === "job" &&
+    role.isGuess &&
     !progress.unheard &&
-    progress.readyFor(Math.min(timeout > 0 ? timeout / 2 : Infinity, MAY_KEEP_RUNNING_MS)) >= progress.wanted
+    progress.readyFor(Math.min(timeout > 0 ? timeout / 2 : Infinity, ONE_OFF_MS)) >= progress.wanted
   );
 }
 

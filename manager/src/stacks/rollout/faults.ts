@@ -1,8 +1,9 @@
 // What is wrong with a service that is being deployed. The state machine decides which of it counts.
+
 import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
-import { validRoutesOf } from "@creel/shared/route-labels";
+import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { endCause, type VerdictCause } from "../../causes/cause.ts";
 import { progressTimeoutOf } from "../../causes/deadline.ts";
@@ -114,7 +115,7 @@ function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: R
     hasFailed(task) ||
     restartConditionOf(spec) === "any" ||
     replacesServer ||
-    validRoutesOf(spec).some(({ redirect }) => !redirect)
+    policyOf(spec).routes.some(({ redirect }) => !redirect)
   );
 }
 

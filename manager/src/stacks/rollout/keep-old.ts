@@ -1,20 +1,16 @@
 // Keeps one old task after a deployment, so that pages that stay open for long still find their assets.
+
 import type { Millis } from "@creel/shared";
-import { durationInMillis } from "@creel/shared/duration";
 import { nodesWithout, STANDBY } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
 import { newCause, setDesiredState } from "../../loops/actions.ts";
 import { SlotFinder } from "../../loops/slots.ts";
-import { routesOfService } from "../../sites/claims.ts";
 import { acceptsTraffic, isUnavailable, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import type { Round } from "../round.ts";
-
-const LABEL = "creel.keep-old";
-
-const labelOf = ({ spec }: Service): string => spec.labels[LABEL] ?? spec.task.container.labels[LABEL] ?? "0";
 
 /** The id of the task to keep when the probation has passed, or none. `standby`: the old tasks whose capacity nobody needs. */
 export function taskToKeep(
@@ -22,15 +18,12 @@ export function taskToKeep(
   service: Service,
   standby: TaskRecord[],
 ): string | undefined {
-  const ms = durationInMillis(labelOf(service));
-  if (ms === 0 || deployment.rollbackTo > 0) return undefined;
+  if (policyOf(service.spec).keepOldMs === 0 || deployment.rollbackTo > 0) return undefined;
   const obstacle =
-    (ms === undefined && "give it a duration such as 1h") ||
-    (routesOfService(service).length === 0 && "the service has no route") ||
     (nodesWithout(STANDBY, view.nodes()).length > 0 && "upgrade all nodes") ||
     (standby.length === 0 && "no old task was on standby");
   if (!obstacle) return standby[0]?.id;
-  warnings.push(`service ${service.spec.name}: the label ${LABEL} is ignored: ${obstacle}`);
+  warnings.push(`service ${service.spec.name}: the label creel.keep-old is ignored: ${obstacle}`);
   return undefined;
 }
 
@@ -47,7 +40,7 @@ export function keptUntil(view: StoreView, { id, plan, phaseSince, keptFor }: Ro
   const slot = new SlotFinder(view).slotOf(service, kept).filter(isWanted);
   const isSteady =
     slot.length === 2 && slot.every((task) => acceptsTraffic(task) && !isUnavailable(view.node(task.nodeId)));
-  return isSteady ? phaseSince + (durationInMillis(labelOf(service)) ?? 0) : 0;
+  return isSteady ? phaseSince + policyOf(service.spec).keepOldMs : 0;
 }
 
 /** To precede the removal or replacement of a rollout, after which its kept task would get traffic. */

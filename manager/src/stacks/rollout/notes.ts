@@ -1,13 +1,14 @@
 // What the user is told about a service during and after its rollout.
+
 import { plural } from "@creel/shared/amounts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
 import type { Progress } from "../../causes/progress.ts";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import { hasLeft, isDown, isDrained, isPaused, isPerNode, type StoreView } from "../../store/mod.ts";
-import { checksOfService } from "../probes/judgement.ts";
 import { durationOf, hasNoReplicas } from "./begin.ts";
 import { keepsRunning } from "./conditions.ts";
 import { objectionCause } from "./faults.ts";
@@ -69,7 +70,7 @@ function unprovenNote(
   if (slots.wanted === 0 && (!passed || hasNoReplicas(service.spec)))
     return untried ?? "the new version is untested because it has no replicas";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
-  const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
+  const hasRoute = policyOf(service.spec).checks.some(({ isRoute }) => isRoute);
   return [
     ...(untried ? [untried] : []),
     ...(slots.tasks.some((task) => isRecycled(service, task))

@@ -7,9 +7,9 @@ import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, isStepOver } from "@creel/shared/kinds/deployment";
 import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
 import { HTTP_PORT } from "../../sites/claims.ts";
 import { canAskTasks, isJob, type StoreView, servingTasks, stackOf } from "../../store/mod.ts";
-import { checksOfService } from "../probes/judgement.ts";
 import { isExposed, pageKey } from "../probes/site-probe.ts";
 import type { Round } from "../round.ts";
 
@@ -48,8 +48,8 @@ function newWatch(round: Round): SiteWatch {
     )
     .filter((service) => servingTasks(view, service).some(({ nodeId }) => canAskTasks(view.node(nodeId))))
     .flatMap(({ spec }) =>
-      checksOfService(spec)
-        // a database on a published port would log each request as an attack
+      policyOf(spec)
+        .checks // a database on a published port would log each request as an attack
         .filter(
           ({ isRoute, port }) => isRoute || port === HTTP_PORT || dependenciesOf(round, spec.name).size > 1,
         )

@@ -143,6 +143,8 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
 const RISKS: Record<RiskKind, string> = {
   "two-managers": "the cluster has two managers, and loses quorum if either fails",
   "no-failover": "a service with `creel.failover` would not [fail over](../data/failover.md)",
+  "ineffective-setting":
+    "a label or a compose key [has no effect](service-policy.md#settings-without-effect)",
   "shared-hostname": "several nodes have the same host name",
   "closed-ports":
     "a [firewall](../networking/firewall.md#if-a-firewall-blocks-your-site) blocks port 80 or 443 of a node",

@@ -15,6 +15,8 @@ export interface Outcome {
   hasLogs?: boolean;
   /** The final state, if a stage has read it anyway. */
   state?: StackState | undefined;
+  /** The settings that cannot take effect. */
+  ineffective?: string[] | undefined;
   /** Of a preview. */
   expiresAt?: string | undefined;
 }
@@ -29,7 +31,10 @@ export interface ReportOptions extends WaitOptions, ProgressOptions {
 /** Adds the options for the output of a deployment. */
 export function reportOptions(command: Command): Command {
   return command
-    .option("--verbose", "print every state change, and where each image comes from")
+    .option(
+      "--verbose",
+      "print every state change, and where each image comes from; in a dry run, each service's policy",
+    )
     .option(
       "--json",
       "print the result as one JSON document, even on failure; progress goes to standard error",

@@ -3,6 +3,7 @@ import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Millis } from "@creel/shared/clock";
 import { elapsedText, type ProgressLog, type Wait } from "../../../live/progress-log.ts";
 import { convergedText, serviceWait } from "../../service/progress.ts";
+import type { ReportOptions } from "./outcome.ts";
 
 /** A deployment and its services at one moment. */
 export interface Snapshot {
@@ -16,9 +17,14 @@ export interface Snapshot {
 export class DeploymentPrinter {
   readonly #log: ProgressLog;
   readonly #isLikeDocker: boolean;
-  readonly #printed = new Set<string>();
+  readonly #printed: Set<string>;
 
-  constructor(log: ProgressLog, { isLikeDocker = false }: { isLikeDocker?: boolean } = {}) {
+  constructor(
+    log: ProgressLog,
+    { isLikeDocker = false, outcome }: Pick<ReportOptions, "isLikeDocker" | "outcome"> = {},
+  ) {
+    // the report lists these at the end
+    this.#printed = new Set(outcome?.ineffective);
     this.#log = log;
     this.#isLikeDocker = isLikeDocker;
   }

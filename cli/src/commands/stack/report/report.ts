@@ -1,10 +1,12 @@
 // How `up`, `stack deploy` and `stack rollback` end: with their last lines, and with one document for `--json`.
+
 import type { StackChange } from "@creel/shared/api/stacks";
 import type { Clock } from "@creel/shared/clock";
 import { clientClock } from "../../../clock.ts";
 import type { Context } from "../../../context.ts";
 import { Exit, errorText } from "../../../error.ts";
 import { elapsedText, ProgressLog } from "../../../live/progress-log.ts";
+import { ineffectiveLines } from "../../../output/policy.ts";
 import { nextCommand, onSameCluster } from "./next-command.ts";
 import type { Outcome, ReportOptions } from "./outcome.ts";
 import { type RunningService, readAftermath, runningLines, runningServices } from "./running.ts";
@@ -25,6 +27,8 @@ export interface DeployResult {
   Addresses?: string[];
   Ports?: PublishedPort[];
   ExpiresAt?: string | undefined;
+  /** The settings that cannot take effect, if there are any. */
+  Ineffective?: string[] | undefined;
   Error?: string;
   /** Only the command has failed: a deployment that has started continues. */
   Interrupted?: true;
@@ -53,13 +57,14 @@ export async function withReport<O extends Options>(
 
   let isDue = o.json;
   const printResult = (more: DeployResult): void => {
-    const { stack, deployment, isUnchanged, expiresAt } = outcome;
+    const { stack, deployment, isUnchanged, expiresAt, ineffective } = outcome;
     const result: DeployResult = {
       Name: given.environment?.name,
       Stack: stack,
       Deployment: deployment?.Number,
       ...more,
       ExpiresAt: expiresAt,
+      Ineffective: ineffective?.length ? ineffective : undefined,
       Changes: isUnchanged ? [] : deployment?.Changes,
       Seconds: (clock.now() - start) / 1000,
     };
@@ -90,8 +95,10 @@ export async function withReport<O extends Options>(
     for (const { url } of sites) (o.json ? context : given).print(url);
     const ports = state && sites.length === 0 ? portsOf(state) : [];
     if (ports.length > 0) progress.milestone(portsLine(ports));
+    for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
     printResult({ Result: isDetached ? "started" : "deployed", ...(state && endpointsOf(state)) });
   } catch (error) {
+    for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
     // after a failed migration it is Docker that serves, and the migration says so
     const hasFailed = error instanceof Exit && error.status === 1 && !o.fromDocker;
     const ending = hasFailed ? await endFailure(context, outcome) : {};

@@ -1,6 +1,7 @@
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import type { Service } from "@creel/shared/api/services";
-import { addressesOf, type LabelledSpec } from "@creel/shared/route-labels";
+import { addressesOf } from "@creel/shared/policy";
+import { policyOfSpec } from "../../../policy.ts";
 import type { Client } from "../../../rest/client.ts";
 import { stackFilter } from "../objects.ts";
 
@@ -36,17 +37,10 @@ export async function readStackState(client: Client, stack: string): Promise<Sta
 /** One URL for each host of these services, the shortest first. */
 export function sitesOf({ services, routes }: StackState): Site[] {
   const own = routes.filter(({ ServiceID }) => services.some(({ ID }) => ID === ServiceID));
-  return addressesOf(services.map(labelsOf)).flatMap((url) => {
+  return addressesOf(services.flatMap(({ Spec }) => policyOfSpec(Spec).routes)).flatMap((url) => {
     const route = own.find(({ Host, Path }) => url.endsWith(`://${Host}${Path === "/" ? "" : Path}`));
     return route ? { url, problem: problemOf(route) } : [];
   });
-}
-
-function labelsOf({ Spec }: Service): LabelledSpec {
-  return {
-    labels: Spec.Labels ?? {},
-    task: { container: { labels: Spec.TaskTemplate.ContainerSpec.Labels ?? {} } },
-  };
 }
 
 /** Ignores a route's error rate, which covers the last minute and so the version that was just replaced. */

@@ -46,7 +46,7 @@ export async function convert(
   const declared = deployedServices(specs, stack, keys, places, values, foreign, handOn);
   const services = await withImagesAndHooks(selection, declared, images, o);
   await pinMountedImages(selection, services, images);
-  await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
+  await dropHostAccess(context, services);
   const body = {
     ...deployBody(specs, services, values, keys.length < specs.services.length),
     ValuesFrom: stack.valuesFrom,

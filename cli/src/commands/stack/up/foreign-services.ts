@@ -1,4 +1,4 @@
-import { CONTAINER_NAME_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import { NAMESPACE } from "../../../compose/convert/specs.ts";
 import { JOINING_KEYS, referencedService } from "../../../compose/dependencies.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
@@ -28,8 +28,8 @@ export async function foreignServices(
     const owner = owners.find(({ Kind, Name }) => Kind === "container-name" && Name === name);
     const named = others.filter(({ Name, Labels }) =>
       owner
-        ? (Labels?.[CONTAINER_NAME_LABEL] ?? Name) === name && (Labels?.[NAMESPACE] ?? "") === owner.Stack
-        : Name === name || Labels?.[CONTAINER_NAME_LABEL] === name,
+        ? (factsIn(Labels).containerName ?? Name) === name && (Labels?.[NAMESPACE] ?? "") === owner.Stack
+        : Name === name || factsIn(Labels).containerName === name,
     );
     if (named.length === 1) found.set(mode, named[0]!.Name);
     else {

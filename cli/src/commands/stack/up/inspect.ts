@@ -1,4 +1,5 @@
 import type { StackPaths } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
 import { tooOldError } from "@creel/shared/version";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
@@ -16,6 +17,7 @@ import { explainNoManager } from "../no-manager.ts";
 import { fetchObjects } from "../objects.ts";
 import { openPreview } from "../preview.ts";
 import { headingOf } from "../summary.ts";
+import { promoteCacheLabels } from "./cache-label.ts";
 import { clusterPaths } from "./cluster-paths.ts";
 import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
@@ -52,6 +54,8 @@ export async function inspect(
     askForPaths(context, name, stack),
     headingOf(context, name, source),
   ]);
+  if (o.strict && !paths.SupportsStrict)
+    throw invalid("--strict needs Creel 0.6.0 on the managers: run creel cluster upgrade");
   const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (printsHeading) (o.isPlan ? context.print : context.warn)(heading);
   if (!o.isPlan) await openPreview(context, name, stack);
@@ -71,6 +75,8 @@ export async function inspectServices(
   o: PlaceOptions = {},
 ): Promise<Inspection> {
   const { objects, takeover } = found;
+  // a migration would leave the volumes behind
+  if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
   const paths = clusterPaths(name, takeover?.paths ?? found.paths, objects.services);
   const places = placePaths(name, stack, paths, { ...o, keys });
   const names = keys.map((key) => clusterName(name, key));

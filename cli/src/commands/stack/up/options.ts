@@ -20,5 +20,6 @@ export type UpOptions = FileOptions &
     from?: string;
     probation?: number;
     now?: boolean;
+    strict?: boolean;
     expires?: number;
   };

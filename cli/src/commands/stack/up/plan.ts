@@ -1,9 +1,10 @@
 import type { DeployBody } from "@creel/shared/api/stacks";
+import { labelsFor } from "@creel/shared/service-facts";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { localProxyWarnings } from "../../../compose/proxies.ts";
 import type { Context } from "../../../context.ts";
 import { author } from "../author.ts";
-import { ENV_NAME_LABEL, targetOf } from "../files.ts";
+import { targetOf } from "../files.ts";
 import type { Prepared } from "../prepared.ts";
 import { previewBody } from "../preview.ts";
 import { recordOf, type Summary, summaryOf } from "../summary.ts";
@@ -56,6 +57,7 @@ export async function plan(
     Timeout: o.timeout,
     Probation: o.probation,
     Now: o.now,
+    Strict: o.strict,
     AcceptOutdated: o.acceptRisks,
     Author: author(),
     Commit: cluster.takeover ? undefined : creditedCommit(context, release.commit, prepared.services),
@@ -72,5 +74,5 @@ function recordKeptName(
 ): void {
   const isChosen = o.project !== undefined || process.env.COMPOSE_PROJECT_NAME;
   if (!nameInEnvFile || nameInEnvFile === name || isChosen) return;
-  for (const { Spec } of services) Spec.Labels[ENV_NAME_LABEL] = nameInEnvFile;
+  for (const { Spec } of services) Object.assign(Spec.Labels, labelsFor({ project: nameInEnvFile }));
 }

@@ -3,6 +3,8 @@ import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/
 import { withoutDigest } from "@creel/shared/image-reference";
 import type { Context } from "../../../context.ts";
 import { exposureProblems } from "../../../machines/exposure.ts";
+import { policyLine } from "../../../output/policy.ts";
+import { policyOfSpec } from "../../../policy.ts";
 import { showPlan } from "../../plan/planned.ts";
 import { waitFor } from "../../service/wait.ts";
 import { changeLine, plannedLine } from "../changes.ts";
@@ -56,6 +58,9 @@ async function dryRun(
       "Paths:",
       Paths.map(({ Path, Note }) => `${Path} ${Note}`),
     ),
+    ...Object.entries((o.verbose && plan.Policies) || {}).flatMap(([service, facts]) =>
+      section(`Policy of ${service}:`, facts.map(policyLine)),
+    ),
     ...section("Changes:", plan.Changes.map(plannedLine)),
   ];
   return showPlan(context, Object.assign(plan, { Stack: name, Files: source.Files, Paths, ...summary }), o, {
@@ -73,7 +78,7 @@ async function deploy(
   const { client, print, warn } = context;
   const told = await askAboutDocker(context, name, prepared, body, o);
   const response = await client.call("POST /creel/stacks/:name/deploy", { params: { name }, body });
-  const { Deployment, New, Warnings } = response;
+  const { Deployment, New, Warnings, Ineffective } = response;
   const changes = New ? Deployment.Changes : [];
   for (const warning of Warnings) if (!told.includes(warning)) warn(warning);
   tellOrigins(context, prepared, changes, o);
@@ -84,7 +89,7 @@ async function deploy(
 
   const { outcome = {} } = o;
   const isUnchanged = !New && Deployment.State === "completed";
-  Object.assign(outcome, { deployment: Deployment, isUnchanged });
+  Object.assign(outcome, { deployment: Deployment, isUnchanged, ineffective: Ineffective });
   if (!isUnchanged) await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
   const checkServices = async (): Promise<void> => {
     const state = await readStackState(client, name);
@@ -94,16 +99,12 @@ async function deploy(
     await waitFor(context, ids, o);
   };
   const [problems] = await Promise.all([
-    !o.detach && prepared.services.some(({ Spec }) => hasRoutes(Spec)) ? exposureProblems(client) : [],
+    !o.detach && prepared.services.some(({ Spec }) => policyOfSpec(Spec).wantsRoutes)
+      ? exposureProblems(client)
+      : [],
     isUnchanged && checkServices(),
   ]);
   for (const problem of problems) warn(`WARNING: ${problem}`);
-}
-
-function hasRoutes({ Labels, TaskTemplate }: Prepared["services"][number]["Spec"]): boolean {
-  return Object.keys({ ...Labels, ...(TaskTemplate.ContainerSpec.Labels as object) }).some((key) =>
-    key.startsWith("creel.http."),
-  );
 }
 
 /** Says where the images and paths of the services that change are from. */

@@ -1,6 +1,6 @@
-import { routeLabels } from "@creel/shared/route-labels";
 import type { Model } from "../../../compose/model.ts";
 import type { Context } from "../../../context.ts";
+import { policyOfService } from "../../../policy.ts";
 import { isTraefik, traefikLabels } from "../../../traefik/convert.ts";
 
 /** Warns of services that only have Traefik's labels, in a cluster in which nothing reads those. */
@@ -16,7 +16,7 @@ export async function warnOfTraefikLabels(
         .at("http")
         .names()
         .some((name) => name !== "middlewares") &&
-      Object.keys(routeLabels({ labels: { ...service.labels, ...service.deploy?.labels } })).length === 0,
+      !policyOfService(service).wantsRoutes,
   );
   if (unrouted.length === 0 || Object.values(services).some(({ image }) => isTraefik(image))) return;
   const deployed = await context.client.call("GET /services", { query: {} });

@@ -1,4 +1,5 @@
 // The API and the encoded spec carry these facts as labels, which all releases understand. Only this file knows the labels.
+import { readLabel } from "../labels/table.ts";
 
 /** What Creel has noted about a service. */
 export interface ServiceFacts {
@@ -10,15 +11,21 @@ export interface ServiceFacts {
   readonly isImpliedJob: boolean;
   /** The virtual addresses that a new service gets on their networks. */
   readonly addresses: string[];
+  /** Its `container_name`, by which compose files of other stacks refer to it. */
+  readonly containerName?: string | undefined;
+  /** The project name in `.env`, if its stack has kept a different name. */
+  readonly project?: string | undefined;
 }
 
 /** Reads the facts from a service's labels. */
 export function factsIn(labels: Record<string, string> | null | undefined): ServiceFacts {
   return {
-    runOf: labels?.["creel.run"],
-    preStartOf: labels?.["creel.pre-start"],
-    isImpliedJob: Boolean(labels?.["creel.implied-job"]),
-    addresses: labels?.["creel.addresses"]?.split(",") ?? [],
+    runOf: readLabel(labels, "creel.run"),
+    preStartOf: readLabel(labels, "creel.pre-start"),
+    isImpliedJob: Boolean(readLabel(labels, "creel.implied-job")),
+    addresses: readLabel(labels, "creel.addresses") ?? [],
+    containerName: readLabel(labels, "creel.container-name"),
+    project: readLabel(labels, "creel.project"),
   };
 }
 
@@ -29,5 +36,7 @@ export function labelsFor(facts: Partial<ServiceFacts>): Record<string, string> 
     ...(facts.isImpliedJob && { "creel.implied-job": "true" }),
     ...(facts.preStartOf && { "creel.pre-start": facts.preStartOf }),
     ...(facts.addresses?.length && { "creel.addresses": facts.addresses.join(",") }),
+    ...(facts.containerName && { "creel.container-name": facts.containerName }),
+    ...(facts.project && { "creel.project": facts.project }),
   };
 }

@@ -1,0 +1,192 @@
+import assert from "node:assert/strict";
+import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { policyOf, type StackContext } from "@creel/shared/policy";
+import { STACK_LABEL } from "@creel/shared/stack";
+import { holdingsNamed } from "../../src/backups/inventory.ts";
+import { dumpOf, ownScheduleOf } from "../../src/backups/labels.ts";
+import { protectedIn } from "../../src/failover/policy.ts";
+import { admit } from "../../src/policy/admission.ts";
+import { ineffectiveInService, ineffectiveRisks } from "../../src/policy/ineffective.ts";
+import { overlapOf } from "../../src/stacks/rollout/overlap.ts";
+import { groupsIn } from "../../src/standby/groups.ts";
+import { Sim } from "../support/sim.ts";
+
+type Fields = Parameters<typeof ServiceSpec.fromPartial>[0];
+const replicas = (count: number): Fields => ({ mode: { $case: "replicated", value: { replicas: count } } });
+const spec = (fields: Fields = {}, container: object = {}): ServiceSpec =>
+  ServiceSpec.fromPartial({
+    name: "web",
+    ...replicas(1),
+    task: { container: { image: "web", ...container } },
+    ...fields,
+  });
+const inStack = (more: Partial<StackContext> = {}): StackContext => ({
+  awaitedAs: [],
+  looksOneOff: false,
+  ...more,
+});
+const PORT = { endpoint: { ports: [{ targetPort: 80 }] } };
+const DATA = { type: "volume", source: "data", target: "/data" };
+
+function cluster(...specs: ServiceSpec[]): Sim {
+  const sim = new Sim();
+  sim.cluster();
+  sim.nodes("n1");
+  for (const each of specs) {
+    sim.service(each.name, each);
+    sim.run(10_000);
+  }
+  return sim;
+}
+
+describe("a service's policy", () => {
+  it("has one role, which a label overrides", () => {
+    const rows: [ServiceSpec, Partial<StackContext>, string][] = [
+      [spec({ mode: { $case: "globalJob", value: {} } }), {}, "job"],
+      [spec(PORT), { awaitedAs: ["completed"] }, "job"],
+      [spec(PORT), { looksOneOff: true }, "server"],
+      [spec(), { awaitedAs: ["healthy"] }, "server"],
+      [spec(), { awaitedAs: ["started"], looksOneOff: true }, "server?"],
+      [spec({ labels: { "traefik.enable": "true" } }), {}, "server?"],
+      [spec({ labels: { "traefik.enable": "false" } }), {}, "worker?"],
+      [spec(), { looksOneOff: true }, "job?"],
+      [spec({}, { healthcheck: { test: ["CMD", "true"] } }), { looksOneOff: true }, "worker?"],
+      [spec({ labels: { "creel.role": "server" } }), { looksOneOff: true }, "server"],
+      [spec({ ...PORT, labels: { "creel.role": "worker" } }), {}, "worker"],
+      [spec({ ...PORT, mode: undefined, labels: { "creel.role": "job" } }), {}, "job"],
+    ];
+    for (const [i, [each, context, expected]] of rows.entries()) {
+      const { kind, isGuess } = policyOf(each, inStack(context)).role;
+      assert.equal(kind + (isGuess ? "?" : ""), expected, `row ${i}`);
+    }
+  });
+
+  it("explains the update order that a deployment uses", () => {
+    const rows: [ServiceSpec, RegExp][] = [
+      [spec(PORT), /^start-first: serves visitors/],
+      [spec(), /^stop-first: has no port/],
+      [spec(PORT, { mounts: [DATA] }), /^stop-first: writes to volume data$/],
+      [spec(PORT, { mounts: [{ ...DATA, readOnly: true }] }), /^start-first/],
+      [spec({ ...PORT, ...replicas(2) }, { mounts: [DATA] }), /^start-first: its replicas/],
+      [
+        spec({ ...PORT, ...replicas(2) }, { mounts: [{ ...DATA, source: "d{{.Task.Slot}}" }] }),
+        /^stop-first/,
+      ],
+      [spec({ ...PORT, update: { order: "start-first" } }, { mounts: [DATA] }), /^start-first/],
+      [spec(PORT, { labels: { "creel.drain": "stop-first" } }), /^stop-first: label creel.drain$/],
+      [spec(PORT, { devices: [{ hostPath: "/dev/dri" }] }), /^stop-first: uses a device$/],
+    ];
+    for (const [each, expected] of rows) {
+      const { order, reason } = policyOf(each, inStack()).updates;
+      assert.match(`${order}: ${reason}`, expected);
+      assert.equal(
+        overlapOf(cluster().view, each, each) === Overlap.OVERLAP_NEVER,
+        order === "stop-first",
+        reason,
+      );
+    }
+  });
+
+  it("guesses dependencies from addresses, unless they are declared", () => {
+    const needed = (variable: string, labels = {}, context?: StackContext): string =>
+      policyOf(spec({ labels }, { env: [variable] }), context)
+        .dependencies()
+        .map(({ service }) => service)
+        .join();
+    for (const variable of [
+      "DB_HOST=db",
+      "DB_ADDRESS=db",
+      "X=db:5432",
+      "DB_URL=postgres://me@db/app",
+      "DB_URL=mysql+pymysql://db",
+    ])
+      assert.equal(needed(variable), "db", variable);
+    assert.equal(needed("ES_HOSTS=a,b"), "a,b");
+    assert.equal(needed("POSTGRES_USER=app"), "");
+    assert.equal(needed("DB_HOST=db", { "creel.depends-on": "none" }), "");
+    assert.equal(needed("DB_HOST=db", { "creel.depends-on": "cache" }), "cache");
+    const optional = { service: "db", condition: "started", restart: false, optional: true } as const;
+    assert.equal(needed("DB_HOST=db", {}, inStack({ dependsOn: [optional] })), "");
+  });
+
+  it("applies only to data that its stack writes", () => {
+    const effectsOfReaderIn = (stack: string) => {
+      const labels = {
+        [STACK_LABEL]: stack,
+        "creel.standby": "1m",
+        "creel.failover": "5m",
+        "creel.backup.dump": "true",
+        "creel.backup.restore": "true",
+        "creel.backup.path": "/data",
+      };
+      const volumeLabels = { "creel.backup": "false", "creel.backup.schedule": "0 0 1 1 *" };
+      const { view } = cluster(
+        spec({ name: "shop_db", labels: { [STACK_LABEL]: "shop" } }, { mounts: [DATA] }),
+        spec({ name: `${stack}_reader`, labels }, { mounts: [{ ...DATA, readOnly: true, volumeLabels }] }),
+      );
+      const { included, services } = holdingsNamed(view, "data")[0] ?? assert.fail();
+      const effects = [
+        !included,
+        dumpOf(services, "data"),
+        ownScheduleOf(services, "data"),
+        groupsIn(view)[0],
+        protectedIn(view)[0],
+      ];
+      return [effects.filter(Boolean).length, ineffectiveRisks(view).length];
+    };
+    assert.deepEqual(effectsOfReaderIn("shop"), [5, 0]);
+    assert.deepEqual(effectsOfReaderIn("blog"), [0, 1]);
+  });
+});
+
+describe("a setting that cannot take effect", () => {
+  for (const [label, value, expected] of [
+    ["creel.backups.continuous", "postgres", /did you mean creel.backup.continuous\?/],
+    ["creel.fail-over", "5m", /did you mean creel.failover\?/],
+    ["creel.shedule", "0 3 * * *", /did you mean creel.schedule\?/],
+    ["creel.https.hosts", "shop.test", /did you mean creel.http.hosts\?/],
+    ["creel.drain", "stop_first", /must be stop-first/],
+    ["creel.schedule.timeout", "1m", /has no label creel.schedule/],
+    ["creel.schedule.timout", "1m", /did you mean/],
+    ["creel.scale.wait", "1m", /never sleeps/],
+    ["creel.keep-old", "1h", /has no route/],
+    ["creel.check", "/up", /has no route or published TCP port/],
+    ["creel.standby", "1m", /has no local volume/],
+    ["creel.backup", "true", /has no data/],
+    ["creel.role", "job", /without a job mode/],
+  ] as const)
+    it(`is accepted with a warning, and becomes a risk: ${label}=${value}`, () => {
+      const labelled = spec({ labels: { [label]: value } });
+      admit(labelled);
+      const { view } = cluster(labelled);
+      assert.match(ineffectiveInService(view, labelled).join(), expected);
+      assert.match(ineffectiveRisks(view)[0]?.Summary ?? "", expected);
+    });
+
+  it("includes a service that does not exist, and a path inside a mount", () => {
+    const labels = { "creel.depends-on": "db,cahce", "creel.backup.exclude": "/data/tmp" };
+    const { view } = cluster(spec({ name: "db" }), spec({ labels }, { mounts: [DATA] }));
+    assert.deepEqual(
+      ineffectiveRisks(view).map(({ Summary }) => Summary),
+      [
+        "service web: the label creel.depends-on names cahce, but there is no such service",
+        "service web: creel.backup.exclude has no effect on /data/tmp: it excludes only whole mounts",
+      ],
+    );
+  });
+
+  it("includes what the cluster lacks, except in a preview", () => {
+    const labels = { "creel.backup.continuous": "postgres", "creel.standby": "1m", "creel.failover": "5m" };
+    const db = spec({ labels }, { mounts: [DATA] });
+    assert.match(ineffectiveInService(cluster().view, db).join(), /backup init.*second node.*three managers/);
+    assert.deepEqual(ineffectiveInService(cluster().view, db, true), []);
+  });
+
+  it("does not refuse a longer standby interval beside an unchanged failover label", () => {
+    const withInterval = (interval: string) =>
+      spec({ labels: { "creel.standby": interval, "creel.failover": "5m" } });
+    assert.throws(() => admit(withInterval("1h")), /at least 40s more/);
+    assert.doesNotThrow(() => admit(withInterval("1h"), { spec: withInterval("1m") }));
+  });
+});

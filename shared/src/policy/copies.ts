@@ -1,0 +1,82 @@
+// May two copies of a replica run at once?
+import { joinedServices } from "../stack.ts";
+import { isNamedVolume } from "../volume-mounts.ts";
+import { type DataPolicy, isTemplate, mountText } from "./data.ts";
+import type { Settings } from "./settings.ts";
+import { hasMacAddress, type PolicySpec, type StackContext } from "./spec.ts";
+
+/** Whether a replacement starts before or after the old task stops. */
+export interface Order {
+  order: "start-first" | "stop-first";
+  reason: string;
+}
+
+/** What keeps two copies apart. Each text is a reason. */
+export interface Copies {
+  /** Not even on different nodes. */
+  singleton: string | undefined;
+  /** Not during an update, which may put both on one node. Data is not considered. */
+  exclusive: string | undefined;
+  /** Its replicas already run on one node, so they can share what they mount under the same name. */
+  shareNode: boolean;
+}
+
+const stopFirst = (reason: string): Order => ({ order: "stop-first", reason });
+const startFirst = (reason: string): Order => ({ order: "start-first", reason });
+
+/** Finds what only one task can have. */
+export function resolveCopies(settings: Settings, spec: PolicySpec): Copies {
+  const { mode, task } = spec;
+  const singleton = singletonReason(settings, spec);
+  return {
+    singleton,
+    exclusive: singleton ?? exclusiveReason(spec),
+    shareNode: mode?.$case === "replicated" && mode.value.replicas > 1 && task?.placement?.maxReplicas !== 1,
+  };
+}
+
+function singletonReason(settings: Settings, spec: PolicySpec): string | undefined {
+  if (settings.get("creel.drain")) return "label creel.drain";
+  if (spec.task?.members) return "label creel.members";
+  return hasMacAddress(spec) ? "has a fixed MAC address" : undefined;
+}
+
+function exclusiveReason({ task, update, endpoint }: PolicySpec): string | undefined {
+  const { generic = {}, named = [] } = task?.reservations ?? {};
+  if (task?.hostNetwork) return "uses the host network";
+  if (endpoint?.ports.some(({ publishMode }) => publishMode === "host")) return "publishes a host-mode port";
+  if (task?.container?.devices?.length || Object.keys(generic).length + named.length > 0)
+    return "uses a device";
+  if (joinedServices(task?.container).length > 0) return "shares a namespace with another service";
+  return update?.order === "stop-first" ? "its update order says so" : undefined;
+}
+
+/** The order when a task moves to another node. */
+export function moveOrder({ singleton }: Copies, { volumes, written }: DataPolicy): Order {
+  if (singleton) return stopFirst(singleton);
+  // a plugin's volume may be a disk that only one node can have at a time
+  const volume =
+    volumes[0] ??
+    written.find((mount) => isNamedVolume(mount) && !["", "local"].includes(mount.volumeDriver));
+  return volume ? stopFirst(`keeps data in ${mountText(volume)}`) : startFirst("has no volume to hand over");
+}
+
+/** The order of an update that keeps the service's mounts and ports. Only a stack's deployments choose start-first themselves. */
+export function updateOrder(
+  { copies, data, servesVisitors }: { copies: Copies; data: DataPolicy; servesVisitors: boolean },
+  { task, update }: PolicySpec,
+  stack: StackContext | undefined,
+): Order {
+  if (update?.order === "start-first" && !task?.members) return startFirst("its update order says so");
+  if (copies.exclusive) return stopFirst(copies.exclusive);
+  if (stack?.isJoined) return stopFirst("shares a namespace with another service");
+  const unshared = data.written.find(({ source }) => !copies.shareNode || isTemplate(source));
+  if (unshared) return stopFirst(`writes to ${mountText(unshared)}`);
+  if (!stack) return stopFirst("the default of service update");
+  if (!servesVisitors) return stopFirst("has no port or route to keep serving");
+  return startFirst(
+    data.written.length > 0
+      ? "its replicas already share their data; only if it responds to HTTP"
+      : "serves visitors, and writes to no volume",
+  );
+}

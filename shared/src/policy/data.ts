@@ -1,0 +1,105 @@
+// A service's data, and its standby copies and failover.
+import type { Mount } from "../gen/creel/engine/v1/container.ts";
+import { STACK_LABEL } from "../stack.ts";
+import { hostPathOf, isNamedVolume } from "../volume-mounts.ts";
+import type { Settings } from "./settings.ts";
+import type { PolicySpec } from "./spec.ts";
+
+/** Such a name means another volume for each node or task, so no task returns to it. */
+const NOT_OF_A_SLOT = /\.Node\b|\.Task\.(ID|Name)\b/;
+/** For a refresh, and for the missed heartbeats. */
+const FAILOVER_SLACK_MS = 40_000;
+
+/** Where a service keeps data. */
+export interface DataPolicy {
+  /** Who owns the data that it writes: its stack, or else the service itself. Undefined: the admins, who may configure any data. */
+  owner: string | undefined;
+  /** Any node's volumes and directories will do. */
+  isCache: boolean;
+  /** The local volumes that its tasks stay with. */
+  volumes: Mount[];
+  /** All volumes and host paths that it can write to, including caches. */
+  written: Mount[];
+  /** Docker's containers may write to its directories too. */
+  isSharedWithDocker: boolean;
+}
+
+/** What protects a service's data from the loss of its node. */
+export interface RecoveryPolicy {
+  standby: { intervalMs: number } | undefined;
+  failover: { maxLossMs: number } | undefined;
+}
+
+/** Whether the name differs between a service's tasks: `data-{{.Task.Slot}}`. */
+export function isTemplate(name: string): boolean {
+  return name.includes("{{");
+}
+
+/** The named volumes on the nodes' own disks, without those that a driver's options place elsewhere, for example on NFS. */
+export function localVolumes(mounts: Mount[]): Mount[] {
+  return mounts.filter(
+    (mount) =>
+      isNamedVolume(mount) &&
+      (mount.volumeDriver === "" || mount.volumeDriver === "local") &&
+      mount.volumeOptions.device === undefined &&
+      !(isTemplate(mount.source) && NOT_OF_A_SLOT.test(mount.source)),
+  );
+}
+
+/** "volume data", or a host path. */
+export const mountText = (mount: Mount): string =>
+  isNamedVolume(mount) ? `volume ${mount.source}` : mount.source;
+
+/** Classifies the service's mounts. */
+export function resolveData(settings: Settings, spec: PolicySpec): DataPolicy {
+  const mounts = spec.task?.container?.mounts ?? [];
+  const isCache = settings.get("creel.volumes") === "anywhere";
+  return {
+    owner: ownerOf(spec),
+    isCache,
+    volumes: isCache ? [] : localVolumes(mounts),
+    written: mounts.filter(({ source, readOnly }) => source !== "" && !readOnly),
+    isSharedWithDocker: settings.get("creel.docker.shared") ?? false,
+  };
+}
+
+function ownerOf({ name = "", labels }: PolicySpec): string | undefined {
+  if (STACK_LABEL in labels) return `stack ${labels[STACK_LABEL]}`;
+  // a deployer may omit the stack's label, but not the prefix `STACK_`
+  return name.includes("_") ? `service ${name}` : undefined;
+}
+
+/** Whether a copy that is refreshed at this interval is always new enough. */
+export const isOftenEnough = (intervalMs: number, maxLossMs: number): boolean =>
+  intervalMs + FAILOVER_SLACK_MS <= maxLossMs;
+
+/** Reads `creel.standby` and `creel.failover`. */
+export function resolveRecovery(settings: Settings, spec: PolicySpec, data: DataPolicy): RecoveryPolicy {
+  const ownsDirectories = settings.get("creel.backup") || (!data.isCache && STACK_LABEL in spec.labels);
+  const hasDirectory = ownsDirectories && data.written.some(hostPathOf);
+  const read = (section: "standby" | "failover"): number | undefined => {
+    const label = `creel.${section}` as const;
+    const ms = settings.get(label);
+    if (typeof ms !== "number") return undefined;
+    if (spec.mode?.$case.startsWith("global"))
+      settings.conflict(section, `${label} is not for a global service, whose volumes belong to their nodes`);
+    if (data.volumes.length === 0 && !hasDirectory) settings.unused(label, "has no local volume");
+    return ms;
+  };
+  const intervalMs = read("standby");
+  const maxLossMs = read("failover");
+  if (maxLossMs && spec.task?.members)
+    settings.conflict(
+      "failover",
+      "creel.failover is not for a service with creel.members, which fails over by itself",
+    );
+  if (maxLossMs && !isOftenEnough(intervalMs ?? 0, maxLossMs))
+    settings.conflict(
+      "failover",
+      "creel.failover must be at least 40s more than creel.standby, or the copy would often be too old",
+    );
+  return {
+    standby: intervalMs ? { intervalMs } : undefined,
+    failover: maxLossMs ? { maxLossMs } : undefined,
+  };
+}

@@ -1,0 +1,22 @@
+export { ANY_HOST, hostName, routeHost, subnet } from "../labels/route-values.ts";
+export { volumeBackupOf } from "./backup.ts";
+export { checksOf } from "./checks.ts";
+export { isOftenEnough, isTemplate, localVolumes, mountText } from "./data.ts";
+export { areRelated } from "./dependencies.ts";
+export { policyOf, policyOfTask, type ServicePolicy, sharedWith, validPolicyOf } from "./policy.ts";
+export { ONE_OFF_MS, type Role } from "./role.ts";
+export { addressesOf, type LabelledRoute, type RouteOptions, secretsOfRoute } from "./routes.ts";
+export {
+  DEFAULT_REQUESTS,
+  floorOf,
+  goesOnText,
+  type Metric,
+  namesLoad,
+  RULE_LABELS,
+  type ScalingRule,
+  type SleepPolicy,
+  withinRule,
+} from "./scaling.ts";
+export type { Schedule } from "./schedule.ts";
+export { effectiveLabels, type Issue, sectionLabels, sectionOf } from "./settings.ts";
+export { contextIn, nameCandidates, type PolicySpec, type StackContext } from "./spec.ts";

@@ -1,0 +1,180 @@
+// Resolves a spec into what Creel does with the service. Other code reads this policy, and no label.
+
+import { invalid } from "../errors/error.ts";
+import type { Members, Task } from "../gen/creel/cluster/v1/objects.ts";
+import type { Check } from "../gen/creel/cluster/v1/probation.ts";
+import { type Labels, readLabel } from "../labels/table.ts";
+import { type BackupPolicy, resolveBackup } from "./backup.ts";
+import { checksOf } from "./checks.ts";
+import { type Copies, moveOrder, type Order, resolveCopies, updateOrder } from "./copies.ts";
+import { type DataPolicy, type RecoveryPolicy, resolveData, resolveRecovery } from "./data.ts";
+import { type RuntimeDependency, resolveDependencies } from "./dependencies.ts";
+import { resolveMembers } from "./members.ts";
+import { type Role, resolveRole } from "./role.ts";
+import { type LabelledRoute, resolveRoutes } from "./routes.ts";
+import { applicableRule, resolveRule, resolveSleep, type ScalingRule, type SleepPolicy } from "./scaling.ts";
+import { resolveSchedule, type Schedule } from "./schedule.ts";
+import { type Issue, type Section, Settings } from "./settings.ts";
+import type { Port } from "./spec.ts";
+import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
+
+/** The facts that follow from the spec alone. */
+interface SpecPolicy extends RecoveryPolicy {
+  copies: Copies;
+  moves: Order;
+  /** How long one old task stays after a deployment. */
+  keepOldMs: number;
+
+  data: DataPolicy;
+  backup: BackupPolicy;
+
+  ports: Port[];
+  routes: LabelledRoute[];
+  /** It has route labels, even if they are invalid. */
+  wantsRoutes: boolean;
+  /** A published port or a route leads to its tasks. */
+  servesVisitors: boolean;
+  checks: Check[];
+  /** The path that the user has chosen for checks. Empty: they only open a connection. */
+  checkPath: string | undefined;
+  /** `tasks.NAME` also resolves to tasks that are starting. */
+  resolvesStartingTasks: boolean;
+  /** The other stacks whose routes may call it. */
+  sharedWith: string[];
+
+  schedule: Schedule | undefined;
+  /** It has the label for a schedule, even if that is invalid. */
+  wantsSchedule: boolean;
+  scaling: ScalingRule | undefined;
+  /** The rule in its labels, even if that does not suit the service. */
+  wantedScaling: ScalingRule | undefined;
+  sleep: SleepPolicy | undefined;
+  members: Members | undefined;
+
+  /** A label overrides its inferred role or dependencies. */
+  hasOverrides: boolean;
+  /** The services that its labels name, which should exist. */
+  references: { label: string; name: string }[];
+  /** The settings that cannot take effect. */
+  issues: Issue[];
+}
+
+/** What a service is. It is shared between callers, and must not be changed. */
+export interface ServicePolicy extends SpecPolicy {
+  role: Role;
+  updates: Order;
+  /** A function, since it scans the environment. */
+  dependencies(): RuntimeDependency[];
+}
+
+const NO_SPEC: PolicySpec = { labels: {} };
+const resolved = new WeakMap<PolicySpec, { settings: Settings; policy: ServicePolicy }>();
+
+/**
+ * Never throws: an invalid setting is off, and is listed in `issues`. Only `role`, `updates` and `dependencies` depend on `stack`.
+ * The result is cached, so `spec` must not change afterwards.
+ */
+export function policyOf(spec: PolicySpec = NO_SPEC, stack?: StackContext): ServicePolicy {
+  let known = resolved.get(spec);
+  if (!known) {
+    const settings = new Settings(spec);
+    known = { settings, policy: withStack(resolveSpec(settings, spec), settings, spec, undefined) };
+    resolved.set(spec, known);
+  }
+  return stack ? withStack(known.policy, known.settings, spec, stack) : known.policy;
+}
+
+/** The policy as far as a task records it: without its service's mode and published ports. */
+export function policyOfTask({ serviceLabels, spec }: Pick<Task, "serviceLabels" | "spec">): ServicePolicy {
+  return policyOf({ labels: serviceLabels, task: spec });
+}
+
+/** Like {@link policyOf}, but throws the section's error. */
+export function validPolicyOf(spec: PolicySpec, section: Section): ServicePolicy {
+  const policy = policyOf(spec);
+  const error = policy.issues.find((issue) => issue.kind === "error" && issue.section === section);
+  if (error) throw invalid(error.text);
+  return policy;
+}
+
+/** The stacks, or patterns of them, with which an admin has shared a network, secret or config. */
+export function sharedWith(object: { labels: Labels } | undefined): string[] {
+  return readLabel(object?.labels, "creel.stacks") ?? [];
+}
+
+function withStack(
+  policy: SpecPolicy,
+  settings: Settings,
+  spec: PolicySpec,
+  stack: StackContext | undefined,
+): ServicePolicy {
+  return {
+    ...policy,
+    role: resolveRole(settings, spec, stack),
+    updates: updateOrder(policy, spec, stack),
+    dependencies: () => resolveDependencies(settings, spec, stack),
+  };
+}
+
+function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
+  const data = resolveData(settings, spec);
+  const copies = resolveCopies(settings, spec);
+  const ports = spec.endpoint?.ports ?? [];
+  const routes = settings.resolve("routes", () => resolveRoutes(settings.labelsOf("routes"))) ?? [];
+  const check = settings.get("creel.check");
+  const checkPath = check === "none" ? "" : check;
+  const wantedScaling = settings.uses("scaling")
+    ? settings.resolve("scaling", () => resolveRule(settings))
+    : undefined;
+  const scaling =
+    wantedScaling && settings.resolve("scaling", () => applicableRule(wantedScaling, spec, routes, data));
+  const policy: SpecPolicy = {
+    copies,
+    moves: moveOrder(copies, data),
+    keepOldMs: routes.length > 0 ? (settings.get("creel.keep-old") ?? 0) : 0,
+    data,
+    backup: resolveBackup(settings, spec, data),
+    ...resolveRecovery(settings, spec, data),
+    ports,
+    routes,
+    wantsRoutes: settings.uses("routes"),
+    servesVisitors: ports.length > 0 || routes.some(({ redirect }) => redirect === ""),
+    checks: checksOf({ checkPath }, routes, ports),
+    checkPath,
+    resolvesStartingTasks: settings.get("creel.dns.starting") ?? false,
+    sharedWith: sharedWith(settings),
+    schedule: settings.resolve("schedule", () => resolveSchedule(settings, spec)),
+    wantsSchedule: settings.has("creel.schedule"),
+    scaling,
+    wantedScaling,
+    sleep: settings.resolve("sleep", () => resolveSleep(settings, spec, routes, scaling)),
+    members: settings.resolve("members", () => resolveMembers(settings, spec)),
+    hasOverrides: (settings.get("creel.role") ?? settings.get("creel.depends-on")) !== undefined,
+    references: referencesOf(settings),
+    issues: settings.issues,
+  };
+  reportUnused(settings, spec, policy);
+  return policy;
+}
+
+function referencesOf(settings: Settings): SpecPolicy["references"] {
+  return (["creel.depends-on", "creel.scale.with"] as const).flatMap((label) => {
+    const names = settings.get(label);
+    return Array.isArray(names) ? names.map((name) => ({ label, name })) : [];
+  });
+}
+
+function reportUnused(
+  settings: Settings,
+  spec: PolicySpec,
+  { routes, checks, checkPath, copies }: SpecPolicy,
+): void {
+  if (routes.length === 0) settings.unused("creel.keep-old", "has no route");
+  else if (copies.exclusive)
+    settings.unused("creel.keep-old", `cannot run two versions (${copies.exclusive})`);
+  if (checkPath && checks.length === 0) settings.unused("creel.check", "has no route or published TCP port");
+  if ((settings.get("creel.role") === "job") !== hasJobMode(spec))
+    settings.unused("creel.role", hasJobMode(spec) ? "runs as a job" : "was created without a job mode");
+  if (spec.task?.container?.selinuxLabel)
+    settings.ignored("the SELinux label has no effect: Creel sets no labels");
+}

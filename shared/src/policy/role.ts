@@ -1,0 +1,76 @@
+// Is it a server, a worker or a job? The client asks when it converts a compose file, and the managers when a task exits.
+import type { Settings } from "./settings.ts";
+import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
+
+/** A guessed job that runs for this long is taken for a server, and a guessed server that exits sooner for a job. */
+export const ONE_OFF_MS = 60_000;
+/** Nothing waits for a guessed worker, so it may be a long import. */
+const LONG_ONE_OFF_MS = 3_600_000;
+
+/** What a service is for. */
+export interface Role {
+  /** A server accepts connections, a worker runs without them, and a job runs to completion. */
+  kind: "server" | "worker" | "job";
+  reason: string;
+  /** A guess only chooses defaults and causes warnings. */
+  isGuess: boolean;
+  /** Who connects to a server through Creel. */
+  clients?: "visitors" | "services";
+  /** A task that exits with code 0 within this time has done its work. A later exit is an outage. */
+  doneWithinMs: number;
+  /** Without a restart policy, a task that exits with code 0 is not restarted. */
+  mayEnd: boolean;
+}
+
+const certain = (kind: Role["kind"], reason: string, clients?: Role["clients"]): Role => ({
+  kind,
+  reason,
+  isGuess: false,
+  clients,
+  doneWithinMs: kind === "job" ? Infinity : 0,
+  mayEnd: false,
+});
+
+/** The first rule that matches decides. A spec has no mode while the client is still choosing one. */
+export function resolveRole(settings: Settings, spec: PolicySpec, stack: StackContext | undefined): Role {
+  const { awaitedAs = [], looksOneOff = false } = stack ?? {};
+  const canBeJob = !spec.mode || hasJobMode(spec);
+  const declared = settings.get("creel.role");
+  const entrance = settings.uses("routes")
+    ? "has a route"
+    : spec.endpoint?.ports.length
+      ? "publishes a port"
+      : undefined;
+
+  if (canBeJob && settings.has("creel.schedule")) return certain("job", "has a schedule");
+  if (awaitedAs.includes("completed")) return certain("job", "another service waits for it to complete");
+  if (canBeJob && declared === "job") return certain("job", "label creel.role");
+  if (hasJobMode(spec) && !looksOneOff) return certain("job", "has a job mode");
+  if (declared === "worker") return certain("worker", "label creel.role");
+  if (declared === "server") return certain("server", "label creel.role", entrance ? "visitors" : "services");
+  if (entrance) return certain("server", entrance, "visitors");
+  if (awaitedAs.includes("healthy"))
+    return certain("server", "another service waits for it to be healthy", "services");
+  return guessRole(settings, spec, awaitedAs.length > 0, looksOneOff);
+}
+
+function guessRole(settings: Settings, spec: PolicySpec, hasDependents: boolean, looksOneOff: boolean): Role {
+  const traefik = Object.keys(settings.labels).filter((name) => name.startsWith("traefik."));
+  const mayEnd = traefik.length === 0 && !spec.task?.container?.healthcheck?.test.length;
+  const guess = (kind: Role["kind"], reason: string, doneWithinMs: number): Role => ({
+    kind,
+    reason,
+    isGuess: true,
+    doneWithinMs,
+    mayEnd,
+  });
+  const isScaled = settings.uses("scaling") || settings.uses("sleep");
+
+  if (hasJobMode(spec) || (looksOneOff && mayEnd && !hasDependents && !isScaled))
+    return guess("job", 'has restart: "no", and nothing connects to it', Infinity);
+  if (hasDependents)
+    return { ...guess("server", "another service depends on it", ONE_OFF_MS), clients: "services" };
+  if (traefik.length > 0 && settings.labels["traefik.enable"] !== "false")
+    return guess("server", "has labels for Traefik", LONG_ONE_OFF_MS);
+  return guess("worker", "has no port, route or dependent service", LONG_ONE_OFF_MS);
+}
