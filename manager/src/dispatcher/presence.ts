@@ -1,5 +1,5 @@
 import { type Clock, CreelError, type Logger, type Millis, messageOf } from "@creel/shared";
-import { ANNOUNCED_SHUTDOWNS, nodesWithout, requireSupported } from "@creel/shared/features";
+import { ANNOUNCED_SHUTDOWNS, nodesWithout } from "@creel/shared/features";
 import type { Hello, ShutdownNotice, ShutdownReply } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import {
   type NodeDescription,
@@ -102,8 +102,6 @@ export class Presence {
   async arrived(nodeId: string, addr: string, hello: Hello): Promise<void> {
     const view = this.#options.replica.view();
     const node = view.node(nodeId);
-    // Only a new node is refused. A member keeps its session, because its tasks would be stopped or cut off without it.
-    if (node && !node.description) requireSupported([{ ...node, description: hello.description }]);
     const arrival = Symbol();
     this.#arrivals.set(nodeId, arrival);
     const hasTimedOut = this.#timedOut.has(nodeId);
