@@ -18,8 +18,6 @@ export interface Disruption {
   reason: string;
   /** Default: all errors. */
   only?: RegExp;
-  /** Only in visits that began while every node ran the previous release. */
-  beforeUpgrade?: boolean;
 }
 
 /** An acknowledged write. */
@@ -61,14 +59,9 @@ export interface Alert extends Problem {
 export type Usage = Record<"disk" | "memory" | "Raft log", number>;
 
 /** Visitors see no errors except those of a declared disruption. */
-export function failedVisits(visits: Visit[], allowed: Disruption[], upgradeBegan = 0): string[] {
-  const isAllowed = (error: string, began: number): boolean =>
-    allowed.some(
-      ({ only, beforeUpgrade }) => (only?.test(error) ?? true) && (!beforeUpgrade || began < upgradeBegan),
-    );
-  const errors = visits.flatMap(({ error, began }) =>
-    error === undefined || isAllowed(error, began) ? [] : [error],
-  );
+export function failedVisits(visits: Visit[], allowed: Disruption[]): string[] {
+  const isAllowed = (error: string): boolean => allowed.some(({ only }) => only?.test(error) ?? true);
+  const errors = visits.flatMap(({ error }) => (error === undefined || isAllowed(error) ? [] : [error]));
   return counted(errors, visits.length);
 }
 
@@ -140,7 +133,6 @@ export function falseAlarms(
   alerts: Alert[],
   since: number,
   kinds?: string[],
-  excused: Problem[] = [],
 ): string[] {
   // Alerts are batched, so one for an earlier problem may arrive late.
   const earlier = samples
@@ -151,10 +143,7 @@ export function falseAlarms(
     ...alerts.filter(
       ({ at, State, ID }) => at > since && State === "firing" && !earlier.some((each) => each.ID === ID),
     ),
-  ].filter(
-    ({ ID, Kind }) =>
-      (kinds?.includes(Kind) ?? true) && !excused.some((each) => each.ID === ID && each.Kind === Kind),
-  );
+  ].filter(({ Kind }) => kinds?.includes(Kind) ?? true);
   const line = ({ Kind, Summary, Causes = [] }: Problem): string =>
     `false alarm ${Kind}: ${[Summary, ...Causes].join("; ")}`;
   return [...new Map(reported.map((problem) => [problem.ID, line(problem)])).values()];

@@ -49,7 +49,7 @@ export async function judgeStep(
   const failed = visits.filter(({ error }) => error);
   for (const visit of failed)
     timeline.log(`a visit at ${new Date(visit.began).toISOString()} failed: ${visit.error}`);
-  world.report("visitors", failedVisits(visits, allowed, world.upgradeBegan));
+  world.report("visitors", failedVisits(visits, allowed));
   world.report("exit codes", wrongVersions(visits));
   const watched = samples.filter(({ at }) => at >= world.restoredAt + REPORT_WITHIN_MS);
   world.report("status", unreportedOutages(visits, watched, alerts));
@@ -59,11 +59,7 @@ export async function judgeStep(
     const isBroken =
       !isIntact || failed.length > 0 || step.some(({ breaks, disruption }) => breaks || disruption);
     const kinds = isBroken ? step.flatMap(({ neverReports }) => neverReports ?? []) : undefined;
-    // A leader of 0.4.0 may take restarts for a broken connection (docs/reference/version-compatibility.md).
-    const inherited = samples
-      .filter(({ at }) => at > began && at < world.leaderUpgradedAt)
-      .flatMap(({ problems }) => problems.filter(({ Kind }) => Kind === "node-unreachable"));
-    world.report("status", falseAlarms(samples, alerts, began, kinds, inherited));
+    world.report("status", falseAlarms(samples, alerts, began, kinds));
   }
   timeline.print(
     `  ${visits.length} visits, ${failed.length} failed; ${audience.ledger.length} writes in the ledger`,

@@ -1,7 +1,7 @@
 import { appendFileSync, cpSync, globSync } from "node:fs";
 import { basename, join } from "node:path";
 import { weighContainers } from "../../tools/src/lab/shares.ts";
-import { buildRelease } from "../release/releases.ts";
+import { buildRelease, PREVIOUS_RELEASE } from "../release/releases.ts";
 import { FolderRepository } from "../src/database/backups.ts";
 import { startLab } from "../src/fixture.ts";
 import { StorageServer } from "../src/storage-servers.ts";
@@ -15,8 +15,6 @@ import { Timeline } from "./timeline.ts";
 import { Visitor } from "./visitor.ts";
 import { PRODUCTION, type Settings, World } from "./world.ts";
 
-/** 0.4.0 */
-const LAST_RELEASE = "b7a72e95";
 const TYPICAL_CONTAINERS = 6;
 /** A closed port, so that no registry is contacted in the moment between a node's boot and its isolation. */
 const NO_REGISTRIES = "--https-proxy=http://127.0.0.1:1";
@@ -64,7 +62,7 @@ export async function runAcceptance(options: RunOptions): Promise<Outcome> {
     );
     await using cleanup = new AsyncDisposableStack();
     const installation = next.some(({ name }) => name.startsWith("upgrade"))
-      ? buildRelease(LAST_RELEASE)
+      ? buildRelease(PREVIOUS_RELEASE)
       : undefined;
     const { world, monitor } = await createWorld(options, timeline, cleanup, installation);
     const play = async (step: Step): Promise<boolean> => {

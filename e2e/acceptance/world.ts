@@ -68,10 +68,6 @@ export class World {
   readonly lossWindows: LossWindow[] = [];
   /** When the cluster was restored after the loss of all nodes. Nothing could send an alert before that. */
   restoredAt = 0;
-  /** When the first node left the previous release. */
-  upgradeBegan = 0;
-  /** When the leader did. */
-  leaderUpgradedAt = 0;
   readonly usage: Usage[] = [];
   /** Those of the current step. */
   readonly violations: Violation[] = [];

@@ -1,4 +1,4 @@
-// A site, a job and backups that are in use while a cluster of 0.3.0, the first release to have them, is upgraded.
+// A site, a job and backups that are in use while a cluster of the previous release is upgraded.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { busyboxImage, loadEverywhere } from "../src/images.ts";
 import { createSite, everywhere, openWebSocket, prepareSites, siteAuthority } from "../src/sites/sites.ts";
 import { Visitors } from "../src/sites/visitors.ts";
 import { until } from "../src/wait.ts";
-import { install, useRelease } from "./releases.ts";
+import { install, PREVIOUS_RELEASE, useRelease } from "./releases.ts";
 
 /** The worker first, the leader last. */
 const ORDER = ["node4", "node3", "node2", "node1"];
@@ -25,8 +25,8 @@ interface JobRun {
   Result: string;
 }
 
-describe("the applications of a cluster of 0.3.0 that is upgraded", function () {
-  const previous = useRelease("93a0e406");
+describe("the applications of a cluster of the previous release that is upgraded", function () {
+  const previous = useRelease(PREVIOUS_RELEASE);
   this.timeout(1_200_000);
   const fixture = useLab({ nodes: 4, managers: 3, installation: previous });
   const runs = new Map<string | undefined, JobRun>();

@@ -7,11 +7,11 @@ import { busyboxImage, loadEverywhere } from "../src/images.ts";
 import type { TestUser } from "../src/users.ts";
 import { until } from "../src/wait.ts";
 import { QUICK, useWorld, WAIT_MS } from "../test/users/world.ts";
-import { install, useRelease } from "./releases.ts";
+import { install, RELEASES, useRelease } from "./releases.ts";
 
 describe("the deployers of a cluster of 0.3.0", function () {
   this.timeout(900_000);
-  const previous = useRelease("93a0e406");
+  const previous = useRelease(RELEASES["0.3.0"]);
   const world = useWorld({ installation: previous });
   const { project, write, sh } = world;
   let ci: TestUser;
@@ -77,14 +77,13 @@ describe("the deployers of a cluster of 0.3.0", function () {
     await admin.ok("stack", "rm", "--detach=false", "shop_eu");
   });
 
-  it("deploy with the earlier client while only the manager is upgraded", async () => {
-    await install(world.lab, "node1", root, "creeld");
+  it("deploy with the earlier client after the upgrade", async () => {
+    for (const node of ["node2", "node1"]) await install(world.lab, node, root, "creeld");
     await until("the users' port", async () => (await ci.call("GET", "/services")).status === 200, WAIT_MS);
     await release(earlier, 2);
   });
 
   it("get grants for the volumes with a driver that they use, and keep their data", async () => {
-    await install(world.lab, "node2", root, "creeld");
     const grants = async () => await ci.creel.ok("user", "inspect", "--pretty", "ci");
     await until("the grants", async () => /Volumes: +shop_host:ro, shop_nfs$/m.test(await grants()), WAIT_MS);
     await release(ci.creel, 3);

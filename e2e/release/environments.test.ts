@@ -5,10 +5,10 @@ import { busyboxImage, loadEverywhere } from "../src/images.ts";
 import { takeOffline } from "../src/offline.ts";
 import { Project } from "../src/project.ts";
 import { until } from "../src/wait.ts";
-import { install, useRelease } from "./releases.ts";
+import { install, RELEASES, useRelease } from "./releases.ts";
 
 describe("environments, removals and drains during an upgrade from 0.4.0", function () {
-  const previous = useRelease("b7a72e95");
+  const previous = useRelease(RELEASES["0.4.0"]);
   this.timeout(1_800_000);
   const fixture = useLab({ nodes: 2, managers: 2, installation: previous });
 

@@ -7,13 +7,12 @@ import { root } from "../../tools/src/root.ts";
 import { nodeState, type Program, pidOf } from "../src/faults.ts";
 import { until } from "../src/wait.ts";
 
-/** 0.1.0 always builds with the profile `release`. */
-const QUICK_BUILD = {
-  CARGO_INCREMENTAL: "0",
-  CARGO_PROFILE_DEV_DEBUG: "0",
-  CARGO_PROFILE_RELEASE_DEBUG: "0",
-  CARGO_PROFILE_RELEASE_OPT_LEVEL: "0",
-};
+/** The commits of the releases that tests run. */
+export const RELEASES = { "0.3.0": "93a0e406", "0.4.0": "b7a72e95", "0.5.0": "a8cea428" };
+/** The commit of the last release. */
+export const PREVIOUS_RELEASE = RELEASES["0.5.0"];
+
+const QUICK_BUILD = { CARGO_INCREMENTAL: "0", CARGO_PROFILE_DEV_DEBUG: "0" };
 
 /** `CREEL_TEST_RELEASE_<commit>` names a checkout that is built already. */
 const prebuilt = (commit: string): string | undefined => process.env[`CREEL_TEST_RELEASE_${commit}`];

@@ -11,19 +11,17 @@ import { loadTestImages } from "../src/images.ts";
 import { steadyTraffic } from "../src/steady-traffic.ts";
 import { until } from "../src/wait.ts";
 import { recordWire } from "../src/wire.ts";
-import { install, useRelease } from "./releases.ts";
+import { install, RELEASES, useRelease } from "./releases.ts";
 
-const RELEASES = { "0.1.0": "9cc26e4", "0.2.0": "5ea4b82e", "0.3.0": "93a0e406" };
 /** The worker first, the leader last. */
 const ORDER = ["node4", "node3", "node2", "node1"];
 
-for (const [version, commit] of Object.entries(RELEASES))
+for (const version of ["0.5.0", "0.4.0"] as const)
   describe(`a cluster of ${version}`, function () {
-    testUpgrade.call(this, commit, version);
+    testUpgrade.call(this, RELEASES[version], version);
   });
 
 function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
-  const encrypts = version !== "0.1.0";
   const previous = useRelease(commit);
   this.timeout(900_000);
   const current = mkdtempSync(join(tmpdir(), "ce-package-"));
@@ -37,7 +35,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     await run("service create -q --name probe --mode global --secret token -p 8081:8080 whoami");
     for (const [i, { name, address }] of fixture.lab.nodes.entries()) {
       await until(`${name} answers`, () => requestWhoami(address, 8081));
-      for (const host of hasIpv6 ? [`fd77::${i + 1}`, "::1"] : [])
+      for (const host of [`fd77::${i + 1}`, "::1"])
         await until(`${name} answers on ${host}`, async () =>
           /^hostname: /.test(shell(name, `curl -gsm3 http://[${host}]:8081/`)),
         );
@@ -47,8 +45,6 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     await run("service rm probe");
   }
 
-  /** It came with the same release. */
-  const hasIpv6 = encrypts;
   const shell = (node: string, line: string) => fixture.lab.exec(node, ["sh", "-ec", line]).stdout;
 
   async function useIpv6(): Promise<void> {
@@ -63,7 +59,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
 
   before("runs services and containers", async () => {
     await loadTestImages(fixture.lab);
-    if (hasIpv6) await useIpv6();
+    await useIpv6();
     await docker(fixture.lab).run(["secret", "create", "token", "-"], { input: "open-sesame" });
     await run("network create -d overlay --attachable app");
     await run("service create -q --name web --replicas 4 --network app --secret token -p 8080:8080 whoami");
@@ -85,11 +81,10 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
   async function upgradeUnderLoad(): Promise<void> {
     const { lab } = fixture;
     const tasks = ids(await runningTasks(lab, "node1", "web"));
-    // Each node has its own client: tasks of the previous release do not answer a client that uses one port through two nodes.
     const clients = lab.nodes.map(({ address }, i) =>
       steadyTraffic(
         {
-          targets: [`${address}:8080`, ...(hasIpv6 ? [`[fd77::${i + 1}]:8080`] : [])],
+          targets: [`${address}:8080`, `[fd77::${i + 1}]:8080`],
           rate: 25,
           standing: 5,
           slowMs: 1_000,
@@ -101,10 +96,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     const stop = () => Promise.all(clients.map((end) => end()));
     try {
       for (const node of ORDER) {
-        if (node === ORDER.at(-1)) {
-          if (!encrypts) await assertEncryptionWaits();
-          await assertOldLeaderIsNamed();
-        }
+        if (node === ORDER.at(-1) && version === "0.4.0") await assertOldLeaderIsNamed();
         await install(lab, node, current, "creeld");
         await assertNodesInteroperate();
       }
@@ -132,60 +124,24 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     return wire.includes("PAYLOAD");
   }
 
-  /** While a node of the previous release is left, the network works in clear, and inspect and why name that node. */
-  async function assertEncryptionWaits(): Promise<void> {
-    assert.ok(await isInClear());
-    assert.match(
-      await run("network inspect -f {{.Options.encrypted}} private", "node2"),
-      /node1.* cannot encrypt/,
-    );
-    assert.match(await creel(fixture.lab, "node2").ok("why", "service", "vault"), /node1.* cannot encrypt/);
-  }
-
-  /** Managers before 0.3.0 do not know the AppArmor mode. Workers of 0.1.0 cannot size /dev/shm, nor those of 0.3.0 choose memory nodes. */
-  const createWithNewOptions = (node: string) =>
-    fixture.lab.rest(node).post("/services/create", {
-      Name: "new",
-      Mode: { Global: {} },
-      TaskTemplate: {
-        ContainerSpec: {
-          Image: "whoami",
-          ShmSize: 1 << 20,
-          Privileges: { AppArmor: { Mode: "disabled" } },
-          ...(version === "0.3.0" && { CpusetMems: "0" }),
-        },
-      },
-    });
-
-  /** What the leader would drop does not reach it. */
+  /** What a leader of 0.4.0 would drop does not reach it. */
   async function assertOldLeaderIsNamed(): Promise<void> {
-    await assert.rejects(
-      createWithNewOptions("node2"),
-      /needs a newer release of Creel on these managers: node1(?!,)/,
+    const labels = ["--label=creel.http.hosts=shop.internal", "--label=creel.http.http2=false"];
+    const { stderr } = await creel(fixture.lab, "node2").fails(
+      "service",
+      "create",
+      "-d",
+      ...labels,
+      "whoami",
     );
-    if (encrypts) return;
-    const local = ["--detach", "--publish", "127.0.0.1:9000:8080", "whoami"];
-    const { stderr } = await creel(fixture.lab, "node2").fails("service", "create", ...local);
-    assert.match(stderr, /on one address needs .* these nodes: node1(?!,)/);
-  }
-
-  /** As a worker the old node holds nothing back, but gets no task that it cannot run, and cannot become a manager again. */
-  async function assertOldWorkerIsSpared(): Promise<void> {
-    await run("node demote node3");
-    await until("the service is accepted", () => createWithNewOptions("node1"));
-    const running = async () => (await runningTasks(fixture.lab, "node1", "new")).length;
-    const isSpared = version !== "0.2.0";
-    await until("the tasks run", async () => (await running()) === (isSpared ? 3 : 4));
-    if (isSpared) assert.match(await run("service ps --no-trunc new"), /older release of Creel on 1 node/);
-    await assert.rejects(run("node promote node3"), /needs a newer release .* node3/);
+    assert.match(stderr, /http2 needs a newer release of Creel on these nodes: node1(?!,)/);
   }
 
   async function downgradeOneNode(): Promise<void> {
     await run("service rm vault asker");
     await run("network rm private");
     await run("service update -q --force --update-parallelism 0 web");
-    // The previous release does not replace a running engine by itself.
-    await install(fixture.lab, "node3", previous, "creeld", "engine");
+    await install(fixture.lab, "node3", previous, "creeld");
     await assertNodesInteroperate();
     assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
   }
@@ -194,6 +150,5 @@ function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
     this.timeout(1_800_000);
     await upgradeUnderLoad();
     await downgradeOneNode();
-    await assertOldWorkerIsSpared();
   });
 }

@@ -69,8 +69,6 @@ export const gitea: Application = {
   release(checkout, version) {
     checkout.replace("compose.yaml", tagOf(1), tagOf(version));
     checkout.replace("compose.yaml", "Our code", `Release ${version}`);
-    // The cluster may start on Creel 0.4.0, which lacks this label.
-    checkout.replace("compose.yaml", 'creel.http.http2: "false"', "");
   },
   badReleases: {
     "wrong-database": { apply: (checkout, running) => mistypeDatabase(checkout, tagOf(running)) },

@@ -142,10 +142,8 @@ export async function slowDisks(world: World, ms: number): Promise<void> {
 /** Follows "Upgrade manually" in docs/cluster/upgrade.md: one node at a time, the leader last. */
 export async function upgrade(world: World): Promise<void> {
   const last = await leaderOf(world);
-  world.upgradeBegan = Date.now();
   for (const node of [...world.lab.nodes.map(({ name }) => name).filter((name) => name !== last), last]) {
     world.timeline.print(`  install this checkout on ${node}`);
-    if (node === last) world.leaderUpgradedAt = Date.now();
     await install(world.lab, node, root, "creeld");
     await world.served();
   }

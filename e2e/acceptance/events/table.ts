@@ -34,7 +34,7 @@ export interface Event {
   name: string;
   run(world: World): Promise<void>;
   /** The errors that the manual allows visitors to see. Default: none. */
-  disruption?: Disruption | Disruption[];
+  disruption?: Disruption;
   /** Something is broken meanwhile, so `status` and alerts may say so. A disruption implies this. */
   breaks?: boolean;
   /** The kinds of problems that are false alarms even so. */
@@ -52,15 +52,6 @@ export type Step = Event[];
 
 const STOPPED: Disruption = {
   reason: "services stop while their volumes are exchanged (docs/data/backups.md, docs/data/volumes.md)",
-};
-const MIXED_VERSIONS: Disruption = {
-  reason: "0.4.0 sends requests to both versions (docs/reference/version-compatibility.md)",
-  only: /status 404|socket\.io got 400/,
-};
-const OLD_STOP_FIRST: Disruption = {
-  reason: "0.4.0 refuses connections between services during a stop-first update",
-  only: /status 502/,
-  beforeUpgrade: true,
 };
 const NODE_DOWN: Disruption = {
   reason: "requests are lost with a node, and a database waits for its node (docs/cluster/node-failure.md)",
@@ -133,9 +124,7 @@ export function eventsFor(app: Application, nodes: number): Event[] {
     {
       name: "upgrade-during-release",
       run: (world) => interruptedRelease(world, /on probation/, () => upgrade(world)),
-      disruption: app.stopsFirst ? [MIXED_VERSIONS, OLD_STOP_FIRST] : MIXED_VERSIONS,
-      // 0.4.0 cannot update Gitea: it starts the new version while the old one holds a lock in their volume.
-      applies: app.name !== "gitea",
+      breaks: true,
       weight: 0,
     },
   ];
@@ -167,7 +156,7 @@ export function* drawSteps(events: Event[], seed: number): Generator<Step> {
     return tickets.splice(random(tickets.length), 1);
   };
   const first = ["upgrade", "upgrade-during-release"][random(4)];
-  if (first) yield* parseSteps(events, events.some(({ name }) => name === first) ? first : "upgrade");
+  if (first) yield* parseSteps(events, first);
   for (;;) {
     const step = draw(events);
     const overlaps = step[0]?.overlap === "foreground" && random(3) === 0;

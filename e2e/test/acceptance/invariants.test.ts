@@ -32,12 +32,6 @@ describe("the acceptance suite's invariants", () => {
     assert.deepEqual(failedVisits(visits, [{ reason: "" }]), []);
   });
 
-  it("allow an error of the previous release only until the upgrade begins", () => {
-    const [before, after] = [visit(1, { error: "502" }), visit(2, { error: "502" })];
-    const allowed = [{ reason: "", beforeUpgrade: true }];
-    assert.deepEqual(failedVisits([before, after], allowed, after.began), ["502 (1 of 2 visits)"]);
-  });
-
   it("require the requested version, except during a deployment", () => {
     const visits = [undefined, 1, 2].map((expected) => visit(0, { version: 1, expected }));
     assert.deepEqual(wrongVersions(visits), ["version 1 served instead of 2 (1 of 3 visits)"]);
