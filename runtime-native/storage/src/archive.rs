@@ -16,6 +16,7 @@ use tar::{Builder, EntryType, Header, UstarHeader};
 
 use crate::copy;
 use crate::owners::Owners;
+use crate::tarstream::xattr_key;
 use crate::tree::{self, READ_DIR, entry_path};
 use crate::walk::{check_depth, open_child};
 
@@ -95,7 +96,7 @@ impl<'a> ArchiveWriter<'a> {
             header.set_gid(group.into());
         }
         if let Some(max_mtime) = self.max_mtime {
-            header.set_mtime(stat.st_mtime.min(max_mtime).max(0) as u64);
+            set_mtime(&mut header, stat.st_mtime.min(max_mtime));
         }
         header
     }
@@ -141,14 +142,6 @@ impl<'a> ArchiveWriter<'a> {
     /// Writes one file; for a directory, without its entries.
     pub(crate) fn append(&mut self, dir: &OwnedFd, name: &OsStr, path: &Path, stat: &Stat) -> io::Result<()> {
         let kind = FileType::from_raw_mode(stat.st_mode);
-        if kind != FileType::Directory && stat.st_nlink > 1 {
-            if let Some(first) = self.links.get(&(stat.st_dev, stat.st_ino)).cloned() {
-                let header = self.header(EntryType::Link, stat);
-                let target = first.as_os_str().as_bytes().to_vec();
-                return self.finish_header(header, path, Some(&target), &[], &mut io::empty());
-            }
-            self.links.insert((stat.st_dev, stat.st_ino), path.to_owned());
-        }
         let file = (kind == FileType::RegularFile).then(|| open_regular(dir, name));
         let file = file.transpose()?;
         let attributes = match &file {
@@ -159,6 +152,15 @@ impl<'a> ArchiveWriter<'a> {
             .into_iter()
             .filter(|(key, _)| !key.starts_with(b"trusted.overlay.") && !key.starts_with(b"security.selinux"))
             .collect();
+        if kind != FileType::Directory && stat.st_nlink > 1 {
+            if let Some(first) = self.links.get(&(stat.st_dev, stat.st_ino)).cloned() {
+                let header = self.header(EntryType::Link, stat);
+                let target = first.as_os_str().as_bytes().to_vec();
+                // dockerd sets the owner again for each link, which clears the capabilities unless they are repeated.
+                return self.finish_header(header, path, Some(&target), &attributes, &mut io::empty());
+            }
+            self.links.insert((stat.st_dev, stat.st_ino), path.to_owned());
+        }
         if let Some(file) = file {
             let size = file.metadata()?.len();
             let mut header = self.header(EntryType::Regular, stat);
@@ -264,10 +266,7 @@ impl<'a> ArchiveWriter<'a> {
         data: &mut dyn io::Read,
     ) -> io::Result<()> {
         for (key, value) in attributes {
-            extended.push((
-                format!("SCHILY.xattr.{}", String::from_utf8_lossy(key)),
-                value.clone(),
-            ));
+            extended.push((xattr_key(key), value.clone()));
         }
         if !extended.is_empty() {
             self.archive
@@ -301,6 +300,17 @@ fn fill(field: &mut [u8], value: &[u8]) {
     field[..n].copy_from_slice(&value[..n]);
 }
 
+/// A time before 1970 is written in two's complement, as by GNU tar.
+fn set_mtime(header: &mut Header, seconds: i64) {
+    match u64::try_from(seconds) {
+        Ok(seconds) => header.set_mtime(seconds),
+        Err(_) => header
+            .as_old_mut()
+            .mtime
+            .copy_from_slice(&i128::from(seconds).to_be_bytes()[4..]),
+    }
+}
+
 fn header_of(kind: EntryType, stat: &Stat) -> Header {
     let mut header = Header::new_ustar();
     header.set_entry_type(kind);
@@ -308,7 +318,7 @@ fn header_of(kind: EntryType, stat: &Stat) -> Header {
     header.set_mode(stat.st_mode & 0o7777);
     header.set_uid(stat.st_uid.into());
     header.set_gid(stat.st_gid.into());
-    header.set_mtime(stat.st_mtime.max(0) as u64);
+    set_mtime(&mut header, stat.st_mtime);
     if matches!(kind, EntryType::Char | EntryType::Block) {
         // Both fields hold any 32-bit number in octal digits.
         let _ = header.set_device_major(rustix::fs::major(stat.st_rdev));

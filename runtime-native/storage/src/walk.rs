@@ -153,7 +153,9 @@ pub fn check_depth(path: &Path) -> io::Result<()> {
 
 fn same(dir: &OwnedFd, below: &OwnedFd, name: &OsStr, lower: &Stat, stat: &Stat) -> bool {
     let attributes = |dir| copy::xattrs(&entry_path(dir, name), false).ok();
-    let alike = like(lower, stat) && lower.st_rdev == stat.st_rdev;
+    let alike = like(lower, stat)
+        && lower.st_rdev == stat.st_rdev
+        && (lower.st_mtime, lower.st_mtime_nsec) == (stat.st_mtime, stat.st_mtime_nsec);
     match FileType::from_raw_mode(stat.st_mode) {
         FileType::Directory => alike && attributes(dir) == attributes(below),
         FileType::Symlink => {
@@ -163,7 +165,6 @@ fn same(dir: &OwnedFd, below: &OwnedFd, name: &OsStr, lower: &Stat, stat: &Stat)
         _ => {
             alike
                 && lower.st_size == stat.st_size
-                && (lower.st_mtime, lower.st_mtime_nsec) == (stat.st_mtime, stat.st_mtime_nsec)
                 // A hard link with another name is unchanged if both layers have both names.
                 && stat.st_nlink <= lower.st_nlink
                 && attributes(dir) == attributes(below)

@@ -11,6 +11,7 @@ use std::io::{self, Read};
 pub use tar::EntryType;
 
 use pax::Extended;
+pub(crate) use pax::xattr_key;
 pub(crate) use sparse::SparseMap;
 
 /// The maximum size of the extended headers or the long name of one entry, in bytes.

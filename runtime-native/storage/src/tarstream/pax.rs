@@ -5,6 +5,15 @@ use super::{SparseMap, TarEntry, bad};
 
 const XATTR: &str = "SCHILY.xattr.";
 
+/// The key of an extended attribute's record. `=` would end it, and is escaped as by GNU tar. dockerd does not unescape, so
+/// `%` is escaped only where it is ambiguous.
+pub(crate) fn xattr_key(name: &[u8]) -> String {
+    let name = String::from_utf8_lossy(name)
+        .replace("%25", "%2525")
+        .replace("%3D", "%253D");
+    format!("{XATTR}{}", name.replace('=', "%3D"))
+}
+
 /// The records of extended headers; later ones override earlier ones.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Extended {
@@ -68,7 +77,8 @@ impl Extended {
                     .ok_or_else(unreadable)
             };
             if let Some(name) = key.strip_prefix(XATTR) {
-                entry.xattrs.push((name.as_bytes().to_vec(), value));
+                let name = name.replace("%3D", "=").replace("%25", "%");
+                entry.xattrs.push((name.into_bytes(), value));
                 continue;
             }
             match key.as_str() {

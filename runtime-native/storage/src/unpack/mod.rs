@@ -1,5 +1,6 @@
 //! Unpacks the tar stream of one layer into a directory, and never outside of it.
 
+mod directory;
 mod root;
 
 use std::collections::{HashMap, HashSet};
@@ -9,14 +10,13 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::Timespec;
-
 use crate::error::{ErrorKind, Result, StorageError};
 use crate::owners::Owners;
 use crate::tarstream::{EntryType, TarEntry, TarReader};
 use crate::tree::MAX_NESTING;
 use crate::whiteout;
-use root::{Root, timespec};
+use directory::{Deferred, clear_xattrs};
+use root::Root;
 
 /// The maximum total size of the names that are stored while an archive is unpacked, which may contain unlimited
 /// entries.
@@ -97,9 +97,8 @@ struct Unpacker {
     placement: Placement,
     /// Paths from this layer, which its whiteouts do not delete. Used for `Whiteouts::Delete`.
     own: HashSet<PathBuf>,
-    /// Set at the end, because creating an entry changes its directory's time.
-    directory_times: HashMap<PathBuf, Timespec>,
-    /// The total size of the names in `own` and `directory_times`.
+    directories: HashMap<PathBuf, Deferred>,
+    /// The total size of the names in `own` and `directories`.
     remembered: usize,
     done: Unpacked,
 }
@@ -111,7 +110,7 @@ impl Unpacker {
             whiteouts,
             placement,
             own: HashSet::new(),
-            directory_times: HashMap::new(),
+            directories: HashMap::new(),
             remembered: 0,
             done: Unpacked::default(),
         }
@@ -123,8 +122,13 @@ impl Unpacker {
         while let Some(entry) = archive.next_entry().map_err(bad)? {
             self.entry(entry, &mut archive)?;
         }
-        for (path, time) in self.directory_times.drain() {
-            self.root.set_directory_time(&path, time)?;
+        for (path, deferred) in self.directories.drain() {
+            // A later entry may have replaced it.
+            if let Ok(directory) = self.root.resolve(&path) {
+                deferred
+                    .apply(&directory)
+                    .map_err(|e| StorageError::path("set attributes of", &path, e))?;
+            }
         }
         std::io::copy(&mut archive.into_inner(), &mut std::io::sink()).map_err(bad)?;
         Ok(())
@@ -150,7 +154,9 @@ impl Unpacker {
         let Some(name) = path.file_name().map(OsStr::to_owned) else {
             if kind.is_dir() {
                 // Not its owner and mode: archives of a private directory would lock out all other users.
-                self.directory_times.insert(PathBuf::new(), timespec(meta.mtime));
+                meta.xattrs.clear();
+                self.directories
+                    .insert(PathBuf::new(), Deferred::take_from(&mut meta));
             }
             return Ok(());
         };
@@ -181,14 +187,15 @@ impl Unpacker {
         match kind {
             EntryType::Directory => {
                 self.root.make_directory(&parent, &name, hid_lower)?;
-                self.root.set_metadata(&parent, &name, &meta, false)?;
-                if self
-                    .directory_times
-                    .insert(path.clone(), timespec(meta.mtime))
-                    .is_none()
-                {
-                    self.remember(&path)?;
+                if self.whiteouts == Whiteouts::Delete {
+                    clear_xattrs(&parent, &name)
+                        .map_err(|e| StorageError::path("set attributes of", &path, e))?;
                 }
+                let deferred = Deferred::take_from(&mut meta);
+                self.root.set_metadata(&parent, &name, &meta, false)?;
+                self.remembered += deferred.heap_size();
+                self.directories.insert(path.clone(), deferred);
+                self.remember(&path)?;
             }
             kind if is_file(kind) => {
                 self.done.bytes += self.root.make_file(&parent, &name, &mut meta, data)?;
@@ -222,7 +229,7 @@ impl Unpacker {
     }
 
     fn remember(&mut self, path: &Path) -> Result<()> {
-        self.remembered += path.as_os_str().len() + size_of::<(PathBuf, Timespec)>();
+        self.remembered += path.as_os_str().len() + size_of::<(PathBuf, Deferred)>();
         if self.remembered > MAX_REMEMBERED {
             let text = "the archive has too many names";
             return Err(StorageError::new(ErrorKind::InvalidArchive, text));
@@ -271,7 +278,7 @@ fn is_file(kind: EntryType) -> bool {
 }
 
 /// The path of an entry below the root: without a leading slash or `.`; a `..` cannot lead above the root.
-fn clean(raw: &[u8]) -> Result<PathBuf> {
+pub(crate) fn clean(raw: &[u8]) -> Result<PathBuf> {
     let bad = |why: &str| {
         let text = format!("entry {:?} {why}", String::from_utf8_lossy(raw));
         StorageError::new(ErrorKind::InvalidArchive, text)

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Gid, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags, Timespec,
-    Timestamps, Uid, XattrFlags,
+    AtFlags, FileType, Gid, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags, Timespec, Timestamps,
+    Uid, XattrFlags,
 };
 use rustix::io::Errno;
 
@@ -70,7 +70,7 @@ impl Root {
             .map_err(|e| StorageError::path("unpack", Path::new(OsStr::from_bytes(&meta.path)), e))
     }
 
-    fn resolve(&self, path: &Path) -> rustix::io::Result<OwnedFd> {
+    pub(super) fn resolve(&self, path: &Path) -> rustix::io::Result<OwnedFd> {
         let path = if path.as_os_str().is_empty() {
             Path::new(".")
         } else {
@@ -402,15 +402,6 @@ impl Root {
         };
         apply().map_err(|e| StorageError::path("set attributes of", Path::new(name), e))
     }
-
-    /// Sets a directory's time, if it is still a directory.
-    pub(super) fn set_directory_time(&self, path: &Path, time: Timespec) -> Result<()> {
-        match self.resolve(path) {
-            Ok(fd) => rustix::fs::utimensat(CWD, tree_path(&fd), &times(time), AtFlags::empty())
-                .map_err(|e| StorageError::path("set time of", path, e)),
-            Err(_) => Ok(()),
-        }
-    }
 }
 
 fn bad_path(path: &Path, error: Errno) -> StorageError {
@@ -425,7 +416,7 @@ fn bad_path(path: &Path, error: Errno) -> StorageError {
 
 /// Ignores attributes that the file system does not support, or not on this kind of file, as Docker does: the kernel permits
 /// `user.` attributes on files and directories only. Every other error is returned.
-fn xattr_result(result: rustix::io::Result<()>) -> rustix::io::Result<()> {
+pub(super) fn xattr_result(result: rustix::io::Result<()>) -> rustix::io::Result<()> {
     match result {
         Err(Errno::NOTSUP | Errno::PERM) => Ok(()),
         other => other,
@@ -448,7 +439,7 @@ pub(super) fn timespec((seconds, nanos): (i64, u32)) -> Timespec {
     }
 }
 
-fn times(time: Timespec) -> Timestamps {
+pub(super) fn times(time: Timespec) -> Timestamps {
     Timestamps {
         last_access: time,
         last_modification: time,
