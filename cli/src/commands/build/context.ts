@@ -5,8 +5,8 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { invalid } from "@creel/shared/errors";
 import { decodeText, IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
-import { pack } from "tar-stream";
-import { ArchiveWriter, tarSink } from "../container/cp/pack.ts";
+import { ArchiveWriter } from "../container/cp/pack.ts";
+import { writeTar } from "../container/cp/tar.ts";
 import { type DirectoryContext, filesOf, writeContext } from "./directory.ts";
 import { FileSync, shouldSync } from "./file-sync.ts";
 
@@ -112,16 +112,12 @@ async function openDirectory(
     const sync = await FileSync.index(context, listed, hash, signal);
     return { ...common, remote: "client-session", body: undefined, sync, bytes: () => sync.bytes };
   }
-  const archive = pack();
-  const writer = new ArchiveWriter(tarSink(archive), { owners: false, hash });
-  async function* chunks(): AsyncGenerator<unknown> {
-    writeContext(writer, context, listed ?? filesOf(context)).then(
-      () => archive.finalize(),
-      (error: Error) => archive.destroy(error),
-    );
-    yield* archive;
-  }
-  return { ...common, remote: "", body: Readable.from(chunks()), bytes: () => writer.bytes };
+  let writer: ArchiveWriter | undefined;
+  const archive = writeTar((sink) => {
+    writer = new ArchiveWriter(sink, { owners: false, hash });
+    return writeContext(writer, context, listed ?? filesOf(context));
+  });
+  return { ...common, remote: "", body: Readable.from(archive), bytes: () => writer?.bytes ?? 0 };
 }
 
 /** The Dockerfile's path, links resolved. */

@@ -1,6 +1,7 @@
-import { lstatSync, readdirSync, type Stats } from "node:fs";
+import { lstatSync, type Stats } from "node:fs";
 import { join } from "node:path";
 import type { IgnorePatterns, IgnoreResult } from "@creel/shared/text";
+import { nameBytes, namesIn } from "../container/cp/file-names.ts";
 import type { ArchiveWriter } from "../container/cp/pack.ts";
 
 /** A directory as the context of a build. */
@@ -26,9 +27,9 @@ export function* filesOf({ root, ignore, needed }: DirectoryContext): Generator<
   /** Excluded directories above the current file. They are listed once something in them is. */
   const skipped: ContextFile[] = [];
   function* visit(directory: string, above?: IgnoreResult): Generator<ContextFile> {
-    for (const child of readdirSync(join(root, directory)).sort()) {
+    for (const child of namesIn(join(root, directory)).sort()) {
       const name = directory === "" ? child : `${directory}/${child}`;
-      const stat = lstatSync(`${root}/${name}`);
+      const stat = lstatSync(nameBytes(`${root}/${name}`));
       const result = ignore.match(name, above);
       skipped.push({ name, stat });
       if (!result.excluded || needed.has(name)) yield* skipped.splice(0);

@@ -6,7 +6,10 @@ import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import { IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
-import { ArchiveWriter, type Entry, type EntrySink } from "../container/cp/pack.ts";
+import { nameBytes } from "../container/cp/file-names.ts";
+import { ArchiveWriter } from "../container/cp/pack.ts";
+import type { EntrySink } from "../container/cp/tar.ts";
+import type { Header } from "../container/cp/tar-header.ts";
 import { type ContextFile, type DirectoryContext, writeContext } from "./directory.ts";
 import { type Call, encode, type Fields } from "./grpc.ts";
 
@@ -24,7 +27,7 @@ const PACKET = { type: 1, stat: 2, id: 3, data: 4 };
 const STAT = { path: 1, mode: 2, size: 5, modTime: 6, linkname: 7 };
 const TYPE = { request: 1, data: 2, finished: 3, error: 4 };
 
-type IndexedFile = Entry & { checksum: number };
+type IndexedFile = Omit<Header, "uid" | "gid"> & { checksum: number };
 
 /** Whether a context is large enough, and has no special files, nor links among the files that define the build. */
 export function shouldSync({ needed }: DirectoryContext, files: ContextFile[]): boolean {
@@ -69,7 +72,7 @@ export class FileSync {
       const name = header.name.replace(/\/$/, "");
       const size = Buffer.isBuffer(content) ? content.length : header.size;
       // the protocol sorts each directory by bytes
-      const order = Buffer.from(name.replaceAll("/", "\0"));
+      const order = nameBytes(name.replaceAll("/", "\0"));
       const { type, mode, mtime, linkname } = header;
       indexed.push({ type, mode, mtime, linkname, name, size, order, checksum });
     };
@@ -127,7 +130,7 @@ export class FileSync {
   #read({ name, size = 0 }: IndexedFile): Buffer[] | AsyncIterable<Buffer> {
     const { root, more } = this.#context;
     if (Object.hasOwn(more, name)) return [Buffer.from(more[name] ?? "")];
-    const path = join(root, name);
+    const path = nameBytes(join(root, name));
     return size <= CHUNK_BYTES
       ? [readFileSync(path).subarray(0, size)]
       : createReadStream(path, { end: size - 1, highWaterMark: CHUNK_BYTES });
@@ -135,20 +138,20 @@ export class FileSync {
 }
 
 function statOf(file: IndexedFile): Fields {
-  const seconds = Math.floor((file.mtime?.getTime() ?? 0) / 1000);
+  const seconds = Math.floor(file.mtime.getTime() / 1000);
   // The daemon compares only size and time. With the checksum as nanoseconds, it also notices a change that keeps both.
   const nanos = file.size ? file.checksum % NANOS : 0;
   return {
-    [STAT.path]: Buffer.from(file.name),
+    [STAT.path]: nameBytes(file.name),
     [STAT.mode]: goMode(file),
     [STAT.size]: file.size,
     [STAT.modTime]: BigInt.asIntN(64, BigInt(seconds) * BigInt(NANOS) + BigInt(nanos)),
-    [STAT.linkname]: file.linkname ? Buffer.from(file.linkname) : undefined,
+    [STAT.linkname]: file.linkname ? nameBytes(file.linkname) : undefined,
   };
 }
 
 /** Go's `os.FileMode`. */
-function goMode({ type, mode = 0 }: Entry): number {
+function goMode({ type, mode }: IndexedFile): number {
   const kind = type === "directory" ? 2 ** 31 : type === "symlink" ? 2 ** 27 : 0;
   const [setIds, sticky] = [(mode & 0o6000) << 12, (mode & 0o1000) << 11];
   return kind + setIds + sticky + (mode & 0o777);

@@ -4,7 +4,6 @@ import { Readable } from "node:stream";
 import { createGzip } from "node:zlib";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
-import { pack } from "tar-stream";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
@@ -12,7 +11,8 @@ import { defineInspect } from "../../output/inspect.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { demultiplex } from "../../rest/frames.ts";
-import { ArchiveWriter, tarSink } from "../container/cp/pack.ts";
+import { ArchiveWriter } from "../container/cp/pack.ts";
+import { writeTar } from "../container/cp/tar.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
 export function create(command: Command, bind: Bind): void {
@@ -25,18 +25,13 @@ export function create(command: Command, bind: Bind): void {
         const names = ["config.json", "rootfs"];
         const missing = names.find((each) => !existsSync(join(directory, each)));
         if (missing) throw invalid(`${directory} has no ${missing}`);
-        const archive = pack();
-        const writer = new ArchiveWriter(tarSink(archive), { owners: true });
-        const write = async () => {
+        const archive = writeTar(async (sink) => {
+          const writer = new ArchiveWriter(sink, { owners: true });
           for (const each of names) {
             const path = realpathSync(join(directory, each));
             await writer.add(path, each, lstatSync(path));
           }
-        };
-        write().then(
-          () => archive.finalize(),
-          (error: Error) => archive.destroy(error),
-        );
+        });
         const plain = Readable.from(archive);
         await client.call("POST /plugins/create", {
           query: { name },

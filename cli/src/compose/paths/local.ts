@@ -1,5 +1,6 @@
 // What the client has at a path.
 
+import { isUtf8 } from "node:buffer";
 import {
   closeSync,
   lstatSync,
@@ -70,7 +71,10 @@ type Visit = (name: string, path: string, stats: Stats) => boolean;
 /** Visits a file or folder and what is in it, parents first, without `.git`. */
 function walk(root: string, visit: Visit, path = root, stats = statSync(root)): void {
   if (!visit(pathWithin(root, path) ?? "", path, stats) || !stats.isDirectory()) return;
-  for (const child of readdirSync(path).sort())
+  const names = readdirSync(path, "buffer");
+  const unreadable = names.find((name) => !isUtf8(name));
+  if (unreadable) throw invalid(`the name of ${unreadable} is not UTF-8: rename it in ${path}`);
+  for (const child of names.map(String).sort())
     if (child !== ".git") walk(root, visit, join(path, child), lstatSync(join(path, child)));
 }
 

@@ -1,8 +1,11 @@
 import { spawnSync } from "node:child_process";
-import type { Stats } from "node:fs";
-import type { Header } from "tar-stream";
+import { randomUUID } from "node:crypto";
+import { renameSync, type Stats } from "node:fs";
+import { join } from "node:path";
+import { nameBytes } from "./file-names.ts";
+import type { Header } from "./tar-header.ts";
 
-type DeviceNode = Partial<Pick<Header, "type" | "devmajor" | "devminor">>;
+type DeviceNode = Pick<Header, "type" | "devmajor" | "devminor">;
 
 const MKNOD_TYPES: Record<string, string> = { fifo: "p", "character-device": "c", "block-device": "b" };
 
@@ -19,10 +22,18 @@ export function deviceNode(stat: Stats): DeviceNode | undefined {
   return undefined;
 }
 
-/** Creates a FIFO or device; false if that is not permitted. */
-export function createDeviceNode(path: string, { type, devmajor = 0, devminor = 0 }: DeviceNode): boolean {
-  const kind = MKNOD_TYPES[type ?? ""];
+/** Creates a FIFO or device at or below `root`; false if that is not permitted. */
+export function createDeviceNode(
+  path: string,
+  { type, devmajor = 0, devminor = 0 }: DeviceNode,
+  root: string,
+): boolean {
+  const kind = MKNOD_TYPES[type];
   if (kind === undefined) return false;
   const numbers = kind === "p" ? [] : [String(devmajor), String(devminor)];
-  return spawnSync("mknod", ["--", path, kind, ...numbers]).status === 0;
+  // Node passes only UTF-8 to a program
+  const created = path.isWellFormed() ? path : join(root, randomUUID());
+  if (spawnSync("mknod", ["--", created, kind, ...numbers]).status !== 0) return false;
+  renameSync(created, nameBytes(path));
+  return true;
 }

@@ -1,25 +1,12 @@
 import type { Hash } from "node:crypto";
-import {
-  createReadStream,
-  lstatSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  type Stats,
-  statSync,
-} from "node:fs";
+import { createReadStream, lstatSync, readFileSync, readlinkSync, type Stats, statSync } from "node:fs";
 import { basename, join, resolve, sep } from "node:path";
-import type { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
 import { invalid } from "@creel/shared/errors";
-import { type Header, type Pack, pack } from "tar-stream";
 import { deviceNode } from "./device-nodes.ts";
+import { decodeName, nameBytes, namesIn } from "./file-names.ts";
+import { type EntrySink, writeTar } from "./tar.ts";
+import type { Header } from "./tar-header.ts";
 
-/** The header of a file in an archive. */
-export type Entry = Partial<Header> & { name: string };
-
-/** The largest user id that fits into a plain tar header. */
-const MAX_ID = 0o777777;
 /** Larger files are streamed. */
 const MAX_SMALL_FILE = 1 << 20;
 
@@ -64,34 +51,17 @@ export function packPath(path: string, o: PackOptions): PackedPath {
     name: basename(resolve(path)),
     folder: root.isDirectory(),
     bytes: () => bytes,
-    archive(name) {
-      const archive = pack();
-      const writer = new ArchiveWriter(tarSink(archive), o);
-      writer.add(path, name, root).then(
-        () => {
-          bytes = writer.bytes;
-          archive.finalize();
-        },
-        (error: Error) => archive.destroy(error),
-      );
-      return archive;
-    },
+    archive: (name) =>
+      writeTar(async (sink) => {
+        const writer = new ArchiveWriter(sink, o);
+        await writer.add(path, name, root);
+        bytes = writer.bytes;
+      }),
   };
 }
 
 /** `hash` receives the names, modes and contents of the files. */
 type WriterOptions = Pick<PackOptions, "owners"> & { hash?: Hash };
-
-/** Takes the entries of an archive, one at a time. Large files come as streams. */
-export type EntrySink = (header: Entry, content: Buffer | Readable) => Promise<void>;
-
-/** Writes entries to a tar archive. */
-export function tarSink(archive: Pack): EntrySink {
-  return (header, content) =>
-    Buffer.isBuffer(content)
-      ? new Promise((done, fail) => archive.entry(header, content, (error) => (error ? fail(error) : done())))
-      : pipeline(content, archive.entry(header));
-}
 
 /** Reads local files as the entries of an archive. */
 export class ArchiveWriter {
@@ -111,22 +81,26 @@ export class ArchiveWriter {
   async add(path: string, name: string, stat: Stats): Promise<void> {
     await this.addAlone(path, name, stat);
     if (!stat.isDirectory()) return;
-    for (const child of readdirSync(path)) {
+    for (const child of namesIn(path)) {
       const inside = join(path, child);
-      await this.add(inside, `${name}/${child}`, lstatSync(inside));
+      await this.add(inside, `${name}/${child}`, lstatSync(nameBytes(inside)));
     }
   }
 
   /** Adds a file, or a folder without its content. */
   async addAlone(path: string, name: string, stat: Stats): Promise<void> {
     const [uid, gid] = this.#o.owners ? [stat.uid, stat.gid] : [0, 0];
-    const header: Entry = { name, mode: modeOf(stat), mtime: stat.mtime, uid, gid };
-    // larger ids need an extended header
-    if (Math.max(uid, gid) > MAX_ID) header.pax = { uid: String(uid), gid: String(gid) };
+    // `stat.mtime` is rounded, possibly into the next second
+    const mtime = new Date(Math.floor(stat.mtimeMs));
+    const header: Header = { name, type: "file", mode: modeOf(stat), mtime, uid, gid };
     if (stat.isDirectory()) {
       await this.#entry({ ...header, name: `${name}/`, type: "directory" });
     } else if (stat.isSymbolicLink()) {
-      await this.#entry({ ...header, type: "symlink", linkname: readlinkSync(path).replaceAll(sep, "/") });
+      await this.#entry({
+        ...header,
+        type: "symlink",
+        linkname: decodeName(readlinkSync(nameBytes(path), "buffer")).replaceAll(sep, "/"),
+      });
     } else if (stat.isFile()) {
       await this.#file(path, header, stat);
     } else {
@@ -136,32 +110,35 @@ export class ArchiveWriter {
     }
   }
 
-  async #file(path: string, header: Entry, stat: Stats): Promise<void> {
+  async #file(path: string, header: Header, stat: Stats): Promise<void> {
     const key = `${stat.dev}:${stat.ino}`;
     // The numbers of Windows' files are too large to be exact.
     const first = stat.nlink > 1 && !ON_WINDOWS ? this.#links.get(key) : undefined;
     if (first !== undefined) return await this.#entry({ ...header, type: "link", linkname: first });
     if (stat.nlink > 1) this.#links.set(key, header.name);
     if (stat.size <= MAX_SMALL_FILE) {
-      const content = readFileSync(path);
+      const content = readFileSync(nameBytes(path));
       this.bytes += content.length;
-      return await this.#entry({ ...header, type: "file", size: content.length }, content);
+      return await this.#entry({ ...header, size: content.length }, content);
     }
     // a file that grows in the meantime is cut at its initial size
-    const content = createReadStream(path, { end: stat.size - 1 });
+    const content = createReadStream(nameBytes(path), { end: stat.size - 1 });
     this.#o.hash?.update(JSON.stringify([header.name, header.mode, stat.size]));
     const { hash } = this.#o;
     if (hash) content.pause().on("data", (chunk) => hash.update(chunk));
-    await this.#sink({ ...header, type: "file", size: stat.size }, content);
+    await this.#sink({ ...header, size: stat.size }, content);
     this.bytes += stat.size;
   }
 
   /** Adds a file that does not exist on disk. */
   async addText(name: string, text: string | Buffer): Promise<void> {
-    await this.#entry({ name, mode: 0o600, mtime: new Date(0), type: "file" }, Buffer.from(text));
+    await this.#entry(
+      { name, mode: 0o600, uid: 0, gid: 0, mtime: new Date(0), type: "file" },
+      Buffer.from(text),
+    );
   }
 
-  #entry(header: Entry, content: Buffer = Buffer.alloc(0)): Promise<void> {
+  #entry(header: Header, content: Buffer = Buffer.alloc(0)): Promise<void> {
     this.#o.hash
       ?.update(JSON.stringify([header.name, header.mode, header.size, header.type, header.linkname]))
       .update(content);

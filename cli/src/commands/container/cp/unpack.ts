@@ -15,9 +15,11 @@ import { dirname, join, resolve } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { invalid } from "@creel/shared/errors";
-import { extract, type Header } from "tar-stream";
 import { createDeviceNode } from "./device-nodes.ts";
+import { nameBytes } from "./file-names.ts";
 import { type SparseFile, sparseFile, writeSparse } from "./sparse.ts";
+import { readTar } from "./tar.ts";
+import type { Header } from "./tar-header.ts";
 
 interface UnpackOptions {
   /** Preserve owners; otherwise all files belong to the user. */
@@ -32,17 +34,12 @@ interface UnpackOptions {
  */
 export async function unpack(archive: Readable, root: string, o: UnpackOptions): Promise<number> {
   const target = new Unpacker(root, o);
-  const entries = extract();
-  const ended = pipeline(archive, entries);
-  // its error is thrown where it is awaited
-  ended.catch(() => {});
-  for await (const entry of entries) await target.addEntry(entry.header, entry as unknown as Readable);
-  await ended;
+  for await (const [header, content] of readTar(archive)) await target.addEntry(header, content);
   return target.finish();
 }
 
 function idOf(path: string): string | undefined {
-  const stat = lstatSync(path, { bigint: true, throwIfNoEntry: false });
+  const stat = lstatSync(nameBytes(path), { bigint: true, throwIfNoEntry: false });
   return stat && `${stat.dev}:${stat.ino}`;
 }
 
@@ -60,13 +57,13 @@ class Unpacker {
     this.#o = o;
   }
 
-  async addEntry(header: Header, content: Readable): Promise<void> {
+  async addEntry(header: Header, content: AsyncIterable<Buffer>): Promise<void> {
     const sparse = sparseFile(header);
     const relativePath = this.#relativePath(sparse?.name ?? header.name);
     const path = join(this.#root, relativePath);
     if (relativePath !== "" && !this.#folders.has(dirname(path)))
       throw invalid(`the archive is damaged: ${header.name} comes before its directory`);
-    const type = header.type ?? "file";
+    const { type } = header;
     if (type === "directory") {
       this.#makeFolder(path, relativePath === "");
       this.#folders.set(path, header);
@@ -77,14 +74,12 @@ class Unpacker {
         throw invalid(
           `the archive is damaged: ${header.name} would replace a directory from the same archive`,
         );
-      rmSync(path, { force: true, recursive: relativePath !== "" });
+      rmSync(nameBytes(path), { force: true, recursive: relativePath !== "" });
       if (["symlink", "link"].includes(type)) this.#makeLink(path, header);
-      else if (["file", "contiguous-file"].includes(type))
-        await this.#writeFile(path, header, content, sparse);
-      else if (createDeviceNode(path, header)) this.#finishFile(path, header);
+      else if (type === "file") await this.#writeFile(path, header, content, sparse);
+      else if (createDeviceNode(path, header, this.#root)) this.#finishFile(path, header);
       else this.#o.warn(`${header.name} (${type}) is skipped: it cannot be created on this machine`);
     }
-    content.resume();
   }
 
   /** Sets the folders' attributes, the deepest first. */
@@ -95,27 +90,27 @@ class Unpacker {
 
   #makeLink(path: string, header: Header): void {
     if (header.type === "symlink") {
-      symlinkSync(header.linkname, path);
-      if (this.#o.owners) lchownSync(path, header.uid, header.gid);
-      if (header.mtime) lutimesSync(path, header.mtime, header.mtime);
+      symlinkSync(nameBytes(header.linkname ?? ""), nameBytes(path));
+      if (this.#o.owners) lchownSync(nameBytes(path), header.uid, header.gid);
+      lutimesSync(nameBytes(path), header.mtime, header.mtime);
       return;
     }
-    const target = join(this.#root, this.#relativePath(header.linkname));
+    const target = join(this.#root, this.#relativePath(header.linkname ?? ""));
     if (!this.#files.has(target))
       throw invalid(
         `the archive is damaged: ${header.name} links to a file that the archive does not contain`,
       );
-    linkSync(target, path);
+    linkSync(nameBytes(target), nameBytes(path));
   }
 
   async #writeFile(
     path: string,
     header: Header,
-    content: Readable,
+    content: AsyncIterable<Buffer>,
     sparse: SparseFile | undefined,
   ): Promise<void> {
-    if (sparse !== undefined) await writeSparse(content, path, sparse.size);
-    else await pipeline(content, createWriteStream(path, { flags: "wx", mode: 0o600 }));
+    if (sparse !== undefined) await writeSparse(content, nameBytes(path), sparse.size);
+    else await pipeline(content, createWriteStream(nameBytes(path), { flags: "wx", mode: 0o600 }));
     this.#bytes += sparse?.size ?? header.size ?? 0;
     this.#finishFile(path, header);
   }
@@ -126,17 +121,17 @@ class Unpacker {
   }
 
   #makeFolder(path: string, isRoot: boolean): void {
-    const existing = lstatSync(path, { throwIfNoEntry: false });
+    const existing = lstatSync(nameBytes(path), { throwIfNoEntry: false });
     // the root may be a symbolic link that the user named
     if (existing?.isDirectory() || (isRoot && existing?.isSymbolicLink())) return;
-    if (existing !== undefined) rmSync(path, { force: true });
-    mkdirSync(path, { mode: 0o700 });
+    if (existing !== undefined) rmSync(nameBytes(path), { force: true });
+    mkdirSync(nameBytes(path), { mode: 0o700 });
   }
 
   #setAttributes(path: string, header: Header): void {
-    if (this.#o.owners) chownSync(path, header.uid, header.gid);
-    chmodSync(path, header.mode ?? 0o644);
-    if (header.mtime) utimesSync(path, header.mtime, header.mtime);
+    if (this.#o.owners) chownSync(nameBytes(path), header.uid, header.gid);
+    chmodSync(nameBytes(path), header.mode);
+    utimesSync(nameBytes(path), header.mtime, header.mtime);
   }
 
   /** An entry's path below the archive's top-level entry. */
