@@ -188,6 +188,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.routedSubnets,
       node.fullDisk,
       node.oomKills,
+      node.damagedTasks,
       node.lostAddress,
       node.publicIpv4,
       node.publicIpv6,

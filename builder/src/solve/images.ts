@@ -4,7 +4,7 @@ import { formatReference, parseReference, type Reference } from "@creel/shared/i
 import { type Image, readImage } from "../plan/image.ts";
 import { fitsPlatform, formatPlatform, type Platform } from "../values/platform.ts";
 import { throwIfCanceled } from "./canceled.ts";
-import { cacheKey } from "./keys.ts";
+import { cacheKey, IMAGE_VERSION } from "./keys.ts";
 import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
 
@@ -62,7 +62,7 @@ export class ImageLoader {
     const { domain } = reference;
     const ref = formatReference(reference);
     const host = domain === "docker.io" ? "registry-1.docker.io" : domain;
-    const key = cacheKey({ kind: "image", ref, platform: formatPlatform(platform) });
+    const key = cacheKey({ kind: "image", ref, platform: formatPlatform(platform) }, IMAGE_VERSION);
     try {
       const pinned = await this.#pull({ ref, host, key }, platform, report);
       // an engine of an earlier release adds it to the node's images

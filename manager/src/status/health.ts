@@ -5,6 +5,7 @@ import { hasLeft, isJob, isReady, isShuttingDown } from "../store/mod.ts";
 import { addressFindings } from "./addresses.ts";
 import { clearTextFindings } from "./clear-text.ts";
 import { clusterName } from "./cluster-name.ts";
+import { damagedImageFindings } from "./damaged-images.ts";
 import { expiryFindings } from "./expiry.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
 import { oomFindings } from "./out-of-memory.ts";
@@ -38,6 +39,7 @@ export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
     ...sources.flatMap((source) => source.firstFindings?.(facts, services) ?? []),
     ...services.flatMap((each) => each.findings),
     ...oomFindings(view, services, now),
+    ...damagedImageFindings(view, services),
     ...expiryFindings(facts),
     ...sources.flatMap((source) => source.findings?.(facts, services) ?? []),
   ]);

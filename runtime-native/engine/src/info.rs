@@ -6,6 +6,7 @@ use std::path::Path;
 use creel_runtime::kernel_features::KernelFeatures;
 
 use crate::cdi;
+use crate::container::mounts::images::container_of;
 use crate::engine::Engine;
 use crate::logs::driver;
 use crate::proto::{InfoReply, SupportedLimits};
@@ -38,6 +39,11 @@ pub fn info(engine: &Engine) -> InfoReply {
         format!("WARNING: the ingress network ({subnet}) overlaps this node's route to {route}, so tasks with published ports \
              cannot connect to hosts in that subnet: remove the network, and create it with --ingress and another --subnet")
     }));
+    let roots = engine.storage.containers_with_damaged_layers();
+    let damaged_containers: Vec<String> = roots.iter().map(|root| container_of(root).to_owned()).collect();
+    warnings.extend(damaged_containers.iter().map(|id| {
+        format!("WARNING: container {id} lacks files of its image, which an earlier release unpacked incorrectly: recreate it")
+    }));
     let cdi_dirs = &engine.config.cdi_spec_dirs;
     InfoReply {
         cdi: Some(cdi::Devices::read(cdi_dirs).info(cdi_dirs)),
@@ -60,6 +66,7 @@ pub fn info(engine: &Engine) -> InfoReply {
         log_driver: engine.config.log.driver.clone(),
         log_drivers: driver::NAMES.map(|(name, _)| name.into()).into(),
         warnings,
+        damaged_containers,
         limits: Some(SupportedLimits {
             memory: support.memory_limit,
             swap: support.swap_limit,

@@ -104,8 +104,10 @@ impl ImageStore {
         })
     }
 
-    /// Unpacks the image's layers that the driver lacks, for example after a change of the storage driver.
+    /// Unpacks the image's layers that the driver lacks, for example after a change of the storage driver, and repairs
+    /// those of an earlier release.
     pub fn ensure_layers(&self, image: &Image, mut progress: impl FnMut(Progress)) -> Result<()> {
+        self.try_upgrade_layers(image);
         if image
             .layers
             .iter()

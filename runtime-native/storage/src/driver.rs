@@ -47,6 +47,9 @@ pub struct PrepareOptions {
 /// The driver's directories by name, for `GraphDriver.Data` of `docker inspect`.
 pub type GraphDriverData = BTreeMap<String, String>;
 
+/// Opens a layer's uncompressed archive.
+pub type OpenArchive<'a> = dyn Fn() -> std::io::Result<Box<dyn Read>> + 'a;
+
 /// Deleted data that is already out of sight and whose files are deleted when this is dropped, for example after a
 /// lock has been released. If that fails, they are deleted when the driver is opened again.
 #[derive(Debug, Default)]
@@ -131,6 +134,13 @@ pub trait StorageDriver: Send + Sync {
     /// Repairs a layer that [`Self::check_layer`] finds damaged: a missing record is written again; a layer without a
     /// directory is removed even if others need it, so that it can be applied again.
     fn repair_layer(&self, chain: &Digest) -> Result<()>;
+
+    /// Unpacks a layer again if an earlier release unpacked it incorrectly. Each layer is examined once, after its parent.
+    /// Running containers keep the files that they have.
+    fn upgrade_layer(&self, chain: &Digest, archive: &OpenArchive<'_>) -> Result<()>;
+
+    /// The containers that have the files of an incorrectly unpacked layer.
+    fn containers_with_damaged_layers(&self) -> Vec<String>;
 
     /// Creates the container's writable layer on top of `top`, without mounting. Creating it again with the same
     /// layer is no error.

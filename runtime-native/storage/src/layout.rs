@@ -1,5 +1,6 @@
 mod check;
 mod records;
+mod replace;
 
 use std::collections::{HashMap, HashSet};
 use std::fs;

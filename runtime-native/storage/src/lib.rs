@@ -19,6 +19,7 @@ mod holes;
 mod layout;
 mod overlay;
 mod owners;
+mod repair;
 mod store;
 mod subvolume;
 mod tarstream;
@@ -43,7 +44,9 @@ pub use choice::{DRIVER_NAMES, open};
 pub use copy::{copy_tree, xattrs};
 pub use digest::{Digest, DigestReader, Hasher, chain_id, chain_ids};
 pub use disk_reserve::DiskReserve;
-pub use driver::{ContainerInfo, Discarded, GraphDriverData, LayerInfo, PrepareOptions, StorageDriver};
+pub use driver::{
+    ContainerInfo, Discarded, GraphDriverData, LayerInfo, OpenArchive, PrepareOptions, StorageDriver,
+};
 pub use error::{ErrorKind, Result, StorageError};
 pub use layout::MAX_DEPTH as MAX_LAYERS;
 pub use owners::Owners;

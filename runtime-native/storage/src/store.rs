@@ -1,19 +1,23 @@
 //! The common part of all drivers: records, locks and the order of the steps.
 
+mod repair;
+
 use std::collections::HashMap;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use crate::changes::Change;
 use crate::diff::{self, DiffOptions};
 use crate::digest::Digest;
 use crate::driver::{
-    ContainerInfo, Discarded, GraphDriverData, LayerInfo, PrepareOptions, StorageDriver, check_id,
+    ContainerInfo, Discarded, GraphDriverData, LayerInfo, OpenArchive, PrepareOptions, StorageDriver,
+    check_id,
 };
 use crate::error::{ErrorKind, Result, StorageError};
-use crate::layout::Layout;
+use crate::layout::{Layout, Staged};
+use crate::repair::Mark;
 use crate::tree::Usage;
 use crate::walk::{ClampTimes, Visitor};
 
@@ -22,6 +26,9 @@ pub(crate) type Show<'a> = dyn Fn(&Path) -> std::io::Result<OwnedFd> + 'a;
 
 /// The driver-specific part: how content is created, stacked and compared in the directories of a [`Layout`].
 pub(crate) trait Backend: Send + Sync {
+    /// Whether a mounted container reads its layers' directories, instead of a copy of them.
+    const MOUNTS_LAYERS: bool = false;
+
     fn name(&self) -> &'static str;
 
     fn status(&self) -> Vec<(String, String)>;
@@ -45,6 +52,11 @@ pub(crate) trait Backend: Send + Sync {
         parent: Option<&Digest>,
         tar: &mut dyn Read,
     ) -> Result<u64>;
+
+    /// A directory with a layer's files, and the mount that it needs, if any.
+    fn view_layer(&self, layout: &Layout, chain: &Digest) -> Result<(PathBuf, Option<Staged>)> {
+        Ok((layout.layer_dir(chain).join(self.content()), None))
+    }
 
     /// Creates a container's content on `top` in the staged directory.
     fn fill(&self, layout: &Layout, staged: &Path, top: Option<&Digest>) -> Result<()>;
@@ -90,15 +102,37 @@ pub(crate) struct Store<B> {
     backend: B,
     /// One lock for each container, so that concurrent operations on different containers do not block each other.
     locks: Mutex<HashMap<String, Arc<Mutex<()>>>>,
+    /// Held exclusively while a layer is replaced.
+    replacing: RwLock<()>,
 }
 
 impl<B: Backend> Store<B> {
     pub(crate) fn new(layout: Layout, backend: B) -> Self {
-        Self {
+        let store = Self {
             layout,
             backend,
             locks: Mutex::default(),
-        }
+            replacing: RwLock::default(),
+        };
+        store.collect_replaced();
+        store
+    }
+
+    /// No layer is replaced until the result is dropped.
+    fn keep_layers(&self) -> RwLockReadGuard<'_, ()> {
+        self.replacing.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn mount_with<T>(&self, id: &str, mount: impl FnOnce(&ContainerInfo) -> Result<T>) -> Result<T> {
+        self.with_lock(id, || {
+            let _shared = self.keep_layers();
+            let container = self.layout.container(id)?;
+            let directory = self.layout.container_dir(id);
+            if Mark::Damaged.is_on(&directory) && !self.has_image_files(&directory) {
+                Mark::Damaged.clear(&directory)?;
+            }
+            mount(&container)
+        })
     }
 
     fn with_lock<T>(&self, id: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
@@ -136,7 +170,7 @@ impl<B: Backend> StorageDriver for Store<B> {
             return Ok(layer);
         }
         let mut info = self.layout.plan_layer(chain, parent)?;
-        let staged = self.layout.stage()?;
+        let staged = self.stage_layer(parent)?;
         info.size = self.backend.unpack(&self.layout, staged.path(), parent, tar)?;
         self.layout.commit_layer(staged, info)
     }
@@ -161,6 +195,14 @@ impl<B: Backend> StorageDriver for Store<B> {
         self.layout.repair_layer(chain, self.backend.content())
     }
 
+    fn upgrade_layer(&self, chain: &Digest, archive: &OpenArchive<'_>) -> Result<()> {
+        self.with_lock(chain.as_str(), || self.repair(chain, archive))
+    }
+
+    fn containers_with_damaged_layers(&self) -> Vec<String> {
+        self.damaged()
+    }
+
     fn create(&self, id: &str, top: Option<&Digest>, options: &PrepareOptions) -> Result<()> {
         check_id(id)?;
         if let Some(key) = options.storage_opts.keys().next() {
@@ -175,6 +217,7 @@ impl<B: Backend> StorageDriver for Store<B> {
             {
                 return Ok(());
             }
+            let _shared = self.keep_layers();
             self.layout.stack(top)?;
             let staged = self.layout.stage()?;
             self.backend.fill(&self.layout, staged.path(), top)?;
@@ -183,15 +226,12 @@ impl<B: Backend> StorageDriver for Store<B> {
     }
 
     fn mount(&self, id: &str) -> Result<PathBuf> {
-        self.with_lock(id, || {
-            self.backend.mount(&self.layout, &self.layout.container(id)?)
-        })
+        self.mount_with(id, |container| self.backend.mount(&self.layout, container))
     }
 
     fn mount_shown(&self, id: &str, shown: &Show<'_>) -> Result<Option<PathBuf>> {
-        self.with_lock(id, || {
-            self.backend
-                .mount_shown(&self.layout, &self.layout.container(id)?, shown)
+        self.mount_with(id, |container| {
+            self.backend.mount_shown(&self.layout, container, shown)
         })
     }
 
@@ -204,7 +244,9 @@ impl<B: Backend> StorageDriver for Store<B> {
         self.with_lock(id, || {
             self.layout.container(id)?;
             self.backend.unmount(&self.layout.container_dir(id))
-        })
+        })?;
+        self.collect_replaced();
+        Ok(())
     }
 
     fn remove(&self, id: &str) -> Result<()> {
@@ -215,7 +257,9 @@ impl<B: Backend> StorageDriver for Store<B> {
             }
             self.backend.unmount(&self.layout.container_dir(id))?;
             self.layout.remove_container(id)
-        })
+        })?;
+        self.collect_replaced();
+        Ok(())
     }
 
     fn containers(&self) -> Vec<ContainerInfo> {
@@ -243,6 +287,7 @@ impl<B: Backend> StorageDriver for Store<B> {
     }
 
     fn diff(&self, id: &str, leave_out: &[PathBuf], out: &mut dyn Write) -> Result<()> {
+        let _shared = self.keep_layers();
         let container = self.layout.container(id)?;
         let options = DiffOptions {
             leave_out,
@@ -278,7 +323,7 @@ impl<B: Backend> StorageDriver for Store<B> {
             }
             let mut info = self.layout.plan_layer(chain, container.top.as_ref())?;
             info.size = size;
-            let staged = self.layout.stage()?;
+            let staged = self.stage_layer(container.top.as_ref())?;
             let files = directory.join(self.backend.writable());
             std::fs::rename(&files, staged.path().join(self.backend.content()))
                 .map_err(|e| StorageError::path("make a layer of", &files, e))?;

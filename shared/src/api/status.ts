@@ -15,6 +15,7 @@ export type ProblemKind =
   | "replicas-missing"
   | "crash-loop"
   | "out-of-memory"
+  | "image-damaged"
   | "member-waits"
   | "member-address"
   | "at-maximum"

@@ -69,6 +69,14 @@ export function workerEngine(
     async () => (await networks.listListeners({}, limit)).listeners,
     clock,
   );
+  async function damagedTasks(containerIds: string[]): Promise<NodeDescription["damagedTasks"]> {
+    if (containerIds.length === 0) return undefined;
+    const running = await containers.list({ all: false, labels: { [TASK_LABEL]: "" } }, limit);
+    const taskIds = running.containers
+      .filter(({ id }) => containerIds.includes(id))
+      .flatMap(({ spec }) => spec.labels[TASK_LABEL] ?? []);
+    return taskIds.length > 0 ? { taskIds: taskIds.sort().slice(0, MAX_LISTED) } : undefined;
+  }
   return {
     async describe() {
       const [info, listeners, volumes] = await Promise.all([
@@ -101,6 +109,7 @@ export function workerEngine(
         port: facts.port,
         fullDisk: disk.check(info.dataRoot, clock.now()),
         oomKills: oomKills.list(),
+        damagedTasks: await damagedTasks(info.damagedContainers),
         lostAddress: facts.lostAddress?.(),
         ...facts.publicAddresses?.(),
         proxyKey: facts.proxyKey,

@@ -132,6 +132,8 @@ impl Build {
         let digest: Digest = id.parse().map_err(missing)?;
         let mut lease = self.store.shared_lease();
         let image = self.store.hold(&digest, &mut lease).map_err(image_error)?;
+        // A step on a damaged layer would put the damage into the cache.
+        self.store.upgrade_layers(&image).map_err(image_error)?;
         // Unpacked again after a power failure or a change of the storage driver.
         self.store.ensure_layers(&image, |_| {}).map_err(image_error)?;
         lock(&self.leases).push(lease);

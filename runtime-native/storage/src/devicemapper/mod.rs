@@ -32,10 +32,10 @@ impl DeviceMapper {
         Ok(Store::new(layout, Self { pool }))
     }
 
-    /// Mounts a snapshot of the container's image. Layers are not mounted themselves: no snapshot may be made of a device in use.
-    fn mount_image(&self, layout: &Layout, container: &ContainerInfo) -> Result<Staged> {
+    /// Mounts a snapshot of the layer `top`. Layers are not mounted themselves: no snapshot may be made of a device in use.
+    fn mount_image(&self, layout: &Layout, top: Option<&Digest>) -> Result<Staged> {
         let image = layout.stage()?;
-        self.fill(layout, image.path(), container.top.as_ref())?;
+        self.fill(layout, image.path(), top)?;
         self.pool.mount(image.path(), image.path())?;
         Ok(image)
     }
@@ -95,6 +95,11 @@ impl Backend for DeviceMapper {
         Ok(bytes)
     }
 
+    fn view_layer(&self, layout: &Layout, chain: &Digest) -> Result<(PathBuf, Option<Staged>)> {
+        let image = self.mount_image(layout, Some(chain))?;
+        Ok((files(image.path()), Some(image)))
+    }
+
     fn fill(&self, layout: &Layout, staged: &Path, top: Option<&Digest>) -> Result<()> {
         self.pool
             .snapshot(top.map(|top| layout.layer_dir(top)).as_deref(), staged)
@@ -121,11 +126,16 @@ impl Backend for DeviceMapper {
     }
 
     fn walk(&self, layout: &Layout, container: &ContainerInfo, visitor: &mut dyn Visitor) -> Result<()> {
-        self.compare(layout, container, &self.mount_image(layout, container)?, visitor)
+        self.compare(
+            layout,
+            container,
+            &self.mount_image(layout, container.top.as_ref())?,
+            visitor,
+        )
     }
 
     fn changes(&self, layout: &Layout, container: &ContainerInfo) -> Result<Vec<Change>> {
-        let image = self.mount_image(layout, container)?;
+        let image = self.mount_image(layout, container.top.as_ref())?;
         changes::list(&[files(image.path())], |list| {
             self.compare(layout, container, &image, list)
         })

@@ -110,6 +110,8 @@ fn lower_dir(layers: &[PathBuf]) -> GraphDriverData {
 }
 
 impl Backend for Overlay {
+    const MOUNTS_LAYERS: bool = true;
+
     fn name(&self) -> &'static str {
         "overlay2"
     }

@@ -5,6 +5,7 @@ mod content;
 mod layers;
 mod moved;
 mod steps;
+mod upgrade;
 
 use std::ffi::CString;
 use std::fs;

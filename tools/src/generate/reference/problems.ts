@@ -22,6 +22,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "the kernel's [OOM killer](../cluster/resources.md#out-of-memory-oom) killed a process of a task; shown for an hour, or until the service is updated or restarted",
     "at once",
   ],
+  "image-damaged": [
+    "a task lacks files because Creel 0.5.0 or earlier [unpacked its image incorrectly](storage-drivers.md#images-unpacked-by-earlier-releases)",
+    "at once",
+  ],
   "at-maximum": [
     "[autoscaling](../deploy/autoscaling.md) has kept a service at its maximum for a minute, or for `--down-after` if that is shorter",
     "at once",
