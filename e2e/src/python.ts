@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import type { ImageFile } from "../../tools/src/image.ts";
 import { withLibraries } from "./images.ts";
 
-const PYTHON = "/usr/bin/python3";
+export const PYTHON = "/usr/bin/python3";
 
 /** Runs Python, and returns its output. */
 export const python = (...args: string[]): string => execFileSync(PYTHON, args, { encoding: "utf8" }).trim();

@@ -79,6 +79,11 @@ export const AREAS: Record<string, Area> = {
     needs: [...REGISTRY, "ssh", "tmux", "xz", "bzip2"],
     longNeeds: ["mmdebstrap", "buildah", "umoci", "zstd", "pip3"],
   },
+  trees: {
+    paths: ["trees"],
+    needs: [...REGISTRY, "python3", "bsdtar", "rsync"],
+    longNeeds: [...DOCKERD, "restic", "go", "btrfs", "mmdebstrap", "python-venv"],
+  },
   plugins: { paths: ["plugins"], needs: [...PLUGINS, ...REGISTRY], longNeeds: DOCKERD },
   observe: {
     paths: ["observe", "bus", "metrics-and-logs"],

@@ -39,6 +39,10 @@ export const TOOLS = {
   curl: ["curl"],
   dnsmasq: ["dnsmasq-base"],
   podman: ["podman"],
+  bsdtar: ["libarchive-tools"],
+  python3: ["python3"],
+  "python-venv": ["python3-venv"],
+  "python-seccomp": ["python3-seccomp"],
   pip3: ["python3-pip"],
   go: ["golang-go"],
   rclone: ["rclone"],
@@ -76,6 +80,9 @@ export const TOOLS = {
 /** For the tools that are not a program on the PATH. */
 export const TOOL_FILES: Record<string, string> = {
   tzdata: "/usr/share/zoneinfo/UTC",
+  python3: "/usr/bin/python3",
+  "python-venv": "/usr/share/doc/python3-venv",
+  "python-seccomp": "/usr/share/doc/python3-seccomp",
   "python-firewall": "/usr/lib/python3/dist-packages/firewall",
   "python-nftables": "/usr/lib/python3/dist-packages/nftables",
   apparmor: "/sbin/apparmor_parser",
