@@ -50,7 +50,7 @@ describe("templates", () => {
     ["a {{- /* said to nobody */ -}} b", "ab"],
     ['{{`raw "text"`}} {{"tab\\t"}} {{\'a\'}}', 'raw "text" tab\t 97'],
     ["{{if or (eq .Count 1) (and .On (gt .Count 2))}}yes{{end}}", "yes"],
-    ['{{"<a>" | html}} {{urlquery "a b"}}', "&#60;a&#62; a%20b"],
+    ['{{"<a>" | html}} {{urlquery "a b"}}', "&lt;a&gt; a+b"],
   ];
   for (const [source, wanted] of same) {
     it(source, () => assert.equal(template(source)(data), wanted));

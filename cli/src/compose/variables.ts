@@ -196,7 +196,8 @@ class Expander {
     const { value: word, end } = isUsed
       ? this.run(text, rest + operator.length, true, depth + 1)
       : new Expander(
-          () => "",
+          // only its end is needed, and no variable in it is required
+          () => "unused",
           () => {},
           this.#pairsBraces,
         ).run(text, rest + operator.length, true, depth + 1);

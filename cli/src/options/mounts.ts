@@ -28,7 +28,7 @@ export function parseMount(text: string): Mount {
     const { DriverConfig: driver, Labels: labels } = found.VolumeOptions ?? {};
     switch (name.toLowerCase()) {
       case "type":
-        found.Type = value;
+        found.Type = value.toLowerCase();
         break;
       case "source":
       case "src":
@@ -58,7 +58,7 @@ export function parseMount(text: string): Mount {
         bind({ NonRecursive: isOn(value) });
         break;
       case "volume-nocopy":
-        volume({ NoCopy: value !== "false" });
+        volume({ NoCopy: !/^(0|f|false)$/i.test(value) });
         break;
       case "volume-subpath":
         volume({ Subpath: value });

@@ -23,7 +23,8 @@ export function parsePorts(text: string): PublishedPort[] {
       "[HOST_IP:][PUBLISHED:]TARGET[/PROTOCOL] or published=N,target=N[,protocol=…][,mode=…]",
     );
   if (text.includes("=")) return [parseLongForm(text, invalidPort)];
-  const [address = "", protocol = "tcp"] = text.split("/");
+  const [address = "", written] = text.split("/");
+  const protocol = written?.toLowerCase() || "tcp";
   if (!["tcp", "udp", "sctp"].includes(protocol)) throw invalidPort();
   const parts = address.split(":");
   const targets = parseRange(parts.pop()!, invalidPort);

@@ -15,6 +15,15 @@ configs: {conf: {external: true}}`);
     );
   });
 
+  it("require no variable in a default that is not used", () => {
+    assert.equal(one(`services: {a: {image: "\${A:-\${B:?}}"}}`, { A: "x" }).model.services.a?.image, "x");
+  });
+
+  it("may repeat a port", () => {
+    const { model } = one('services: {a: {image: x, ports: ["81:80", "81:80/TCP"]}}');
+    assert.equal(model.services.a?.ports?.length, 1);
+  });
+
   it("mount a part of an image", () => {
     const mount = "{type: image, source: 'assets:1', target: /a, image: {subpath: www}}";
     assert.deepEqual(containerOf(`services: {a: {image: x, volumes: [${mount}]}}`)?.Mounts, [

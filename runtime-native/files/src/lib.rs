@@ -15,6 +15,8 @@ mod mode;
 mod owner;
 mod paths;
 mod patterns;
+#[cfg(test)]
+mod reference_tests;
 mod root;
 mod selection;
 mod target;

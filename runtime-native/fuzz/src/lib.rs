@@ -2,6 +2,7 @@
 
 mod archive;
 mod outside;
+pub mod reference;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};

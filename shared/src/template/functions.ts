@@ -4,6 +4,8 @@ import { format, json, MAX_WIDTH, show } from "./print.ts";
 /** A function of templates. */
 export type Fn = (...args: unknown[]) => unknown;
 
+const ENTITIES: Record<string, string> = { "<": "&lt;", ">": "&gt;", "&": "&amp;" };
+
 /** Whether a value counts as true: neither zero nor empty. */
 export function truth(value: unknown): boolean {
   if (value === null || value === undefined || value === false || value === 0 || value === "") return false;
@@ -31,12 +33,7 @@ export const functions: Record<string, Fn> = {
       throw new TemplateError(`error calling slice: index out of range: ${show(to ?? from)}`);
     return value.slice(from as number, end);
   },
-  print: (...args) =>
-    concatenate(
-      args.map((arg, i) =>
-        i > 0 && typeof arg !== "string" && typeof args[i - 1] !== "string" ? ` ${show(arg)}` : show(arg),
-      ),
-    ),
+  print,
   println: (...args) => `${concatenate(args.map((arg, i) => (i > 0 ? ` ${show(arg)}` : show(arg))))}\n`,
   printf: (pattern, ...args) => format(text("printf", pattern), args),
   eq: (first, ...others) => {
@@ -49,30 +46,40 @@ export const functions: Record<string, Fn> = {
   gt: (a, b) => compare("gt", a, b) > 0,
   ge: (a, b) => compare("ge", a, b) >= 0,
   html: (...args) =>
-    args
-      .map(show)
-      .join("")
-      .replace(/[<>&'"]/g, (sign) => `&#${sign.charCodeAt(0)};`),
-  urlquery: (...args) => encodeURIComponent(args.map(show).join("")),
+    print(...args).replace(/[<>&'"]/g, (sign) => ENTITIES[sign] ?? `&#${sign.charCodeAt(0)};`),
+  urlquery: (...args) =>
+    encodeURIComponent(print(...args))
+      .replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`)
+      .replaceAll("%20", "+"),
 
   json: (value) => json(value),
   split: (value, separator) => text("split", value).split(text("split", separator)),
   join: (value, separator) => {
     if (value === null || value === undefined) return "";
-    if (!Array.isArray(value))
-      throw new TemplateError("error calling join: the first argument must be a list");
-    return value.map(show).join(text("join", separator));
+    if (typeof value !== "object")
+      throw new TemplateError("error calling join: the first argument must be a list or a map");
+    const items = (value instanceof Map ? [...value.values()] : Object.values(value)).map(show);
+    return (Array.isArray(value) ? items : items.sort()).join(text("join", separator));
   },
   title: (value) =>
     text("title", value).replace(
-      /(^|[^\p{L}\p{N}_'])(\p{L})/gu,
+      /(^|[^\p{L}\p{N}_])(\p{L})/gu,
       (_, before, letter) => before + letter.toUpperCase(),
     ),
   lower: (value) => text("lower", value).toLowerCase(),
   upper: (value) => text("upper", value).toUpperCase(),
-  pad: (value, before, after) => blanks(before) + text("pad", value) + blanks(after),
+  pad: (value, before, after) => text("pad", value) && blanks(before) + text("pad", value) + blanks(after),
   truncate: (value, length) => text("truncate", value).slice(0, Number(length)),
 };
+
+/** Puts a space between two values if neither is a string. */
+function print(...args: unknown[]): string {
+  return concatenate(
+    args.map((arg, i) =>
+      i > 0 && typeof arg !== "string" && typeof args[i - 1] !== "string" ? ` ${show(arg)}` : show(arg),
+    ),
+  );
+}
 
 /** Unlike `join`, this copies no characters, so a text that is doubled again and again reaches its limit at once. */
 function concatenate(parts: string[]): string {

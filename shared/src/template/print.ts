@@ -33,9 +33,11 @@ export function format(pattern: string, args: unknown[]): string {
     (_, flags, width, precision, verb) => {
       if (verb === "%") return "%";
       if (used >= args.length) return `%!${verb}(MISSING)`;
+      const value = args[used++];
+      const hasMinDigits = precision !== undefined && Number.isInteger(value) && "dvxXob".includes(verb);
       return pad(
-        formatVerb(verb, args[used++], flags, precision),
-        flags,
+        formatVerb(verb, value, flags, precision),
+        hasMinDigits ? flags.replaceAll("0", "") : flags,
         Math.min(MAX_WIDTH, Number(width ?? 0)),
       );
     },
@@ -53,11 +55,15 @@ function formatVerb(verb: string, value: unknown, flags: string, precision: stri
     precision === undefined ? text : [...text].slice(0, Number(precision)).join("");
   switch (verb) {
     case "v":
-      return show(value);
+      return Number.isSafeInteger(value)
+        ? formatVerb("d", value, "", precision)
+        : typeof value === "string"
+          ? truncate(value)
+          : show(value);
     case "s":
       return typeof value === "number" || typeof value === "boolean" ? wrong() : truncate(show(value));
     case "q":
-      return typeof value === "string" ? JSON.stringify(value) : wrong();
+      return typeof value === "string" ? JSON.stringify(truncate(value)) : wrong();
     case "t":
       return typeof value === "boolean" ? String(value) : wrong();
     case "T":
@@ -66,9 +72,14 @@ function formatVerb(verb: string, value: unknown, flags: string, precision: stri
   if (verb === "x" && typeof value === "string") return Buffer.from(value).toString("hex");
   if (typeof value !== "number") return wrong();
   const sign = flags.includes("+") && value >= 0 ? "+" : "";
+  const inBase = (base: number): string =>
+    (value < 0 ? "-" : sign) +
+    Math.abs(value)
+      .toString(base)
+      .padStart(Math.min(MAX_WIDTH, Number(precision ?? 0)), "0");
   switch (verb) {
     case "d":
-      return Number.isInteger(value) ? `${sign}${value}` : wrong();
+      return Number.isInteger(value) ? inBase(10) : wrong();
     case "f":
     case "F":
       return `${sign}${value.toFixed(Number(precision ?? 6))}`;
@@ -77,13 +88,13 @@ function formatVerb(verb: string, value: unknown, flags: string, precision: stri
     case "g":
       return sign + String(value);
     case "x":
-      return value.toString(16);
+      return inBase(16);
     case "X":
-      return value.toString(16).toUpperCase();
+      return inBase(16).toUpperCase();
     case "o":
-      return value.toString(8);
+      return inBase(8);
     case "b":
-      return value.toString(2);
+      return inBase(2);
     case "c":
       return String.fromCodePoint(value);
     default:
@@ -93,7 +104,7 @@ function formatVerb(verb: string, value: unknown, flags: string, precision: stri
 
 function pad(text: string, flags: string, width: number): string {
   if (flags.includes("-")) return text.padEnd(width);
-  if (!flags.includes("0") || !/^[-+]?\d/.test(text)) return text.padStart(width);
+  if (!flags.includes("0")) return text.padStart(width);
   const sign = /^[-+]/.exec(text)?.[0] ?? "";
   return sign + text.slice(sign.length).padStart(width - sign.length, "0");
 }

@@ -118,7 +118,11 @@ function range(node: Node & { kind: "if" | "with" | "range" }, dot: unknown, sco
   const value = evaluate({ ...node.pipe, variables: [] }, dot, scope);
   if (typeof value === "number" && value > 0) spend(scope.state, value);
   const entries = counted(scope.state, entriesOf(value));
-  if (entries.length === 0) return walk(node.otherwise, dot, scope);
+  if (entries.length === 0) {
+    const inner = scope.inner();
+    for (const name of node.pipe.variables) inner.declare(name, value);
+    return walk(node.otherwise, dot, inner);
+  }
   for (const [key, each] of entries) {
     const inner = scope.inner();
     const names = node.pipe.variables;

@@ -50,6 +50,10 @@ export function rustStages(isLong: boolean): Stage[] {
             ignored("--test", "session", "--test", "engine"),
             [...NEEDS, "go"],
           ),
+          cargo("cargo test: formats beside their references", ignored("--lib", "reference_tests"), [
+            "go",
+            "python-seccomp",
+          ]),
         ]
       : []),
     cargo("clippy", clippy),

@@ -144,6 +144,7 @@ export function stagesOf(tier: Tier): Stage[] {
       "zsh",
       "fish",
       ...linters,
+      ...(isLong ? ["go" as const] : []),
     ]),
     ...simulations(tier),
     ...unit,

@@ -17,10 +17,11 @@ const longFormSchema = object<Port & { app_protocol?: string; name?: string }>(
   { required: ["target"] },
 );
 
-/** Ports in short and long form; a range becomes one port each. */
+/** Ports in short and long form; a range becomes one port each. A repeated port counts once. */
 export const ports: Reader<Port[]> = (node, scope) => {
   if (node.kind !== "list") return scope.fail(node, "must be a list");
-  return node.items.flatMap((item, i) => scope.child(i, item.position).read(readPorts, item) as Port[]);
+  const all = node.items.flatMap((item, i) => scope.child(i, item.position).read(readPorts, item) as Port[]);
+  return [...new Map(all.map((each) => [JSON.stringify(each), each])).values()];
 };
 
 function readPorts(node: Node, scope: Scope): Port[] {

@@ -10,7 +10,7 @@ use super::{Filter, Instruction, compile};
 use crate::RuntimeError;
 
 // Increase it when the compiler generates different code for the same policy.
-const COMPILER_VERSION: u8 = 4;
+const COMPILER_VERSION: u8 = 5;
 /// Loads the filter of a policy from the cache, or compiles and caches it.
 pub fn load_filter(policy: &LinuxSeccomp, cache_dir: &Path) -> Result<Filter, RuntimeError> {
     find_or_compile(policy, cache_dir).map(|(_, filter)| filter)

@@ -243,7 +243,8 @@ fn compare(arg: &LinuxSeccompArg, rest: usize) -> Code {
             jump(JUMP_EQUAL, value_low, rest, 0),
         ],
         LinuxSeccompOperator::ScmpCmpMaskedEq => {
-            let (wanted_low, wanted_high) = split(arg.value_two().unwrap_or(0));
+            // As in libseccomp, the mask applies to both sides.
+            let (wanted_low, wanted_high) = split(arg.value_two().unwrap_or(0) & arg.value());
             vec![
                 load(high),
                 and(value_high),

@@ -7,6 +7,8 @@ mod codegen;
 mod compile;
 mod profile;
 #[cfg(test)]
+mod reference_tests;
+#[cfg(test)]
 mod tests;
 
 pub use arch::ARCHITECTURES;

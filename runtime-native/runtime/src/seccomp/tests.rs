@@ -12,7 +12,7 @@ const ERRNO: u32 = 0x0005_0000;
 const KILL_PROCESS: u32 = 0x8000_0000;
 
 /// Runs a filter as the kernel does.
-fn run(filter: &Filter, arch: u32, number: u32, args: [u64; 6]) -> u32 {
+pub(super) fn run(filter: &Filter, arch: u32, number: u32, args: [u64; 6]) -> u32 {
     let mut data = [0u32; 16];
     (data[0], data[1]) = (number, arch);
     for (index, arg) in args.iter().enumerate() {
@@ -41,7 +41,7 @@ fn run(filter: &Filter, arch: u32, number: u32, args: [u64; 6]) -> u32 {
     }
 }
 
-fn filter(json: &str, capabilities: &[&str]) -> Filter {
+pub(super) fn filter(json: &str, capabilities: &[&str]) -> Filter {
     let capabilities: BTreeSet<String> = capabilities.iter().map(|name| (*name).to_owned()).collect();
     compile(&Profile::parse(json).unwrap().resolve(&capabilities).unwrap()).unwrap()
 }

@@ -148,3 +148,38 @@ mod tests {
         );
     }
 }
+
+#[cfg(test)]
+mod reference_tests {
+    use creel_fuzz::Rng;
+    use creel_fuzz::reference::{compare, joined, json};
+
+    #[test]
+    #[ignore = "needs Go"]
+    fn users_are_resolved_like_in_docker() {
+        let users = [
+            "root:x:0:0::/:/bin/sh",
+            "app:x:7:8",
+            " app:x:9:9::/:\r",
+            "web:x:7:5::/:",
+            "",
+        ];
+        let groups = [
+            "root:x:0:",
+            "app:x:8",
+            "web:x:5:app,root",
+            "web:x:6:web\r",
+            "# c",
+            "",
+        ];
+        let generate = |rng: &mut Rng| {
+            let user = joined(rng, &["", "root", "app", "web", "0", "7", "5"], ":", 2);
+            [user, joined(rng, &users, "\n", 5), joined(rng, &groups, "\n", 5)].join("|")
+        };
+        compare("user", generate, |text| {
+            let parts: Vec<_> = text.split('|').collect();
+            let user = super::resolve(parts[1], parts[2], parts[0], &[]).ok()?;
+            Some(json!([user.uid, user.gid, user.additional_gids]))
+        });
+    }
+}
