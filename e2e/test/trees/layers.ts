@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { creel } from "../../src/cli.ts";
@@ -54,7 +55,7 @@ export function layerCases(trees: TreeFixture): void {
     assertSameTree(await trees.treeOf(image), trees.expected);
     await trees.docker().ok("push", image);
     await trees.clear("node1");
-    await trees.docker().ok("pull", image);
+    assert.match(await trees.docker().ok("pull", image), /Pull complete/);
     assertSameTree(await trees.treeOf(image), trees.expected);
   });
 }
