@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { bundleClient, bundleDaemon } from "./src/setup/bundles.mjs";
 import { root, SetupError } from "./src/setup/checkout.mjs";
+import { whyNoContainers } from "./src/setup/containers.mjs";
 import { installDependencies } from "./src/setup/dependencies.mjs";
 import { generateCode } from "./src/setup/generated-code.mjs";
 import { isPacking, replaceLinkToClone } from "./src/setup/git-install.mjs";
@@ -12,6 +13,7 @@ import { buildNative } from "./src/setup/native.mjs";
 import { linkPinnedNode, pinnedNode } from "./src/setup/pinned-node.mjs";
 import { planOf } from "./src/setup/plan.mjs";
 import { stopPrograms, withProgress } from "./src/setup/progress.mjs";
+import { acquireRoot, asRoot, reclaimOutput, returnToCaller } from "./src/setup/sudo.mjs";
 
 const [command = "start", ...args] = process.argv.slice(2);
 // `npm run` exports this from .npmrc, but `npm ci` refuses it in the environment (EALLOWSCRIPTS).
@@ -41,12 +43,49 @@ async function buildWithNode(plan) {
   await (await import("esbuild")).stop();
 }
 
-/** @param {string} program */
-function handOver(program) {
-  const child = spawn(pinnedNode().path, [join(root, program), ...args], { cwd: root, stdio: "inherit" });
+/**
+ * Checks that containers can run, and returns whether root is available. Tests continue without either.
+ * @param {string} purpose
+ * @param {boolean | undefined} maySkip
+ */
+function checkPrivileges(purpose, maySkip) {
+  const noRoot = acquireRoot(purpose);
+  const reason = noRoot ?? whyNoContainers();
+  delete process.env.CREEL_TEST_NO_CONTAINERS;
+  if (reason === undefined) return true;
+  if (!maySkip) throw new SetupError(`containers cannot run here, because ${reason}`);
+  console.error(`Warning: the tests that need containers will be skipped, because ${reason}`);
+  process.env.CREEL_TEST_NO_CONTAINERS = reason;
+  return noRoot === undefined;
+}
+
+/**
+ * Runs a script on the pinned Node, and returns its exit code.
+ * @param {string} script
+ * @param {Record<string, string> | undefined} rootVariables
+ * @returns {Promise<number>}
+ */
+function handOver(script, rootVariables) {
+  const line = [pinnedNode().path, join(root, script), ...args];
+  const [program = "", ...words] = rootVariables ? asRoot(line, rootVariables) : line;
+  const child = spawn(program, words, { cwd: root, stdio: "inherit" });
   for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]))
     process.on(signal, () => child.kill(signal));
-  child.on("exit", (code) => process.exit(code ?? 1));
+  child.on("error", (error) => console.error(`creel: ${error.message}`));
+  return new Promise((resolve) => child.on("close", (code) => resolve(code ?? 1)));
+}
+
+/** Compiles the remaining programs at a low priority, without progress lines between those of the demo. */
+function finishBuild() {
+  const line = [process.execPath, join(root, "tools/setup.mjs"), "programs"];
+  const child = spawn("nice", line, { stdio: "ignore", detached: true });
+  child.on("exit", (code) => {
+    if (code)
+      console.error("creel: the proxy did not compile, so routes will not work: npm run build shows why");
+  });
+  process.on("exit", () => {
+    if (child.pid && child.exitCode === null && child.signalCode === null) process.kill(-child.pid);
+  });
 }
 
 async function main() {
@@ -54,10 +93,17 @@ async function main() {
     if (!isPacking()) return linkPinnedNode();
     replaceLinkToClone();
   }
+  returnToCaller();
   const plan = planOf(command, args);
   checkMachine(plan);
+  const hasRoot = plan.root !== undefined && checkPrivileges(plan.root, plan.maySkip);
+  if (!hasRoot) delete plan.testPackages;
   await Promise.all([plan.profile && buildNative(plan.profile), buildWithNode(plan)]);
-  if (plan.program) handOver(plan.program);
+  if (!plan.program) return;
+  if (plan.finishBuild) finishBuild();
+  const code = await handOver(plan.program, plan.rootVariables);
+  if (plan.testPackages) reclaimOutput();
+  process.exit(code);
 }
 
 try {

@@ -1,17 +1,20 @@
 // The main job: a cluster on this machine, a scaled service, load-balanced answers.
 
-import { mkdtempSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removeTreeSync } from "../shared/src/remove-tree.ts";
+import { promisify } from "node:util";
 import { live } from "./src/demo/live.ts";
 import { sendRequests, tallyTable } from "./src/demo/requests.ts";
 import { converged, createService, scaleService } from "./src/demo/service.ts";
-import { whoamiImage } from "./src/image.ts";
 import { Lab } from "./src/lab/lab.ts";
 import { root } from "./src/root.ts";
 
-const PORT = 8080;
+/** The examples in the README and the help publish other ports, so they work in the same lab. */
+const PORT = 8000;
+const CREEL = join(root, "bin/creel");
 const once = process.argv.includes("--once");
 const say = (line: string) => console.log(`· ${line}`);
 const unknown = process.argv.slice(2).filter((word) => word !== "--once");
@@ -27,19 +30,26 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal
 // Nobody reads any more (`npm start | head`): the hosts are taken down all the same.
 for (const stream of [process.stdout, process.stderr]) stream.on("error", () => interrupted.abort());
 
-const dir = mkdtempSync(join(tmpdir(), "creel-"));
-let lab: Lab | undefined;
+/** Runs creel in its own session, so that Ctrl-C leaves no half-made lab. */
+async function creel(...args: string[]): Promise<string> {
+  const env = { ...process.env, CREEL_DEMO: "1" };
+  return (await promisify(execFile)("setsid", ["--wait", CREEL, ...args], { env })).stdout;
+}
+
+const suffix = randomBytes(3).toString("hex");
+const dir = join(tmpdir(), `creel-${suffix}`);
+let name = "lab";
 
 async function main(): Promise<void> {
-  say(`making three hosts in ${dir}`);
-  lab = await Lab.up({ dir, nodes: 3, managers: 3, join: true, progress: say });
-  const image = await whoamiImage();
-  const rest = lab.rest("node1");
-  await rest.post("/images/load", image);
+  if ((await creel("context", "ls", "--quiet")).split("\n").includes(name)) name = `lab-${suffix}`;
+  say(`creating a lab of three nodes in ${dir}`);
+  await creel("lab", "up", name, "--dir", dir);
+  const lab = Lab.open(dir);
   say(
-    `image whoami:latest (${(image.length / 1024).toFixed(0)} KiB) is on node1; the others get it from there`,
+    `the cluster runs on bridge ${lab.bridge}: ${lab.nodes.map((node) => `${node.name} ${node.address}`).join(", ")}`,
   );
 
+  const rest = lab.rest("node1");
   const id = await createService(rest, { name: "whoami", image: "whoami:latest", replicas: 3, port: PORT });
   await converged(rest, id, 3, interrupted.signal);
   say(`service whoami runs 3 replicas, published on port ${PORT} of every host`);
@@ -58,25 +68,24 @@ async function main(): Promise<void> {
   );
   if (once) return;
 
-  console.log("\nJoin in from a second terminal:");
-  console.log(`  docker -H unix://${lab.socket("node1")} service ls`);
-  console.log(`  docker -H unix://${lab.socket("node2")} service scale whoami=9`);
-  console.log(`  ${join(root, "bin/creel")} -H unix://${lab.socket("node3")} node ls`);
-  console.log(`  ${join(root, "bin/creel")} -H unix://${lab.socket("node1")} top`);
-  console.log(
-    `  ${join(root, "bin/creel")} -H unix://${lab.socket("node1")} dashboard    # opens it in your browser`,
-  );
-  console.log(`  curl http://${hosts[0]!.address}:${PORT}/`);
-  console.log(`  tools/lab kill --dir ${dir} node3\n`);
+  console.log(`
+Try these in a second terminal. \`docker --context ${name}\` works too.
+  export PATH="${join(root, "bin")}:$PATH"
+  creel -c ${name} node ls
+  creel -c ${name} service ls
+  creel -c ${name} service scale whoami=9
+  curl http://${lab.node("node1").address}:${PORT}/
+  creel -c ${name} top
+  creel -c ${name} dashboard    # opens it in your browser
+  "${join(root, "tools/lab")}" kill --dir ${dir} node3
+`);
   await live(lab, hosts, PORT, interrupted.signal);
 }
 
 async function cleanUp(): Promise<void> {
-  if (lab !== undefined) {
-    if (!once) say("taking the cluster down");
-    await lab.down();
-  }
-  removeTreeSync(dir);
+  if (!existsSync(dir)) return;
+  if (!once) say("removing the lab");
+  await creel("lab", "down", name, "--dir", dir);
 }
 
 let failure: Error | undefined;
@@ -92,8 +101,6 @@ try {
 }
 if (failure !== undefined) {
   console.error(`creel: ${failure.message}`);
-  console.error(
-    "creel: run it again with CREEL_KEEP=1 to keep the hosts' logs; `tools/lab down --dir DIR` removes them then",
-  );
+  console.error("creel: run it again with CREEL_KEEP=1 to keep the nodes' logs until `creel lab down`");
 }
 process.exit(failure === undefined ? 0 : 1);

@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { pack } from "tar-stream";
-import { native } from "./root.ts";
+import { native, root } from "./root.ts";
 
 /** A file of an image's only layer; a folder if it has neither `content` nor `link`. */
 export interface ImageFile {
@@ -121,11 +122,18 @@ export async function buildImage(spec: ImageSpec): Promise<Buffer> {
 }
 
 /** The demonstration image: this checkout's static whoami server, on port 8080. */
-export function whoamiImage(tag = "whoami:latest"): Promise<Buffer> {
+export function whoamiImage(tag = "whoami:latest", env: string[] = []): Promise<Buffer> {
   return buildImage({
     tag,
     files: [{ path: "whoami", content: readFileSync(native("whoami")), mode: 0o755 }],
     entrypoint: ["/whoami"],
+    env,
     exposedPorts: ["8080/tcp"],
   });
+}
+
+/** The images of the examples in the README and the help. Packages have none, because whoami contains a static copy of glibc. */
+export async function sampleImages(): Promise<Buffer[]> {
+  if (!existsSync(join(root, "build/native/whoami"))) return [];
+  return [await whoamiImage("whoami:latest", ["VERSION=1"]), await whoamiImage("whoami:2", ["VERSION=2"])];
 }

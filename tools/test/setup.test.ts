@@ -7,6 +7,7 @@ import { checkMachine, type Machine } from "../src/setup/machine.mjs";
 import { parseDepInfo } from "../src/setup/native.mjs";
 import { pinnedNode } from "../src/setup/pinned-node.mjs";
 import { planOf } from "../src/setup/plan.mjs";
+import { progressOf } from "../src/setup/progress.mjs";
 import { isFresh, runStep, type Step } from "../src/setup/step.mjs";
 
 describe("a setup step", () => {
@@ -103,6 +104,12 @@ describe("a setup step", () => {
     await run({ filesRead: () => covered });
   });
 
+  it("shows cargo's progress as crates done of total", () => {
+    const bar = (done: number) => `    Building [=>      ] ${done}/410: syn, libc   \r`;
+    assert.equal(progressOf(`${bar(7)}${bar(8)}   Compiling log v0.4.0\n`), "8 of 410 crates");
+    assert.equal(progressOf("  Downloaded a\n  Downloaded b\n"), "Downloaded b");
+  });
+
   it("learns from cargo what was read, also in a path with spaces", () => {
     assert.deepEqual(parseDepInfo("/a\\ b/out: /a\\ b/main.rs /c.txt\n"), ["/a b/main.rs", "/c.txt"]);
   });
@@ -112,7 +119,6 @@ describe("what setup asks of the machine", () => {
   const linux: Machine = {
     platform: "linux",
     node: "20.19.0",
-    isRoot: true,
     versionOf: () => "cargo 1.200.0",
   };
   const check = (line: string, changes: Partial<Machine>): void => {
@@ -122,15 +128,13 @@ describe("what setup asks of the machine", () => {
 
   it("is only Node for unit tests, the list of stages and the client", () => {
     for (const line of ["test --unit", "test --long --list", "build-client", "package-client"])
-      for (const platform of ["linux", "darwin", "win32"])
-        check(line, { platform, isRoot: false, versionOf: assert.fail });
+      for (const platform of ["linux", "darwin", "win32"]) check(line, { platform, versionOf: assert.fail });
     assert.deepEqual(planOf("test", ["types", "--unit"]), { program: "tools/test.ts" });
   });
 
   it("is root only to run containers", () => {
-    for (const line of ["build", "package", "release"]) check(line, { isRoot: false });
-    for (const line of ["start", "test"])
-      assert.throws(() => check(line, { isRoot: false }), /root is needed/);
+    for (const line of ["build", "package", "release"]) assert.equal(planOf(line, []).root, undefined);
+    for (const line of ["start", "test"]) assert.ok(planOf(line, []).root);
   });
 
   it("is named when it is missing", () => {

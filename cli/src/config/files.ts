@@ -1,4 +1,13 @@
-import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  lchownSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import { jsonOf } from "@creel/shared/text";
@@ -30,10 +39,25 @@ export function readJson<T>(path: string): T | undefined {
 
 /** Replaces a file atomically. */
 export function writeAtomically(path: string, data: string | Buffer, mode: number): void {
-  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  makeDirectory(dirname(path));
   // a symbolic link stays one: its target is replaced
   const file = existsSync(path) ? realpathSync(path) : path;
   const next = `${file}.${process.pid}`;
   writeFileSync(next, data, { mode });
+  giveToSudoCaller(next);
   renameSync(next, file);
+}
+
+function makeDirectory(path: string): void {
+  if (existsSync(path)) return;
+  if (dirname(path) !== path) makeDirectory(dirname(path));
+  mkdirSync(path, { recursive: true, mode: 0o700 });
+  giveToSudoCaller(path);
+}
+
+/** `sudo -E` keeps HOME. A file of root's in the caller's ~/.docker would break docker and creel for the caller. */
+function giveToSudoCaller(path: string): void {
+  if (process.getuid?.() !== 0) return;
+  const { uid, gid } = statSync(dirname(path));
+  if (String(uid) === process.env.SUDO_UID) lchownSync(path, uid, gid);
 }

@@ -7,6 +7,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { Rest } from "../rest.ts";
 import { native, root } from "../root.ts";
+import { makePrivateDirectory, type Owner } from "./caller.ts";
 import { removeCgroups, thawCgroups } from "./cgroups.ts";
 import {
   hostProcesses,
@@ -38,6 +39,10 @@ export interface LabOptions {
   flags?: string[];
   /** The checkout or package whose creeld the hosts run; default: this one. */
   installation?: string;
+  /** The user who may use the nodes' sockets, beside root. */
+  owner?: Owner | undefined;
+  /** Archives of images for node1. The other nodes copy them when they need them. */
+  images?: Buffer[];
   /** Receives progress messages, one line each. */
   progress?: (line: string) => void;
 }
@@ -254,6 +259,8 @@ export class Lab {
 
   async #make(options: LabOptions): Promise<void> {
     const report = options.progress ?? (() => {});
+    const { owner } = options;
+    if (owner) makePrivateDirectory(this.dir, owner);
     this.#makeNetwork();
     for (let i = 1; i <= options.nodes; i++) {
       const port = `lab-${this.#state.id}-${i}`;
@@ -266,14 +273,19 @@ export class Lab {
       });
     }
     writeState(this.dir, this.#state);
-    for (const { name } of this.#state.nodes)
+    for (const { name } of this.#state.nodes) {
+      // The directory keeps the other members of the owner's group away from the socket.
+      if (owner) makePrivateDirectory(join(this.dir, name), owner);
       if (options.installation) this.install(name, options.installation);
-    await Promise.all(this.#state.nodes.map((node) => this.#start(node, options.flags ?? [])));
+    }
+    const flags = [...(owner ? ["--group", String(owner.gid)] : []), ...(options.flags ?? [])];
+    await Promise.all(this.#state.nodes.map((node) => this.#start(node, flags)));
     await Promise.all(this.#state.nodes.map((node) => this.ready(node.name)));
     report(
       `${options.nodes} hosts run on bridge ${this.#state.bridge}: ${this.#state.nodes.map((node) => `${node.name} ${node.address}`).join(", ")}`,
     );
-    if (options.join) await this.#join(options.managers, report);
+    if (options.join) await this.formCluster(options.managers, report);
+    for (const image of options.images ?? []) await this.rest("node1").post("/images/load", image);
   }
 
   /**
@@ -345,7 +357,8 @@ export class Lab {
     writeState(this.dir, this.#state);
   }
 
-  async #join(managers: number, report: (line: string) => void): Promise<void> {
+  /** Joins all nodes to a new cluster. The first ones become its managers. */
+  async formCluster(managers: number, report: (line: string) => void = () => {}): Promise<void> {
     const [first, ...others] = this.#state.nodes;
     const rest = this.rest(first!.name);
     await rest.post("/swarm/init", { ListenAddr: "0.0.0.0:2377", AdvertiseAddr: `${first!.address}:2377` });

@@ -1,11 +1,18 @@
 import { Command } from "commander";
 import { upTo } from "../count-option.ts";
+import { sampleImages } from "../image.ts";
+import { whyNoContainers } from "../setup/containers.mjs";
+import { isRoot } from "../setup/sudo.mjs";
+import { rerunAsRoot, sudoCaller } from "./caller.ts";
 import { Lab } from "./lab.ts";
 import { isUp } from "./state.ts";
 
 const program = new Command("tools/lab")
   .enablePositionalOptions()
-  .description("hosts out of namespaces, each with a real creeld and creel-engine");
+  .description("hosts out of namespaces, each with a real creeld and creel-engine")
+  .hook("preAction", (_, command) => {
+    if (command.name() !== "ls" && !isRoot()) rerunAsRoot();
+  });
 const withDir = (name: string, description: string) =>
   program.command(name).description(description).requiredOption("--dir <dir>", "the lab's folder");
 
@@ -20,6 +27,8 @@ withDir("up", "make a lab and form a cluster of it")
   )
   .option("--flag <flag...>", "more flags for each creeld")
   .action(async (o: { dir: string; nodes: number; managers?: number; join: boolean; flag?: string[] }) => {
+    const reason = whyNoContainers();
+    if (reason) console.error(`Warning: ${reason}`);
     const managers = o.managers ?? Math.min(3, o.nodes);
     const lab = await Lab.up({
       dir: o.dir,
@@ -27,6 +36,8 @@ withDir("up", "make a lab and form a cluster of it")
       managers,
       join: o.join,
       flags: o.flag ?? [],
+      owner: sudoCaller(),
+      images: o.join ? await sampleImages() : [],
       progress: console.log,
     });
     console.log(`docker -H unix://${lab.socket("node1")} info`);

@@ -7,7 +7,6 @@ import { root, SetupError } from "./checkout.mjs";
  * @typedef {object} Machine
  * @property {string} platform
  * @property {string} node Node's version.
- * @property {boolean} isRoot
  * @property {typeof versionOf} versionOf
  */
 
@@ -24,12 +23,11 @@ export function versionOf(program) {
 const THIS_MACHINE = {
   platform: process.platform,
   node: process.versions.node,
-  isRoot: process.getuid?.() === 0,
   versionOf,
 };
 
 /** @type {(version: string, than: string) => boolean} */
-const isOlder = (version, than) => version.localeCompare(than, "en", { numeric: true }) < 0;
+export const isOlder = (version, than) => version.localeCompare(than, "en", { numeric: true }) < 0;
 
 /**
  * Throws if the machine lacks something that the plan needs.
@@ -42,10 +40,6 @@ export function checkMachine(plan, machine = THIS_MACHINE) {
   if (machine.platform !== "linux")
     throw new SetupError(
       `Linux is needed (this is ${machine.platform}): use the dev container, or npm run test:unit and npm run build:client, which need only Node`,
-    );
-  if (plan.root && !machine.isRoot)
-    throw new SetupError(
-      "root is needed to make namespaces, mounts and cgroups: run it as root, for example with sudo -E",
     );
   const rust = machine.versionOf("cargo")?.split(" ")[1];
   if (!rust)

@@ -62,7 +62,7 @@ export function up(command: Command, bind: Bind): void {
   examples(
     command,
     "creel lab up --nodes 3",
-    "creel -c lab service create --name web --replicas 3 -p 8080:80 nginx",
+    "creel -c lab service create --name web --replicas 3 -p 8080:8080 whoami",
   );
 }
 
@@ -166,10 +166,8 @@ async function runLab(...words: (string | { capture: true })[]): Promise<string>
     throw invalid(
       "a lab requires a checkout or the full Creel package on Linux, but only the client is installed",
     );
-  if (process.getuid?.() !== 0 && args[0] !== "ls")
-    throw invalid("a lab requires root to create namespaces: run the command with sudo");
   return await new Promise((resolve, reject) => {
-    const child = spawn(program, args, { stdio: ["ignore", capture ? "pipe" : "inherit", "inherit"] });
+    const child = spawn(program, args, { stdio: ["inherit", capture ? "pipe" : "inherit", "inherit"] });
     let output = "";
     child.stdout?.on("data", (chunk: Buffer) => (output += chunk.toString()));
     child.on("error", reject);

@@ -43,6 +43,7 @@ export const OTHER_VARIABLES = [
     "HOME",
     "USERPROFILE",
     "PATH",
+    "SUDO_UID",
     "SUDO_USER",
     "SSH_CONNECTION",
     "LISTEN_PID",
