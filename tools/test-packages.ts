@@ -2,29 +2,30 @@
 // no service. A server that only one test needs is unpacked by that test.
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { dirname, join } from "node:path";
 import { currentPostgres, installQuietly, unpackWithLibraries, updateLists } from "./src/debian-packages.ts";
 import { targetOf } from "./src/package/native-build.ts";
 import { root } from "./src/root.ts";
 import { DOCKER_CLIENT, LINTERS, UNPACKED, WRAPPERS } from "./src/servers.ts";
-import { SERVERS, TOOL_FILES, TOOLS } from "./src/testing/packages.ts";
+import { isAvailable } from "./src/testing/availability.ts";
+import { SERVERS, TOOLS } from "./src/testing/packages.ts";
+import { fileListOf } from "./src/testing/programs.ts";
 import { stagesFor } from "./src/testing/stages.ts";
 
 type Entry = [name: string, packages: string[]];
 
-/** Exists once a server is completely unpacked. */
-const stampOf = ([, packages]: Entry): string => join(UNPACKED, `.${packages.join("+")}`);
-
 function unpackServers(servers: Entry[]): void {
-  const packages = servers.flatMap(([, names]) =>
-    names.map((name) => name.replace("VERSION", currentPostgres)),
+  const versioned = (name: string): string => name.replace("VERSION", currentPostgres);
+  const files = unpackWithLibraries(
+    UNPACKED,
+    servers.flatMap(([, packages]) => packages.map(versioned)),
   );
-  unpackWithLibraries(UNPACKED, packages);
   const client = join(UNPACKED, DOCKER_CLIENT);
   mkdirSync(dirname(client), { recursive: true });
   // Later releases of Debian have it in another package.
   if (existsSync(join(UNPACKED, "usr/bin/docker"))) renameSync(join(UNPACKED, "usr/bin/docker"), client);
-  for (const server of servers) writeFileSync(stampOf(server), "");
+  for (const [, packages] of servers)
+    writeFileSync(fileListOf(packages), packages.map((name) => files.get(versioned(name))).join(""));
 }
 
 /** Only for unpacked servers: another one's wrapper would hide the machine's own program. */
@@ -36,8 +37,9 @@ function copyWrappers(): void {
 
 /** Debian has neither actionlint nor micromamba, with which some long tests get further programs. */
 function fetchLinters(): void {
-  if (!has("micromamba")) throw new Error("micromamba is missing: install it, as CONTRIBUTING.md says");
-  if (!has("actionlint"))
+  if (!isAvailable("micromamba"))
+    throw new Error("micromamba is missing: install it, as CONTRIBUTING.md says");
+  if (!isAvailable("actionlint"))
     execFileSync("micromamba", [
       "create",
       "-qy",
@@ -59,15 +61,12 @@ function attempt(what: string, work: () => void): void {
   }
 }
 
-const path = (process.env.PATH ?? "").split(":");
-const has = (program: string): boolean => path.some((dir) => existsSync(resolve(dir, program)));
 const needs = new Set<string>(stagesFor(process.argv.slice(2)).flatMap((stage) => stage.needs ?? []));
-const tools = Object.entries(TOOLS).flatMap(([name, packages]) =>
-  needs.has(name) && !has(TOOL_FILES[name] ?? name) ? packages : [],
-);
-const servers = Object.entries(SERVERS).filter(
-  (server) => needs.has(server[0]) && !existsSync(stampOf(server)),
-);
+const isMissing = ([name]: Entry): boolean => needs.has(name) && !isAvailable(name);
+const tools = Object.entries(TOOLS)
+  .filter(isMissing)
+  .flatMap(([, packages]) => packages);
+const servers = Object.entries(SERVERS).filter(isMissing);
 if (tools.length + servers.length > 0) updateLists();
 if (tools.length > 0) attempt("install the tools", () => installQuietly("install", tools));
 if (servers.length > 0) attempt("unpack the servers", () => unpackServers(servers));

@@ -1,5 +1,6 @@
 // Runs checks and tests, each once. The last line is the total. `--unit` and `--long` choose the tier, other words select stages.
-// `--list` only prints the stages, and `--reverse` runs mocha's tests last to first.
+// `--list` only prints the stages, and `--reverse` runs mocha's tests last to first. `--main`, `--rest` and `--all`
+// choose a part of the quick tier.
 import { randomInt } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -7,7 +8,9 @@ import { join } from "node:path";
 import "./src/servers.ts";
 import { failuresIn, uncheckedIn } from "./src/results.ts";
 import { root } from "./src/root.ts";
+import { skipReason } from "./src/testing/availability.ts";
 import { runStage, type StageResult, schedule } from "./src/testing/run.ts";
+import { Sandbox } from "./src/testing/sandbox.ts";
 import { type Stage, tierOf } from "./src/testing/stage.ts";
 import { stagesFor } from "./src/testing/stages.ts";
 
@@ -15,11 +18,22 @@ const LOGS = "build/test-logs";
 
 const args = process.argv.slice(2);
 const tier = tierOf(args);
-const stages = stagesFor(args);
+const selected = stagesFor(args);
 if (args.includes("--list")) {
-  for (const { area, name } of stages) console.log(`${area.padEnd(14)}${name}`);
+  for (const { area, name } of selected) console.log(`${area.padEnd(14)}${name}`);
   process.exit(0);
 }
+
+/** Setup has checked the machine. */
+const noContainers = process.env.CREEL_TEST_NO_CONTAINERS;
+const skipped = Map.groupBy(selected, (stage) =>
+  noContainers ? skipReason(stage, noContainers) : undefined,
+);
+const stages = skipped.get(undefined) ?? [];
+skipped.delete(undefined);
+const sandbox = new Sandbox(tier !== "unit" && !noContainers);
+process.on("exit", () => sandbox.remove());
+process.on("SIGINT", () => process.exit(130));
 
 process.env.CREEL_TEST_SEED ||= String(tier === "long" ? randomInt(1, 1e9) : 1);
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules/.creel/compile-cache-tests");
@@ -34,7 +48,7 @@ const results: StageResult[] = [];
 async function runAndReport(stage: Stage): Promise<void> {
   const log = join(root, LOGS, `${stage.name.replaceAll(/\W+/g, "-")}.log`);
   writeFileSync(log, "");
-  const result = await runStage(stage, (text) => {
+  const result = await runStage(sandbox.wrap(stage), (text) => {
     writeFileSync(log, text, { flag: "a" });
     if (stages.length === 1) process.stdout.write(text);
   });
@@ -51,8 +65,13 @@ for (const { stage, failed, output } of results)
   if (failed > 0) console.log(`\n✗ ${stage.name}\n${failuresIn(output)}`);
 console.log(`\n${seed}`);
 for (const line of results.flatMap(({ output }) => uncheckedIn(output))) console.log(line);
+for (const [reason, group] of skipped)
+  console.log(`Skipped, because ${reason}:\n${group.map(({ name }) => `  ${name}`).join("\n")}`);
+const skippedCount = selected.length - stages.length;
 const total = (key: "passed" | "failed"): number => results.reduce((sum, result) => sum + result[key], 0);
-if (total("passed") + total("failed") === 0)
+if (total("passed") + total("failed") === 0 && skippedCount === 0)
   console.log("No test ran. Those tagged [long] run in npm run test:long.");
-console.log(`${total("passed")} passed, ${total("failed")} failed`);
+console.log(
+  `${total("passed")} passed, ${total("failed")} failed${skippedCount > 0 ? `, ${skippedCount} skipped` : ""}`,
+);
 process.exitCode = total("failed") === 0 && total("passed") > 0 ? 0 : 1;

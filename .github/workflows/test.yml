@@ -53,4 +53,4 @@ jobs:
         with:
           node: ${{ matrix.node }}
           npm: ${{ matrix.npm }}
-      - run: npm test
+      - run: .ci/run

@@ -374,6 +374,7 @@ describe("creel cluster", () => {
       const nodes = run("-c", name, "node", "ls", "--format", "{{.Hostname}} {{.Status}}").stdout;
       assert.equal(nodes, "node1 Ready\nnode2 Ready\n");
       assert.match(run("lab", "ls").stdout, new RegExp(`^${name} +node2 +10\\.213\\.\\d+\\.12 +up `, "m"));
+      assert.match(run("-c", name, "images").stdout, /^whoami +latest /m);
       assert.match(run("lab", "up", name).stderr, /context .* already exists/);
       assert.equal(run("lab", "down", name).stdout, `${name}\n`);
     } catch (error) {

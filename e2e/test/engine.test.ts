@@ -45,7 +45,7 @@ describe("one node as a container engine", () => {
     }
   });
 
-  it("runs a container, and returns its output and exit status", async () => {
+  it("runs a container, and returns its output and exit status [main]", async () => {
     const result = await cli.run(["run", "--rm", "busybox", "sh", "-c", "echo out; echo err >&2; exit 7"]);
     assert.deepEqual(result, { code: 7, stdout: "out\n", stderr: "err\n" });
     assert.equal(await cli.ok("ps", "-aq"), "");
@@ -62,7 +62,7 @@ describe("one node as a container engine", () => {
     assert.equal(result.stdout, input.toString());
   });
 
-  it("runs commands in a running container, and returns their exit status", async () => {
+  it("runs commands in a running container, and returns their exit status [main]", async () => {
     await cli.ok("run", "-d", "--name", "host", "busybox", "sleep", "1000");
     for (let i = 0; i < 5; i++)
       assert.equal((await cli.run(["exec", "host", "sh", "-c", `echo ${i}; exit 5`])).code, 5);
@@ -81,7 +81,7 @@ describe("one node as a container engine", () => {
     assert.equal(await cli.ok("ps", "-aq"), "");
   });
 
-  it("creates, starts, stops, kills and removes a container, and waits for it", async () => {
+  it("creates, starts, stops, kills and removes a container, and waits for it [main]", async () => {
     const id = await cli.ok(
       "create",
       "--name",
@@ -111,7 +111,7 @@ describe("one node as a container engine", () => {
     assert.match((await cli.fails("inspect", "life")).stderr, /no such object: life/i);
   });
 
-  it("follows logs, with timestamps and --tail", async () => {
+  it("follows logs, with timestamps and --tail [main]", async () => {
     await cli.ok(
       "run",
       "-d",
@@ -136,7 +136,7 @@ describe("one node as a container engine", () => {
     await cli.ok("rm", "-f", "joined");
   });
 
-  it("isolates containers with namespaces, capabilities, seccomp, masked paths and limits", async () => {
+  it("isolates containers with namespaces, capabilities, seccomp, masked paths and limits [main]", async () => {
     const script =
       "hostname; cat /proc/self/status; cat /proc/1/comm; ls /proc/acpi /proc/scsi 2>/dev/null; cat /proc/timer_list; mount -t tmpfs x /tmp";
     const result = await cli.run([

@@ -49,7 +49,7 @@ describe("a service on three nodes", () => {
     }
   }
 
-  it("is distributed over the nodes, published on each, and answered by all replicas", async () => {
+  it("is distributed over the nodes, published on each, and answered by all replicas [main]", async () => {
     await on().ok(
       "service",
       "create",
@@ -130,7 +130,7 @@ describe("a service on three nodes", () => {
     assert.match(logs.stdout, /web\.\d+\.[0-9a-z]{12}@node\d\s+\| whoami: .* listens on port 8080/);
   });
 
-  it("is reachable from other services by name and by virtual address", async () => {
+  it("is reachable from other services by name and by virtual address [main]", async () => {
     await on().ok("network", "create", "-d", "overlay", "app");
     await on().ok(
       "service",
@@ -203,7 +203,7 @@ describe("a service on three nodes", () => {
     assert.equal(await answer(), "");
   });
 
-  it("runs on other nodes when a node is lost, and keeps answering", async () => {
+  it("runs on other nodes when a node is lost, and keeps answering [main]", async () => {
     const rest = fixture.lab.rest("node1");
     await createWeb(6);
     await fixture.lab.kill("node3");

@@ -54,7 +54,7 @@ describe("data of format 1, written by commit 9cc26e4", () => {
     await until("the labelled node is ready", async () => (await node()) === "a ready");
   });
 
-  it("runs the service with its secret and config, and accepts changes", async () => {
+  it("runs the service with its secret and config, and accepts changes [main]", async () => {
     const replicas = () => run("service", "ls", "--format", "{{.Replicas}}");
     await until("both replicas", async () => (await replicas()) === "2/2");
     // The load balancer learns of a task a moment after the managers.

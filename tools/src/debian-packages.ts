@@ -9,8 +9,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { removeTreeSync } from "../../shared/src/remove-tree.ts";
+import { asRoot } from "./setup/sudo.mjs";
 
 const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
@@ -83,7 +84,8 @@ export function unpackPackages(
 
 /** Fetches the machine's lists of packages. One source that fails is no reason to stop. */
 export function updateLists(): void {
-  spawnSync("apt-get", ["update", "-q"], { stdio: "inherit" });
+  const [program, ...args] = asRoot(["apt-get", "update", "-q"]);
+  spawnSync(program, args, { stdio: "inherit" });
 }
 
 /** What the scripts of packages call to start or enable a service. */
@@ -111,8 +113,9 @@ export function installQuietly(command: "install" | "satisfy", wanted: string[])
       "-oDPkg::Lock::Timeout=600",
       `-oDPkg::Path=${idle}:/usr/sbin:/usr/bin:/sbin:/bin`,
     ];
-    const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive", NEEDRESTART_SUSPEND: "1" };
-    execFileSync("apt-get", [command, ...options, ...wanted], { env, stdio: "inherit" });
+    const env = { DEBIAN_FRONTEND: "noninteractive", NEEDRESTART_SUSPEND: "1" };
+    const [program, ...args] = asRoot(["apt-get", command, ...options, ...wanted], env);
+    execFileSync(program, args, { stdio: "inherit" });
   } finally {
     removeTreeSync(idle);
   }
@@ -140,8 +143,8 @@ export function librariesIn(depends: string[]): string[] {
   return [...new Set(needs.filter((each) => /^lib(?!llvm)/.test(each)))];
 }
 
-/** Unpacks packages of this machine's release into `dir`, and installs the libraries that the machine lacks for them. */
-export function unpackWithLibraries(dir: string, packages: string[]): void {
+/** Unpacks packages of this machine's release into `dir`, and installs the libraries that the machine lacks for them. Returns each package's list of files. */
+export function unpackWithLibraries(dir: string, packages: string[]): Map<string, string> {
   mkdirSync(dirname(dir), { recursive: true });
   const work = mkdtempSync(`${dir}-`);
   try {
@@ -151,7 +154,9 @@ export function unpackWithLibraries(dir: string, packages: string[]): void {
       "satisfy",
       librariesIn(files.map((file) => run("dpkg-deb", ["--field", file, "Depends"]))),
     );
-    for (const file of files) run("dpkg", ["-x", file, dir]);
+    return new Map(
+      files.map((file) => [basename(file).replace(/_.*/, ""), run("dpkg-deb", ["--vextract", file, dir])]),
+    );
   } finally {
     removeTreeSync(work);
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
@@ -21,7 +21,12 @@ describe("the test runner", () => {
       .sort();
     assert.deepEqual(
       filesOf(stagesOf("long")),
-      [...all, "e2e/release/arm64.test.ts", "e2e/release/npm.test.ts"].sort(),
+      [
+        ...all,
+        "e2e/release/arm64.test.ts",
+        "e2e/release/npm.test.ts",
+        "e2e/release/fresh-machine.test.ts",
+      ].sort(),
     );
     assert.deepEqual(
       filesOf(stagesOf("quick")),
@@ -29,6 +34,23 @@ describe("the test runner", () => {
     );
     assert.equal(areaOf("build/suites/buildah.long.test.ts"), "build-suites");
     assert.throws(() => areaOf("new.test.ts"), /is in no area/);
+  });
+
+  it("splits the quick tier into two parts that leave nothing out", () => {
+    const [main, rest, all] = [stagesOf("quick", "main"), stagesOf("quick", "rest"), stagesOf("quick")];
+    const isEndToEnd = ({ name }: Stage) => name.startsWith("e2e");
+    const others = (stages: Stage[]) =>
+      stages
+        .filter((each) => !isEndToEnd(each))
+        .map(({ name }) => name)
+        .sort();
+    assert.deepEqual(others([...main, ...rest]), others(all));
+    assert.deepEqual(filesOf(rest.filter(isEndToEnd)), filesOf(all.filter(isEndToEnd)));
+    // A tagged test in a file that is only imported would run in neither part.
+    const tagged = globSync("e2e/**/*.ts", { cwd: root, exclude: ["**/node_modules"] }).filter((file) =>
+      / \[main\]["`']/.test(readFileSync(join(root, file), "utf8")),
+    );
+    assert.deepEqual(filesOf(main.filter(isEndToEnd)), tagged.sort());
   });
 
   it("needs only Node for the unit tier, and for a selection only its packages", () => {

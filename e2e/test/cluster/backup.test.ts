@@ -115,7 +115,7 @@ describe("backup, and the loss of all managers", () => {
     assert.equal(valid.code, 0, valid.stderr);
   });
 
-  it("a new machine becomes the manager, the workers find it, and the old join token still works", async () => {
+  it("a new machine becomes the manager, the workers find it, and the old join token still works [main]", async () => {
     await createObjects(4);
     const token = await on("node1").ok("swarm", "join-token", "-q", "manager");
     const key = await backUpLocked();

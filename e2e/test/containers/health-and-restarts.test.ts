@@ -49,7 +49,7 @@ describe("health checks, restarts and wait", () => {
     if (all.length > 0) await cli.ok("rm", "-f", ...all);
   });
 
-  it("the image's health check runs with and without a shell, unless the container disables it", async () => {
+  it("the image's health check runs with and without a shell, unless the container disables it [main]", async () => {
     await run("plain");
     const check = "HEALTHCHECK --interval=100ms --retries=2 CMD";
     await cli.ok(

@@ -36,7 +36,7 @@ describe("volumes", () => {
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
 
-  it("are filled with the image's files, including all attributes", async () => {
+  it("are filled with the image's files, including all attributes [main]", async () => {
     const script = [
       "mkdir -p /seed/deep && echo 1 > /seed/deep/file && chown -R 1000:2000 /seed && chmod 2750 /seed",
       "busybox ln /seed/deep/file /seed/linked && busybox ln -s linked /seed/link && chmod 4711 /seed/linked",

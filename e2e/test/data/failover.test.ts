@@ -9,9 +9,9 @@ import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { nodeState, pidOf, runningTasks } from "../../src/faults.ts";
-import { startLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
+import { startLab } from "../../src/temporary-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const WAIT_MS = 400_000;
@@ -67,7 +67,7 @@ describe("automatic failover", function () {
   });
   afterEach(() => remove());
 
-  it("stops the old writer while its creeld and engine hang, and keeps its data", async () => {
+  it("stops the old writer while its creeld and engine hang, and keeps its data [main]", async () => {
     assert.match(
       await creel(lab).ok("plan", "failure", home),
       /service db: fails over.*data data: loses up to/s,

@@ -7,10 +7,10 @@ import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { nodeState } from "../../src/faults.ts";
-import { startLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
+import { startLab } from "../../src/temporary-lab.ts";
 import { until } from "../../src/wait.ts";
 
 type ClusterVolume = { Name: string; Node: string; Standby?: { Node: string; At: string } };
@@ -81,7 +81,7 @@ describe("a standby copy", function () {
     return project;
   }
 
-  it("brings a lost node's volumes and folders back without a repository", async () => {
+  it("brings a lost node's volumes and folders back without a repository [main]", async () => {
     const project = await start();
     await project.sh(
       "app",

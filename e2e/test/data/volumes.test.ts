@@ -73,7 +73,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     await operationsEnded(fixture.lab);
   });
 
-  it("a job runs at the times of its schedule and on command, not when it is deployed", async () => {
+  it("a job runs at the times of its schedule and on command, not when it is deployed [main]", async () => {
     const job = (name: string, schedule: string) => [
       "service",
       "create",
@@ -119,7 +119,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     assert.equal(await ok("service", "ps", "-q", "unscheduled"), "");
   });
 
-  it("a move keeps files of all kinds, takes the service's other volume along, and misses no late change", async () => {
+  it("a move keeps files of all kinds, takes the service's other volume along, and misses no late change [main]", async () => {
     const { lab } = fixture;
     // as it stops: a change that keeps size and time, and a link that becomes a file of its own
     const late =
@@ -170,7 +170,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     await ok("node", "update", "--availability", "active", "node2");
   });
 
-  it("a dump counts only if its command succeeds, and is restored by the service's command", async () => {
+  it("a dump counts only if its command succeeds, and is restored by the service's command [main]", async () => {
     const labels = [
       "creel.backup.dump=cat /data/file; ! ls /data/fail",
       "creel.backup.restore=cat > /data/read",

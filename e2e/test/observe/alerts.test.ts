@@ -55,7 +55,7 @@ describe("creel status and alerts", () => {
     if (Receivers.length > 0) await cli().ok("alert", "rm", ...Receivers.map(({ Name }) => Name));
   });
 
-  it("tests receivers, keeps their URLs secret, and refuses wrong ones", async () => {
+  it("tests receivers, keeps their URLs secret, and refuses wrong ones [main]", async () => {
     assert.match((await cli().fails("alert", "test")).stderr, /no receiver is configured/);
     await add("chat", "--format", "slack");
     await add("moved");

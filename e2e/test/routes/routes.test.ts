@@ -107,7 +107,7 @@ describe("routes", () => {
       await removeAll(fixture.lab, "secret");
     });
 
-    it("are served by every node, with HTTPS, by host and path, and balanced request by request", async () => {
+    it("are served by every node, with HTTPS, by host and path, and balanced request by request [main]", async () => {
       for (const address of [first(), second()]) {
         const { site, url, fields } = await seen(address, "https://shop.internal/apiary?a=b", { ca });
         assert.deepEqual([site, url], ["shop", "/apiary?a=b"]);

@@ -80,7 +80,7 @@ describe("a service that sleeps", () => {
     folder.write({ bad: "" });
   }
 
-  it("is no problem, wakes for 500 requests through three nodes, and stays awake for a WebSocket", async () => {
+  it("is no problem, wakes for 500 requests through three nodes, and stays awake for a WebSocket [main]", async () => {
     await Promise.all([create("docs", {}), create("witness", {})]);
     const ca = await siteAuthority(fixture.lab);
     await Promise.all([asleep("docs"), asleep("witness")]);

@@ -18,7 +18,7 @@ describe("jobs", () => {
     (await cli().ok("service", "ps", "--no-trunc", "--format", format, name)).split("\n");
   const create = (...args: string[]) => cli().ok("service", "create", "--restart-delay", "0s", ...args);
 
-  it("run to completion with the given concurrency, and docker's progress ends", async () => {
+  it("run to completion with the given concurrency, and docker's progress ends [main]", async () => {
     const said = await create(
       ...["--name", "count", "--mode", "replicated-job", "--replicas", "5", "--max-concurrent", "2"],
       ...["busybox", "sh", "-c", "sleep 0.2; date +%s%N; sleep 0.2; date +%s%N"],

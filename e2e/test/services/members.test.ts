@@ -78,7 +78,7 @@ describe("members of a cluster", () => {
     });
   });
 
-  it("have names, volumes and nodes of their own, and the address follows the primary", async () => {
+  it("have names, volumes and nodes of their own, and the address follows the primary [main]", async () => {
     const { lab } = fixture;
     assert.equal(new Set(homes).size, 3);
     const names = [1, 2, 3].map((slot) => readFileSync(file(slot, "index.html"), "utf8"));

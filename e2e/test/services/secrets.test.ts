@@ -151,7 +151,7 @@ describe("secrets and configs", () => {
     );
   });
 
-  it("are files in memory on the task's node only, with owner, mode and expanded templates", async () => {
+  it("are files in memory on the task's node only, with owner, mode and expanded templates [main]", async () => {
     const container = await startApp();
     assert.equal(
       await inside(container, "stat -c '%u %g %a' /run/secrets/pass /etc/keys/own; cat /conf"),

@@ -114,7 +114,7 @@ describe("updates", () => {
       );
     });
 
-    it("an update replaces all tasks without a failed request", async () => {
+    it("an update replaces all tasks without a failed request [main]", async () => {
       const before = await ids("web");
       await cli().ok("service", "update", "-q", "--env-add", "ROUND=2", "web");
       const now = await ids("web");
@@ -220,7 +220,7 @@ describe("updates", () => {
       );
     });
 
-    it("are rolled back, and tasks that were not updated are kept", async () => {
+    it("are rolled back, and tasks that were not updated are kept [main]", async () => {
       await create("returns", "--update-failure-action", "rollback");
       const before = await ids("returns");
       await fail("returns");

@@ -62,7 +62,7 @@ describe("creel why", () => {
     await project.ok("down");
   });
 
-  it("explains with numbers why tasks fit on no node", async () => {
+  it("explains with numbers why tasks fit on no node [main]", async () => {
     await on().ok("node", "update", "--availability", "drain", "node3");
     await on().ok(
       "service",

@@ -40,7 +40,7 @@ describe("a blue-green deployment", () => {
     return { project, release, get };
   }
 
-  it("sends all requests to the new version, and those that it does not find to the old one", async () => {
+  it("sends all requests to the new version, and those that it does not find to the old one [main]", async () => {
     const { project, release, get } = await firstRelease("switch");
     await release("v2").ok("up", "-d", "--probation", "1h");
     await until("the new version serves", async () => (await get("/")) === "200 v2");

@@ -29,7 +29,7 @@ describe("environments, as a deployer on two clusters", () => {
     await addUser(prod.lab, config, "prod", ...deployer, "notes");
   });
 
-  it("deploys each from its own files, and promotes the very images", async () => {
+  it("deploys each from its own files, and promotes the very images [main]", async () => {
     const notes = project("notes").write({
       "creel.yaml": `environments:
   staging: {context: test, stack: notes-staging, files: compose.yaml, variables: {WHERE: staging}}

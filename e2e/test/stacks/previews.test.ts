@@ -40,7 +40,7 @@ volumes:
 describe("previews, as a deployer", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });
 
-  it("have their own address and data, keep their limits, and leave nothing", async () => {
+  it("have their own address and data, keep their limits, and leave nothing [main]", async () => {
     const { lab } = fixture;
     const config = join(lab.dir, "projects", ".docker");
     mkdirSync(config, { recursive: true });

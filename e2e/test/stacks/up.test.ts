@@ -29,7 +29,7 @@ describe("creel up", () => {
   const states = (stack: string) =>
     creel(fixture.lab).ok("stack", "history", "--format", "{{.State}}", stack);
 
-  it("takes PostgreSQL, nginx and an application through a change, a failing migration and a rollback, and no request fails", async () => {
+  it("takes PostgreSQL, nginx and an application through a change, a failing migration and a rollback, and no request fails [main]", async () => {
     const notes = project("notes");
     cpSync(join(root, "e2e/stacks/notes"), notes.dir, { recursive: true });
     chmodSync(join(notes.dir, "initdb/schema.sql"), 0o600);

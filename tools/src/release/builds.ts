@@ -57,15 +57,7 @@ export function crossCompile(
       stdio: ["ignore", "inherit", "inherit"],
     });
   cargo("build");
-  cargo(
-    "rustc",
-    "-p",
-    "creel-whoami",
-    "--bin",
-    "whoami",
-    "--",
-    "-Ctarget-feature=+crt-static",
-  );
+  cargo("rustc", "-p", "creel-whoami", "--bin", "whoami", "--", "-Ctarget-feature=+crt-static");
   copyFileSync(join(programs, "libnode_raft_server.so"), join(programs, "raft.node"));
   return programs;
 }

@@ -45,7 +45,7 @@ export const AREAS: Record<string, Area> = {
   },
   routes: {
     paths: ["routes"],
-    needs: ["dnsmasq", "nginx", "haproxy", "htpasswd", "go", "lego", "zstd"],
+    needs: ["dnsmasq", "nginx", "haproxy", "htpasswd", "go", "lego", "zstd", "pip3"],
     longNeeds: ["chromium", "caddy"],
   },
   stacks: {
@@ -114,7 +114,7 @@ export const AREAS: Record<string, Area> = {
   install: {
     paths: ["cloud-machine", "machines", "package", "purge"],
     needs: [...SSH, ...BACKUPS, "sudo", "xz"],
-    longNeeds: ["tmux", "redis-cli", "dnsmasq", "zstd"],
+    longNeeds: ["tmux", "redis-cli", "dnsmasq", "zstd", "go"],
   },
   clients: {
     paths: ["bad-input", "cli", "clients", "docker-options", "newest-docker", "ssh", "tls", "wrong-values"],

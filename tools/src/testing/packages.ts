@@ -88,8 +88,13 @@ export const TOOL_FILES: Record<string, string> = {
   apparmor: "/sbin/apparmor_parser",
 };
 
-/** actionlint comes from conda-forge, and Rust's library for arm64 from rustup. */
-export type PackageName = keyof typeof SERVERS | keyof typeof TOOLS | "actionlint" | "rust-arm64";
+/** actionlint comes from conda-forge, and Rust's library for arm64 from rustup. The user installs micromamba. */
+export type PackageName =
+  | keyof typeof SERVERS
+  | keyof typeof TOOLS
+  | "actionlint"
+  | "micromamba"
+  | "rust-arm64";
 
 /** What e2e/src/registry.ts and Rust's tests need for a registry. */
 export const REGISTRY: PackageName[] = ["registry", "htpasswd", "skopeo"];

@@ -1,3 +1,5 @@
+import { join } from "node:path";
+import { root } from "../root.ts";
 import { type PackageName, REGISTRY } from "./packages.ts";
 import type { Stage } from "./stage.ts";
 
@@ -15,47 +17,38 @@ const NEEDS: PackageName[] = [
   "xz",
   "bzip2",
   "runc",
-  "apparmor",
 ];
 
 /** Cargo locks its build folder and uses all cores, so its stages are one queue. */
-function cargo(name: string, args: string[], needs: PackageName[] = []): Stage {
-  return {
-    name,
-    area: "rust",
-    queue: "cargo",
-    command: ["cargo", ...args],
-    needs,
-  };
+function cargo(name: string, args: string[], more: Partial<Stage> = {}): Stage {
+  return { name, area: "rust", queue: "cargo", command: ["cargo", ...args], ...more };
 }
 
 /** The checks and tests of the cargo workspace. */
 export function rustStages(isLong: boolean): Stage[] {
   // The profile of setup, so that each crate is compiled once for programs and tests.
   const options = [...(isLong ? ["--release"] : []), "--locked", "--workspace", "-q"];
-  const test = ["test", ...options, "--tests", "--no-fail-fast"];
-  const ignored = (...selection: string[]): string[] => ["test", ...options, ...selection, "--", "--ignored"];
-  const clippy = ["clippy", ...options, "--all-targets", "--", "-D", "warnings"];
+  // Otherwise the engine's tests call cargo themselves, as root.
+  const engine = JSON.stringify(join(root, "target", isLong ? "release" : "debug", "creel-engine"));
+  const test = ["test", ...options, "--no-fail-fast", `--config=env.CREEL_ENGINE=${engine}`];
+  const integration = { needs: NEEDS, root: true, rest: true };
+  const buildkit = cargo(
+    "cargo test: with BuildKit's client",
+    [...test, "--test=session", "--test=engine", "--", "--ignored"],
+    { ...integration, needs: [...NEEDS, "go"] },
+  );
   return [
     cargo("rustfmt", ["fmt", "--check", "--all"]),
+    cargo("cargo test: unit", [...test, "--lib", "--bins"], { needs: ["apparmor"] }),
     // creel-net's tests run that example.
-    cargo("cargo test: compile", ["build", ...options, "--tests", "--example", "tunnel"]),
-    cargo("cargo test", test, NEEDS),
-    cargo("cargo test: beside runc", ignored("--test", "shim", "runc_comparison"), NEEDS),
-    ...(isLong
-      ? [
-          cargo(
-            "cargo test: with BuildKit's client",
-
-            ignored("--test", "session", "--test", "engine"),
-            [...NEEDS, "go"],
-          ),
-          cargo("cargo test: formats beside their references", ignored("--lib", "reference_tests"), [
-            "go",
-            "python-seccomp",
-          ]),
-        ]
-      : []),
-    cargo("clippy", clippy),
+    cargo("cargo test: compile", ["build", ...options, "--test=*", "--example=tunnel"], { rest: true }),
+    cargo("cargo test: integration", [...test, "--test=*"], integration),
+    cargo(
+      "cargo test: beside runc",
+      [...test, "--test=shim", "runc_comparison", "--", "--ignored"],
+      integration,
+    ),
+    ...(isLong ? [buildkit] : []),
+    cargo("clippy", ["clippy", ...options, "--all-targets", "--", "-D", "warnings"]),
   ];
 }

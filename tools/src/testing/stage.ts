@@ -3,6 +3,9 @@ import type { PackageName } from "./packages.ts";
 /** `npm run test:unit`, `npm test` and `npm run test:long`. Each includes the one before. */
 export type Tier = "unit" | "quick" | "long";
 
+/** The quick tier has two parts: `npm test` runs the main one, and CI also the rest. */
+export type Part = "main" | "rest" | "all";
+
 /** One process of a test run. */
 export interface Stage {
   name: string;
@@ -10,7 +13,12 @@ export interface Stage {
   command: string[];
   /** The test files, which are appended to the command. */
   files?: string[];
+  /** It finds only these packages' programs, and those of the base system. */
   needs?: PackageName[];
+  /** Needs root, on a machine that can run containers. */
+  root?: boolean;
+  /** A plain `npm test` leaves it to `npm test -- --rest`. */
+  rest?: boolean;
   /** Stages of one queue run in their order, one at a time. */
   queue?: string;
   /** Runs at the end, with no other stage beside it. */
@@ -21,6 +29,13 @@ export interface Stage {
 export function tierOf(args: string[]): Tier {
   if (args.includes("--unit")) return "unit";
   return args.includes("--long") ? "long" : "quick";
+}
+
+/** The part that the arguments ask for. Words select from both parts, unless an option names one. */
+export function partOf(args: string[]): Part {
+  if (tierOf(args) !== "quick") return "all";
+  const named = (["main", "rest", "all"] as const).find((part) => args.includes(`--${part}`));
+  return named ?? (args.every((arg) => arg.startsWith("--")) ? "main" : "all");
 }
 
 /** The stages that the words select; all without words. A word is an area, or else part of a stage's name or of a test file's path. */

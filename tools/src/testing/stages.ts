@@ -5,7 +5,7 @@ import { root } from "../root.ts";
 import { AREAS, areaOf, LAB_NEEDS } from "./areas.ts";
 import type { PackageName } from "./packages.ts";
 import { rustStages } from "./rust-stages.ts";
-import { type Stage, selectStages, type Tier, tierOf } from "./stage.ts";
+import { type Part, partOf, type Stage, selectStages, type Tier, tierOf } from "./stage.ts";
 
 const node = (script: string, ...args: string[]): string[] => [process.execPath, join(root, script), ...args];
 /** `--exit`: what a failed test leaves running would keep the process alive. */
@@ -17,8 +17,12 @@ const MOCHA = node(
   "--reporter",
   join(root, "tools/src/reporter.cjs"),
 );
+const MAIN_TAG = "[main]";
 /** These count failed requests under load, and need both cores for it. */
 const ALONE = ["stacks/releases.long.test.ts", "cluster/fifty-nodes.long.test.ts"];
+
+/** Their system tests mount file systems, or start the engine. */
+const MOUNTING_WORKSPACES = ["daemon", "node-raft-server", "shared", "tools", "worker"];
 
 /** Windows runs only the client. These of its tests need a POSIX shell, UNIX sockets, links or file modes. */
 const NEEDS_POSIX =
@@ -56,24 +60,38 @@ function workspaceTests(tier: Tier, area: "unit" | "system", needs: PackageName[
       command: MOCHA,
       files,
       needs,
+      rest: area === "system",
+      root: area === "system" && MOUNTING_WORKSPACES.includes(workspace),
     }));
 }
 
-/** One stage for each file; the files of an area that use the shared lab have one together. */
-function endToEndTests(tier: Tier): Stage[] {
-  const byArea = Map.groupBy(testFiles(tier, "e2e/test", "**/*.test.ts"), areaOf);
-  const isShared = (file: string): boolean =>
-    readFileSync(join(root, "e2e/test", file), "utf8").includes("/src/shared-lab.ts");
+const contains = (file: string, text: string): boolean =>
+  readFileSync(join(root, "e2e/test", file), "utf8").includes(text);
+
+/** One stage for each file. The files of an area that share labs have one together, as all do in the main part. */
+function endToEndTests(tier: Tier, part: Part): Stage[] {
+  const all = testFiles(tier, "e2e/test", "**/*.test.ts");
+  const byArea = Map.groupBy(part === "main" ? all.filter((file) => contains(file, MAIN_TAG)) : all, areaOf);
+  const isShared = (file: string): boolean => part === "main" || contains(file, "/src/shared-lab.ts");
+  const commands = {
+    main: ["env", "CREEL_TEST_SHARE_LABS=1", ...MOCHA, "--fgrep", MAIN_TAG],
+    rest: [...MOCHA, "--fgrep", MAIN_TAG, "--invert"],
+    all: MOCHA,
+  };
   return Object.entries(AREAS).flatMap(([area, { needs = [], longNeeds = [] }]) => {
     const groups = Map.groupBy(byArea.get(area) ?? [], (file) =>
-      isShared(file) ? `${area}, shared lab` : file.replace(".test.ts", ""),
+      isShared(file)
+        ? `${area}, ${part === "main" ? "main paths" : "shared lab"}`
+        : file.replace(".test.ts", ""),
     );
     return [...groups].map(([name, files]) => ({
       name: `e2e: ${name}`,
       area,
-      command: MOCHA,
+      command: commands[part],
+      rest: part === "rest",
       files: files.map((file) => `e2e/test/${file}`),
-      needs: [...LAB_NEEDS, ...needs, ...(tier === "long" ? longNeeds : [])],
+      needs: [...LAB_NEEDS, ...needs, ...(tier === "long" ? [...longNeeds, "micromamba" as const] : [])],
+      root: true,
       alone: ALONE.includes(files[0]),
     }));
   });
@@ -90,15 +108,17 @@ function splitMachines(stage: Stage): Stage[] {
 function simulations(tier: Tier): Stage[] {
   const [commands, releases] = tier === "long" ? ["200", "100"] : ["6", "3"];
   return [
-    { name: "simulation", area: "sim", command: node("sim/src/main.ts", "--seeds", commands) },
+    { name: "simulation", area: "sim", rest: true, command: node("sim/src/main.ts", "--seeds", commands) },
     {
       name: "simulation of releases",
       area: "sim",
+      rest: true,
       command: node("sim/src/main.ts", "--releases", "--seeds", releases),
     },
     {
       name: "simulation of failovers",
       area: "sim",
+      rest: true,
       command: node("sim/src/main.ts", "--failover", "--minutes=2", "--seeds", releases),
     },
   ];
@@ -107,33 +127,53 @@ function simulations(tier: Tier): Stage[] {
 const ARM64: Stage = {
   name: "e2e: the package for arm64",
   area: "arm64",
+  root: true,
   command: MOCHA,
   files: ["e2e/release/arm64.test.ts"],
-  needs: [...LAB_NEEDS, "mmdebstrap", "xz", "qemu-system-aarch64", "aarch64-linux-gnu-gcc", "rust-arm64"],
+  needs: [
+    ...LAB_NEEDS,
+    "mmdebstrap",
+    "xz",
+    "qemu-system-aarch64",
+    "aarch64-linux-gnu-gcc",
+    "rust-arm64",
+    "go",
+  ],
 };
 
 const NPM: Stage = {
   name: "e2e: installing with npm 10, 11 and 12",
   area: "npm",
+  root: true,
   command: MOCHA,
   files: ["e2e/release/npm.test.ts"],
 };
 
-/** All stages of a tier. */
-export function stagesOf(tier: Tier): Stage[] {
+const FRESH_MACHINE: Stage = {
+  name: "e2e: the README's commands on a fresh machine",
+  area: "fresh-machine",
+  root: true,
+  alone: true,
+  command: MOCHA,
+  files: ["e2e/release/fresh-machine.test.ts"],
+  needs: ["mmdebstrap"],
+};
+
+/** The stages of a tier, or of a part of it. */
+export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
   const isLong = tier === "long";
   const linters: PackageName[] = isLong ? ["actionlint"] : [];
   const unit = workspaceTests(tier, "unit", linters);
   if (tier === "unit") return [...unit, ...checks()];
   // Work that only computes comes last: it keeps the cores busy while the last labs wait.
-  return [
+  const stages: Stage[] = [
     ...rustStages(isLong),
     ...checks(),
     { name: "generated docs are fresh", area: "checks", command: node("tools/generate.ts", "--check") },
     { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
     { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"] },
-    ...(isLong ? [ARM64, NPM] : []),
-    ...endToEndTests(tier).flatMap(splitMachines),
+    ...(isLong ? [ARM64, NPM, FRESH_MACHINE] : []),
+    ...endToEndTests(tier, part).flatMap(splitMachines),
     ...workspaceTests(tier, "system", [
       "docker",
       "nats",
@@ -149,13 +189,17 @@ export function stagesOf(tier: Tier): Stage[] {
     ...simulations(tier),
     ...unit,
   ];
+  return part === "all" ? stages : stages.filter(({ rest }) => (rest ? "rest" : "main") === part);
 }
 
 /** The stages that the arguments of tools/test.ts select. Exits if they are wrong. */
 export function stagesFor(args: string[]): Stage[] {
-  const words = args.filter((arg) => !["--unit", "--long", "--list", "--reverse"].includes(arg));
+  const words = args.filter(
+    (arg) =>
+      !["--unit", "--long", "--list", "--reverse", "--no-skip", "--main", "--rest", "--all"].includes(arg),
+  );
   try {
-    return selectStages(stagesOf(tierOf(args)), words);
+    return selectStages(stagesOf(tierOf(args), partOf(args)), words);
   } catch (error) {
     console.error((error as Error).message);
     process.exit(2);
