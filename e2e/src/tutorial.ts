@@ -1,4 +1,4 @@
-// A reader of docs/getting-started/tutorial.md, with one terminal.
+// A reader of the tutorial or the README, with one terminal.
 
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
@@ -18,7 +18,8 @@ export type Way = "lab" | "server";
 
 /** Something that the reader types. */
 export interface Step {
-  line: number;
+  /** FILE:LINE */
+  place: string;
   commands: string;
   status: number;
   /** The lines of a `text` block that follows at once. `…` stands for anything. */
@@ -31,19 +32,16 @@ const BLOCK =
 const LOOKS = /^(creel route ls|cat )/;
 
 /** The steps of one way through the tutorial. */
-export function stepsOf(way: Way): Step[] {
-  const page = readFileSync(join(root, "docs/getting-started/tutorial.md"), "utf8");
+export function stepsOf(way: Way, path = "docs/getting-started/tutorial.md"): Step[] {
+  const page = readFileSync(join(root, path), "utf8");
   return [...page.matchAll(BLOCK)].flatMap(({ groups = {}, index }) => {
     const { file, kind, mark = "", body = "", shown = "" } = groups;
-    const line = page.slice(0, index).split("\n").length;
-    assert.ok(
-      file || kind === "sh",
-      `docs/getting-started/tutorial.md:${line}: nobody types or checks this block`,
-    );
+    const place = `${path}:${page.slice(0, index).split("\n").length}`;
+    assert.ok(file || kind === "sh", `${place}: nobody types or checks this block`);
     assert.match(mark, /^(|fails|lab|server)$/);
     if (!["", "fails", way].includes(mark)) return [];
     const commands = file ? `cat > ${file} <<'END'\n${body}END\n` : body;
-    return { line, commands, status: mark === "fails" ? 1 : 0, shown: shown.split("\n").filter(Boolean) };
+    return { place, commands, status: mark === "fails" ? 1 : 0, shown: shown.split("\n").filter(Boolean) };
   });
 }
 
@@ -85,10 +83,10 @@ export class Reader {
   }
 
   /** Types a step, and compares its status and output with the page. */
-  async follow({ line, commands, status, shown }: Step): Promise<void> {
+  async follow({ place, commands, status, shown }: Step): Promise<void> {
     const attempt = async (): Promise<void> => {
       const { code, output } = await this.type(commands);
-      const report = `docs/getting-started/tutorial.md:${line}:\n${commands}${output}`;
+      const report = `${place}:\n${commands}${output}`;
       if (process.env.CREEL_TEST_VERBOSE) console.log(report);
       assert.equal(code, status, report);
       for (const each of shown) assert.match(output, patternOf(this.#own(each)), `${report}\nlacks: ${each}`);
@@ -113,4 +111,10 @@ export class Reader {
   #own(text: string): string {
     return [...this.replacements].reduce((result, [from, to]) => result.replaceAll(from, () => to), text);
   }
+}
+
+/** The commands that `npm start` suggests for a second terminal, without those that run until they are interrupted. */
+export function suggestedCommands(output: string): string {
+  const [, block = ""] = /second terminal.*\n((?: {2}.*\n)+)/.exec(output) ?? assert.fail(output);
+  return block.replace(/.* (top|dashboard)\b.*\n/g, "");
 }

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmdirSync } from "node:fs";
+import { mkdtempSync, rmdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
 import { program } from "../src/cli.ts";
 import { assertNothingLeft } from "../src/lab-leaks.ts";
+import { Reader, stepsOf, suggestedCommands } from "../src/tutorial.ts";
 import { until } from "../src/wait.ts";
 
 const node = join(root, "node_modules/.bin/node");
@@ -14,15 +15,25 @@ const setup = join(root, "tools/setup.mjs");
 describe("the README's first command", () => {
   /** The lab that `output` says was made has left nothing. */
   const nothingLeft = (output: string) => {
-    const [, dir] = /making three hosts in (\S+)/.exec(output)!;
+    const [, dir] = /lab of three nodes in (\S+)/.exec(output)!;
     const [, id] = /bridge (lab-[0-9a-f]+)/.exec(output)!;
     return assertNothingLeft({ dir: dir!, id: id!, namespaces: new Set() });
   };
   let env: NodeJS.ProcessEnv;
+  let home: string;
   beforeEach(() => {
-    env = { ...process.env, TMPDIR: mkdtempSync(join(tmpdir(), "ce-")) };
+    home = mkdtempSync(join(tmpdir(), "ce-"));
+    env = {
+      ...process.env,
+      TMPDIR: mkdtempSync(join(tmpdir(), "ce-")),
+      DOCKER_CONFIG: join(home, ".docker"),
+    };
   });
-  afterEach(() => rmdirSync(env.TMPDIR!));
+  afterEach(() => {
+    assert.equal(program(join(root, "bin/creel"), ["lab", "ls", "-q"], { env }).stdout, "");
+    rmSync(home, { recursive: true });
+    rmdirSync(env.TMPDIR!);
+  });
 
   it("npm start -- --once: three hosts run six replicas, all of which answer, and everything is removed", async () => {
     const result = program(node, [setup, "start", "--once"], { env });
@@ -35,7 +46,8 @@ describe("the README's first command", () => {
     await nothingLeft(result.stdout);
   });
 
-  it("npm start: updates the table and shows commands to try, until Ctrl-C [long]", async () => {
+  it("npm start: runs until Ctrl-C, and the README's and its own examples work in its lab [main]", async () => {
+    const reader = new Reader(home);
     const child = spawn(node, [setup, "start"], { env, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";
     child.stdout.on("data", (chunk) => (output += chunk));
@@ -47,12 +59,18 @@ describe("the README's first command", () => {
         async () => /requests in the last seconds, 0 failed/.test(output),
         90_000,
       );
-      const [, host] = /docker -H (unix:\S+) service ls/.exec(output)!;
-      const listed = program("docker", ["-H", host!, "service", "ls"]);
-      assert.match(listed.stdout, /whoami +replicated +6\/6/);
-      const [, creel, where] = /(\S+bin\/creel) -H (unix:\S+) node ls/.exec(output)!;
-      assert.match(program(creel!, ["-H", where!, "node", "ls"]).stdout, /node2 +Ready/);
+      assert.match(
+        program("docker", ["--context", "lab", "service", "ls"], { env }).stdout,
+        /whoami +replicated +6\/6/,
+      );
+      const steps = stepsOf("lab", "README.md");
+      assert.equal(steps.length, 4);
+      for (const step of steps) await reader.follow(step);
+      const suggested = await reader.type(suggestedCommands(output));
+      assert.equal(suggested.code, 0, suggested.output);
+      assert.match(suggested.output, /node2 +Ready.*task: whoami\./s);
     } finally {
+      reader.close();
       child.kill("SIGINT");
     }
     assert.equal(await closed, 0, output);
@@ -64,14 +82,51 @@ describe("the README's first command", () => {
     await nothingLeft(result.stdout);
   });
 
-  it("reports missing root rights and a missing Rust toolchain in one sentence", () => {
+  it("reports a missing Rust toolchain in one sentence", () => {
     const cargo = program(node, [setup, "start", "--once"], {
       env: { ...env, PATH: join(root, "node_modules/.bin") },
     });
     assert.equal(cargo.code, 1);
     assert.match(cargo.stderr, /^creel: a Rust toolchain is needed: .*\n$/);
-    const user = program("setpriv", ["--reuid", "65534", "--clear-groups", node, setup, "start", "--once"]);
-    assert.equal(user.code, 1);
-    assert.match(user.stderr, /^creel: root is needed .*\n$/);
+  });
+});
+
+describe("the README's commands without privileges", () => {
+  const DOCKER_CAPABILITIES =
+    "chown dac_override fowner fsetid kill setgid setuid setpcap net_bind_service net_raw sys_chroot mknod audit_write setfcap";
+  const bounds = `--bounding-set=-all,+${DOCKER_CAPABILITIES.replaceAll(" ", ",+")}`;
+  const asInDocker = (...args: string[]) =>
+    program("setpriv", [bounds, "--inh-caps=-all", node, setup, ...args]);
+
+  it("name the remedy before they build anything, with the capabilities of a Docker container [main]", () => {
+    for (const args of [["start"], ["test", "--no-skip"]]) {
+      const { code, stderr } = asInDocker(...args);
+      assert.equal(code, 1);
+      assert.match(stderr, /^creel: containers cannot run here, .*namespaces.*--privileged.*\n$/);
+    }
+  });
+
+  it("npm test runs what it can, and reports the rest as skipped [main]", () => {
+    // The same tier, so that setup keeps the programs that the other tests are using.
+    const tier = process.env.CREEL_TEST_LONG ? ["--long"] : [];
+    const { code, stdout, stderr } = asInDocker("test", ...tier, "rustfmt", "test/swarm.test");
+    assert.equal(code, 0, stdout + stderr);
+    assert.match(
+      stdout,
+      /Skipped, because root cannot create namespaces.*\n {2}e2e: swarm\n1 passed, 0 failed, 1 skipped\n$/,
+    );
+  });
+
+  it("npm start asks for root if the user has no sudo", () => {
+    // The user can still read a checkout and a toolchain in another's home directory.
+    const user = [
+      "--reuid=65534",
+      "--clear-groups",
+      "--inh-caps=+dac_override",
+      "--ambient-caps=+dac_override",
+    ];
+    const { code, stderr } = program("setsid", ["--wait", "setpriv", ...user, node, setup, "start"]);
+    assert.equal(code, 1);
+    assert.match(stderr, /^creel: containers cannot run here, because .*sudo.* as root\n$/m);
   });
 });
