@@ -1,9 +1,15 @@
 // Gets the packages for the stages that the arguments of tools/test.ts select. Setup runs this during the build. It starts and enables
 // no service. A server that only one test needs is unpacked by that test.
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { currentPostgres, installQuietly, unpackWithLibraries, updateLists } from "./src/debian-packages.ts";
+import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import {
+  currentPostgres,
+  installQuietly,
+  unpackPackages,
+  unpackWithLibraries,
+  updateLists,
+} from "./src/debian-packages.ts";
 import { targetOf } from "./src/package/native-build.ts";
 import { root } from "./src/root.ts";
 import { DOCKER_CLIENT, LINTERS, UNPACKED, WRAPPERS } from "./src/servers.ts";
@@ -20,10 +26,11 @@ function unpackServers(servers: Entry[]): void {
     UNPACKED,
     servers.flatMap(([, packages]) => packages.map(versioned)),
   );
-  const client = join(UNPACKED, DOCKER_CLIENT);
-  mkdirSync(dirname(client), { recursive: true });
-  // Later releases of Debian have it in another package.
-  if (existsSync(join(UNPACKED, "usr/bin/docker"))) renameSync(join(UNPACKED, "usr/bin/docker"), client);
+  if (servers.some(([name]) => name === "docker")) {
+    // Debian 12's client is 20.10, which builds without buildx and rejects compose files that have no version.
+    rmSync(join(UNPACKED, "usr/bin/docker"), { force: true });
+    unpackPackages(DOCKER_CLIENT, "trixie", ["docker-cli"]);
+  }
   for (const [, packages] of servers)
     writeFileSync(fileListOf(packages), packages.map((name) => files.get(versioned(name))).join(""));
 }

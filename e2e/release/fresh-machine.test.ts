@@ -38,7 +38,9 @@ describe("a user with sudo on a fresh Debian 12", function () {
         async () => demo.output.includes("requests in the last seconds"),
         300_000,
       );
-      assert.match(await ok(suggestedCommands(demo.output)), /node2 +Ready.*task: whoami\./s);
+      // curl is no prerequisite.
+      const curl = `curl() { node -e 'fetch(process.argv[1]).then((r) => r.text()).then(console.log)' "$1"; }`;
+      assert.match(await ok(`${curl}\n${suggestedCommands(demo.output)}`), /node2 +Ready.*task: whoami\./s);
     } finally {
       demo.pressCtrlC();
       await demo.exitCode;

@@ -9,7 +9,7 @@ export const WRAPPERS = join(root, "build/servers");
 /** actionlint and shellcheck, which `npm run test:long` fetches. */
 export const LINTERS = join(root, "build/linters");
 /** Last on the PATH: tests prefer the machine's own, newer client. */
-export const DOCKER_CLIENT = "client/docker";
+export const DOCKER_CLIENT = join(UNPACKED, "docker-cli");
 
 /** Where a file of a server's package is, such as /usr/sbin/nginx. Before `npm test` has unpacked them, that is the machine's own. */
 export const unpacked = (path: string): string => (existsSync(UNPACKED) ? join(UNPACKED, path) : path);
@@ -24,5 +24,5 @@ if ([UNPACKED, LINTERS].some(existsSync) && !path.includes(UNPACKED))
     ...["usr/sbin", "usr/bin"].map((folder) => join(UNPACKED, folder)),
     path,
     join(LINTERS, "bin"),
-    join(UNPACKED, DOCKER_CLIENT, ".."),
+    join(DOCKER_CLIENT, "usr/bin"),
   ].join(":");

@@ -84,7 +84,7 @@ export function reclaimOutput() {
   if (isRoot()) return;
   const { uid, gid } = userInfo();
   const dirs = [
-    ...["build", "target", "node_modules/.creel"].map((dir) => join(root, dir)),
+    ...[".git", "build", "target", "node_modules/.creel"].map((dir) => join(root, dir)),
     rustHomes().CARGO_HOME,
   ];
   const own = dirs.filter((dir) => existsSync(dir) && statSync(dir).uid === uid);

@@ -2,7 +2,7 @@
 
 /** Only unpacked, so that no service is installed. Tests find them on the PATH, or by `unpacked` of ../servers.ts. */
 export const SERVERS = {
-  // Also has the docker client.
+  // With it, setup unpacks Debian 13's docker client.
   docker: ["docker.io"],
   containerd: ["containerd", "tini"],
   registry: ["docker-registry"],

@@ -19,6 +19,12 @@ const NEEDS: PackageName[] = [
   "runc",
 ];
 
+/** The modules whose unit tests need root. */
+const KERNEL_MODULES = [
+  ...["capabilities", "device_filter", "listening_ports", "overlay", "removal"],
+  ...["seccomp", "systemd", "tree", "unsynced", "user_namespace"],
+].map((name) => `${name}::`);
+
 /** Cargo locks its build folder and uses all cores, so its stages are one queue. */
 function cargo(name: string, args: string[], more: Partial<Stage> = {}): Stage {
   return { name, area: "rust", queue: "cargo", command: ["cargo", ...args], ...more };
@@ -31,6 +37,7 @@ export function rustStages(isLong: boolean): Stage[] {
   // Otherwise the engine's tests call cargo themselves, as root.
   const engine = JSON.stringify(join(root, "target", isLong ? "release" : "debug", "creel-engine"));
   const test = ["test", ...options, "--no-fail-fast", `--config=env.CREEL_ENGINE=${engine}`];
+  const unit = [...test, "--lib", "--bins", "--"];
   const integration = { needs: NEEDS, root: true, rest: true };
   const buildkit = cargo(
     "cargo test: with BuildKit's client",
@@ -39,7 +46,10 @@ export function rustStages(isLong: boolean): Stage[] {
   );
   return [
     cargo("rustfmt", ["fmt", "--check", "--all"]),
-    cargo("cargo test: unit", [...test, "--lib", "--bins"], { needs: ["apparmor"] }),
+    cargo("cargo test: unit", [...unit, ...KERNEL_MODULES.map((name) => `--skip=${name}`)], {
+      needs: ["apparmor"],
+    }),
+    cargo("cargo test: unit, as root", [...unit, ...KERNEL_MODULES], { root: true }),
     // creel-net's tests run that example.
     cargo("cargo test: compile", ["build", ...options, "--test=*", "--example=tunnel"], { rest: true }),
     cargo("cargo test: integration", [...test, "--test=*"], integration),

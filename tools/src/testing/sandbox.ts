@@ -24,6 +24,9 @@ import type { Stage } from "./stage.ts";
 const MOUNT_OVERLAYS = `while [ "$1" != -- ]; do mount -t overlay -o "lowerdir=$1:$2" hidden "$2"; shift 2; done
   shift; unset SUDO_UID SUDO_GID SUDO_USER; exec "$@"`;
 
+/** Makes a stage that needs root without declaring it fail for root too. Root still reaches the files of any checkout. */
+const WITHOUT_PRIVILEGES = ["setpriv", "--inh-caps=-all", "--bounding-set=-all,+dac_override,+fowner"];
+
 /** The directories of the PATH, without those that setup fills from the lock file. */
 function programDirectories(): string[] {
   const dirs = rootPath()
@@ -49,6 +52,8 @@ function rootVariables(): Record<string, string> {
   return {
     ...rustHomes(),
     NODE_COMPILE_CACHE: "/var/cache/creel-test/node",
+    // Otherwise `git status` replaces the index with one that root owns.
+    GIT_OPTIONAL_LOCKS: "0",
     GIT_CONFIG_COUNT: "1",
     GIT_CONFIG_KEY_0: "safe.directory",
     GIT_CONFIG_VALUE_0: root,
@@ -81,7 +86,8 @@ export class Sandbox {
         ...stage,
         command: [program, `--config=target.'cfg(unix)'.runner=${JSON.stringify(prefix)}`, ...args],
       };
-    return { ...stage, command: [...prefix, ...stage.command] };
+    const limits = runsAsRoot && !stage.root ? WITHOUT_PRIVILEGES : [];
+    return { ...stage, command: [...prefix, ...limits, ...stage.command] };
   }
 
   remove(): void {
