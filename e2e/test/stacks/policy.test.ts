@@ -17,7 +17,7 @@ describe("service policies", () => {
   const project = (name: string, compose: string) =>
     new Project(fixture.lab, name).write({ "compose.yaml": compose });
 
-  it("list settings without effect after up and in status, and --strict refuses them", async () => {
+  it("list settings without effect after up and in status, and --strict refuses them [main]", async () => {
     const compose = (more: string) => `services: {db: {${IDLE}, ${more}}}`;
     const typo = "deploy: {labels: {creel.fail-over: 5m}}";
     const shop = project("shop", compose(`${typo}, privileged: true, storage_opt: {size: 1G}`));

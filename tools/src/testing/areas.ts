@@ -45,7 +45,7 @@ export const AREAS: Record<string, Area> = {
   },
   routes: {
     paths: ["routes"],
-    needs: ["dnsmasq", "nginx", "haproxy", "htpasswd", "go", "lego", "zstd", "pip3"],
+    needs: ["dnsmasq", "nginx", "haproxy", "htpasswd", "go", "lego", "zstd", "python3"],
     longNeeds: ["chromium", "caddy"],
   },
   stacks: {

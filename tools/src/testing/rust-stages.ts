@@ -44,6 +44,11 @@ export function rustStages(isLong: boolean): Stage[] {
     [...test, "--test=session", "--test=engine", "--", "--ignored"],
     { ...integration, needs: [...NEEDS, "go"] },
   );
+  const references = cargo(
+    "cargo test: formats beside their references",
+    [...test, "--lib", "reference_tests", "--", "--ignored"],
+    { root: true, needs: ["go", "python-seccomp"] },
+  );
   return [
     cargo("rustfmt", ["fmt", "--check", "--all"]),
     cargo("cargo test: unit", [...unit, ...KERNEL_MODULES.map((name) => `--skip=${name}`)], {
@@ -58,7 +63,7 @@ export function rustStages(isLong: boolean): Stage[] {
       [...test, "--test=shim", "runc_comparison", "--", "--ignored"],
       integration,
     ),
-    ...(isLong ? [buildkit] : []),
+    ...(isLong ? [buildkit, references] : []),
     cargo("clippy", ["clippy", ...options, "--all-targets", "--", "-D", "warnings"]),
   ];
 }

@@ -184,7 +184,7 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
       "zsh",
       "fish",
       ...linters,
-      ...(isLong ? ["go" as const] : []),
+      ...(isLong ? (["go", "micromamba"] as const) : []),
     ]),
     ...simulations(tier),
     ...unit,
