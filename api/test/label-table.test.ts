@@ -122,6 +122,7 @@ function specWith(place: Place, labels: Labels, needs: Labels = {}): ServiceSpec
         needs === CRON
           ? { $case: "replicatedJob", value: {} }
           : { $case: "replicated", value: { replicas: 1 } },
+      update: needs === ROUTE ? { order: "start-first" } : undefined,
       task: { container: { image: "web", mounts, labels: place === "container" ? all : {} } },
     }),
   );

@@ -1,7 +1,7 @@
 import { useSharedLab } from "./shared-lab.ts";
 import { type Fixture, type FixtureOptions, startLab, type TemporaryLab } from "./temporary-lab.ts";
 
-export type { Fixture };
+export type { Fixture, FixtureOptions };
 
 /**
  * Registers mocha hooks that start a lab before the tests, and remove it after them. For one plain node, see shared-lab.ts.

@@ -6,11 +6,11 @@ import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
 import {
   areRelated,
+  backupExclusion,
   contextIn,
   mountText,
   policyOf,
   type ServicePolicy,
-  volumeBackupOf,
 } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { dataMounts } from "@creel/shared/volume-mounts";
@@ -79,9 +79,9 @@ function dataFacts(policy: ServicePolicy): PolicyFact[] {
 /** The method alone: whether there is a backup depends on the cluster. */
 function backupFact({ backup }: ServicePolicy, mount: Mount): PolicyFact {
   const name = `backup method for ${mount.target}`;
-  if (backup.isEnabled === false || volumeBackupOf(mount).isEnabled === false)
-    return fact(name, "none", "label creel.backup");
-  if (backup.excluded.includes(mount.target)) return fact(name, "none", "label creel.backup.exclude");
+  const label = backupExclusion(backup, mount);
+  if (label) return fact(name, "none", `label ${label}`);
+  if (!backup.mounts.includes(mount)) return fact(name, "none", "a cache, or not on the node's own disk");
   if (backup.continuous?.mount === mount) return fact(name, "continuous", "label creel.backup.continuous");
   if (backup.dump?.mount === mount) return fact(name, "dump", "label creel.backup.dump");
   return fact(name, "files", "default; creel backup status shows what is covered");

@@ -32,6 +32,14 @@ export function checkModel(
       problems.ignore(path, `${originOf(path, positions)}: ${path} ${text}`);
     for (const key of IGNORED.filter((each) => each in service))
       warn(`services.${name}.${key}`, "is ignored: Creel does not support it");
+    if (service.volumes?.some(({ volume }) => volume && "labels" in volume))
+      warn(
+        `services.${name}.volumes`,
+        "has labels, which are ignored: set them under the top-level key volumes",
+      );
+    const mapsPorts = service.ports?.some(({ published, target }) => published && published !== target);
+    if (service.network_mode === "host" && mapsPorts)
+      warn(`services.${name}.ports`, "is ignored: with network_mode host, the program's own ports are open");
     if (!hasOneTask(service)) {
       const uses = Object.values(service.networks ?? {});
       if ([service, ...uses].some(({ mac_address }) => mac_address))

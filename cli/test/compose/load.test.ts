@@ -180,6 +180,17 @@ services:
     ]);
   });
 
+  it("warns about a mount's labels, and about mapped ports on the host network", () => {
+    const { warnings } = one(`services:
+  a: {image: a, volumes: [{type: volume, target: /data, volume: {labels: {a: b}}}]}
+  b: {image: a, network_mode: host, ports: ["8080:80"]}
+  c: {image: a, network_mode: host, ports: ["80:80"]}`);
+    assert.deepEqual(
+      warnings.map((text) => text.split(" ")[1]),
+      ["services.a.volumes", "services.b.ports"],
+    );
+  });
+
   it("takes cycles and modes that name unknown services, as earlier releases did, and warns by line", () => {
     const { warnings, model } = one(`services:
   a: {image: a, depends_on: {b: {condition: service_healthy}}}

@@ -1,11 +1,10 @@
 // Combines the policies of the services that mount a volume or folder.
 
-import { posix } from "node:path";
 import { isWithin } from "@creel/shared/data-files";
 import type { ContainerSpec, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import { isTemplate, policyOf, volumeBackupOf } from "@creel/shared/policy";
+import { backupExclusion, isTemplate, policyOf, volumeBackupOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 
@@ -43,9 +42,7 @@ export function owningServices<S extends Pick<Service, "spec">>(services: S[], n
 
 /** The label by which a service leaves what it has at this place out of the backups; empty if there is none. */
 export function exclusionOf({ spec }: Service, mount: Pick<Mount, "target"> & Partial<Mount>): string {
-  const { backup } = policyOf(spec);
-  if (backup.isEnabled === false || volumeBackupOf(mount).isEnabled === false) return DISABLED;
-  return backup.excluded.includes(posix.resolve("/", mount.target)) ? "creel.backup.exclude" : "";
+  return backupExclusion(policyOf(spec).backup, mount) ?? "";
 }
 
 /**

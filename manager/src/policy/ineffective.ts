@@ -35,14 +35,17 @@ export function ineffectiveInService(
 }
 
 /** All that `creel up` lists at its end. */
-export function ineffectiveInDeployment(view: StoreView, { stack, content, preview }: Deploy): string[] {
+export function ineffectiveInDeployment(
+  view: StoreView,
+  { stack, content, preview, partial }: Deploy,
+): string[] {
   if (!content) return [];
   const names = content.services.map(({ spec }) => spec.name);
   const inPreview = preview !== undefined || isPreview(view, stack);
   return [
     ...content.services.flatMap(({ spec, ignored }) => [
       ...ineffectiveInService(view, spec, inPreview),
-      ...(inPreview ? [] : missingServices(view, spec, names)),
+      ...(inPreview || partial ? [] : missingServices(view, spec, names)),
       ...ignored.map((text) => about(spec, text)),
     ]),
     ...content.networks.flatMap((spec) => objectIssues("network", spec)),

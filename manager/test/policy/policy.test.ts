@@ -1,13 +1,18 @@
 import assert from "node:assert/strict";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { policyOf, type StackContext } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { holdingsNamed } from "../../src/backups/inventory.ts";
 import { dumpOf, ownScheduleOf } from "../../src/backups/labels.ts";
 import { protectedIn } from "../../src/failover/policy.ts";
 import { admit } from "../../src/policy/admission.ts";
-import { ineffectiveInService, ineffectiveRisks } from "../../src/policy/ineffective.ts";
+import {
+  ineffectiveInDeployment,
+  ineffectiveInService,
+  ineffectiveRisks,
+} from "../../src/policy/ineffective.ts";
 import { overlapOf } from "../../src/stacks/rollout/overlap.ts";
 import { groupsIn } from "../../src/standby/groups.ts";
 import { Sim } from "../support/sim.ts";
@@ -135,8 +140,9 @@ describe("a service's policy", () => {
       ];
       return [effects.filter(Boolean).length, ineffectiveRisks(view).length];
     };
-    assert.deepEqual(effectsOfReaderIn("shop"), [5, 0]);
-    assert.deepEqual(effectsOfReaderIn("blog"), [0, 1]);
+    // One risk is that the reader both dumps and excludes the volume.
+    assert.deepEqual(effectsOfReaderIn("shop"), [5, 1]);
+    assert.deepEqual(effectsOfReaderIn("blog"), [0, 2]);
   });
 });
 
@@ -174,6 +180,38 @@ describe("a setting that cannot take effect", () => {
         "service web: creel.backup.exclude has no effect on /data/tmp: it excludes only whole mounts",
       ],
     );
+  });
+
+  it("includes a backup of data that is excluded or cannot be backed up", () => {
+    const excluded = { ...DATA, volumeLabels: { "creel.backup": "false" } };
+    const nfs = { ...DATA, volumeOptions: { type: "nfs", device: ":/export" } };
+    const dump = { "creel.backup.dump": "a", "creel.backup.restore": "b" };
+    for (const [labels, mount] of [
+      [{ "creel.backup.continuous": "postgres" }, excluded],
+      [dump, excluded],
+      [{ "creel.backup": "true" }, nfs],
+      [{ "creel.backup.schedule": "0 3 * * *" }, excluded],
+    ] as const) {
+      const issuesWith = (each: object) => policyOf(spec({ labels }, { mounts: [each] })).issues;
+      assert.match(issuesWith(mount)[0]?.text ?? "", /so creel.backup\S* has no effect/);
+      assert.deepEqual(issuesWith(DATA), []);
+    }
+  });
+
+  it("includes creel.keep-old on a service whose updates are stop-first", () => {
+    const labels = { "creel.keep-old": "1h", "creel.http.hosts": "shop.test", "creel.http.port": "80" };
+    assert.match(
+      policyOf(spec({ labels }, { mounts: [DATA] })).issues[0]?.text ?? "",
+      /writes to volume data/,
+    );
+    assert.deepEqual(policyOf(spec({ labels, ...replicas(2) }, { mounts: [DATA] })).issues, []);
+  });
+
+  it("does not include a dependency that a deployment of single services leaves out", () => {
+    const content = { services: [{ spec: spec({ labels: { "creel.depends-on": "db" } }) }] };
+    const count = (partial: boolean) =>
+      ineffectiveInDeployment(cluster().view, Deploy.fromPartial({ content, partial })).length;
+    assert.deepEqual([count(false), count(true)], [1, 0]);
   });
 
   it("includes what the cluster lacks, except in a preview", () => {

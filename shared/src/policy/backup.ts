@@ -25,6 +25,8 @@ export interface VolumeBackup {
 export interface BackupPolicy extends VolumeBackup {
   /** Mount paths in the container. */
   excluded: string[];
+  /** The mounts that backups can cover, and that no label excludes. */
+  mounts: Mount[];
   verify: "start" | "files";
   dump: { dumpCommand: string; restoreCommand: string; mount: Mount } | undefined;
   continuous: { database: string; synchronous: boolean; mount: Mount } | undefined;
@@ -38,27 +40,49 @@ export function volumeBackupOf({ volumeLabels }: Partial<Mount>): VolumeBackup {
   };
 }
 
+/** The label that excludes a service's mount from backups, if any. */
+export function backupExclusion(
+  backup: BackupPolicy,
+  mount: Pick<Mount, "target"> & Partial<Mount>,
+): string | undefined {
+  if (backup.isEnabled === false || volumeBackupOf(mount).isEnabled === false) return "creel.backup=false";
+  return backup.excluded.includes(posix.resolve("/", mount.target)) ? "creel.backup.exclude" : undefined;
+}
+
 /** Valid labels take effect even beside an invalid one, so that a typo that an earlier release accepted stops no backup. */
 export function resolveBackup(settings: Settings, spec: PolicySpec, data: DataPolicy): BackupPolicy {
   const backup: BackupPolicy = {
     isEnabled: settings.get("creel.backup"),
     schedule: settings.get("creel.backup.schedule"),
     excluded: settings.get("creel.backup.exclude") ?? [],
+    mounts: [],
     verify: settings.get("creel.backup.verify") ?? "start",
     dump: dumpOf(settings, data),
     continuous: continuousOf(settings, spec, data),
   };
   const mounts = spec.task?.container?.mounts ?? [];
+  const isSupported = (mount: Mount): boolean =>
+    hostPathOf(mount)
+      ? !data.isCache || Boolean(backup.isEnabled ?? volumeBackupOf(mount).isEnabled)
+      : data.volumes.includes(mount);
+  backup.mounts = mounts.filter((mount) => isSupported(mount) && !backupExclusion(backup, mount));
   settings.resolve("backup", () => {
     for (const mount of mounts) checkVolumeLabels(settings, mount, data);
     if (settings.has("creel.backup.continuous") || settings.has("creel.backup.synchronous"))
       checkContinuous(settings, spec, backup);
     else checkDump(settings, backup);
   });
-  if (data.isCache || !mounts.some(({ source }) => source !== ""))
+  if (backup.mounts.length === 0)
     for (const label of ["creel.backup", "creel.backup.schedule", "creel.backup.verify"] as const)
-      if (!(backup.isEnabled && mounts.some(hostPathOf))) settings.unused(label, "has no data to back up");
-  if (backup.isEnabled === false) settings.unused("creel.backup.schedule", "has creel.backup=false");
+      settings.unused(
+        label,
+        backup.isEnabled === false ? "has creel.backup=false" : "has no data to back up",
+      );
+  for (const method of ["dump", "continuous"] as const) {
+    const mount = backup[method]?.mount;
+    if (mount && !backup.mounts.includes(mount))
+      settings.unused(`creel.backup.${method}`, `excludes ${mountText(mount)} from backups`);
+  }
   const targets = mounts.map(({ target }) => posix.resolve("/", target));
   const partial = backup.excluded
     .slice(0, MAX_CHECKED_PATHS)

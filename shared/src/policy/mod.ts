@@ -1,5 +1,5 @@
 export { ANY_HOST, hostName, routeHost, subnet } from "../labels/route-values.ts";
-export { volumeBackupOf } from "./backup.ts";
+export { backupExclusion, volumeBackupOf } from "./backup.ts";
 export { checksOf } from "./checks.ts";
 export { isOftenEnough, isTemplate, localVolumes, mountText } from "./data.ts";
 export { areRelated } from "./dependencies.ts";

@@ -164,14 +164,12 @@ function referencesOf(settings: Settings): SpecPolicy["references"] {
   });
 }
 
-function reportUnused(
-  settings: Settings,
-  spec: PolicySpec,
-  { routes, checks, checkPath, copies }: SpecPolicy,
-): void {
+function reportUnused(settings: Settings, spec: PolicySpec, policy: SpecPolicy): void {
+  const { routes, checks, checkPath } = policy;
+  const updates = updateOrder(policy, spec, { awaitedAs: [], looksOneOff: false });
   if (routes.length === 0) settings.unused("creel.keep-old", "has no route");
-  else if (copies.exclusive)
-    settings.unused("creel.keep-old", `cannot run two versions (${copies.exclusive})`);
+  else if (updates.order === "stop-first")
+    settings.unused("creel.keep-old", `cannot run two versions (${updates.reason})`);
   if (checkPath && checks.length === 0) settings.unused("creel.check", "has no route or published TCP port");
   if ((settings.get("creel.role") === "job") !== hasJobMode(spec))
     settings.unused("creel.role", hasJobMode(spec) ? "runs as a job" : "was created without a job mode");

@@ -72,5 +72,5 @@ function guessRole(settings: Settings, spec: PolicySpec, hasDependents: boolean,
     return { ...guess("server", "another service depends on it", ONE_OFF_MS), clients: "services" };
   if (traefik.length > 0 && settings.labels["traefik.enable"] !== "false")
     return guess("server", "has labels for Traefik", LONG_ONE_OFF_MS);
-  return guess("worker", "has no port, route or dependent service", LONG_ONE_OFF_MS);
+  return guess("worker", "has no port or route, and is in no depends_on", LONG_ONE_OFF_MS);
 }
