@@ -42,7 +42,7 @@ pub fn info(engine: &Engine) -> InfoReply {
     let roots = engine.storage.containers_with_damaged_layers();
     let damaged_containers: Vec<String> = roots.iter().map(|root| container_of(root).to_owned()).collect();
     warnings.extend(damaged_containers.iter().map(|id| {
-        format!("WARNING: container {id} lacks files of its image, which an earlier release unpacked incorrectly: recreate it")
+        format!("WARNING: container {id} lacks files of its image, which an earlier release unpacked incorrectly: restart it, and recreate it if this warning stays")
     }));
     let cdi_dirs = &engine.config.cdi_spec_dirs;
     InfoReply {
