@@ -56,8 +56,6 @@ export class Recorder {
     const path = url.pathname.replace(/^\/v[\d.]+/, "");
     if (path === "/_ping") return [200, "OK"];
     if (path === "/info") return [200, { Swarm: { ControlAvailable: true, LocalNodeState: "active" } }];
-    if (path === "/swarm") return [200, { Spec: {} }];
-    if (path === "/creel/plan") return [200, {}];
     if (request.method === "POST" && path.endsWith("/create")) {
       const body = JSON.parse(Buffer.concat(chunks).toString()) as Recorded["body"];
       this.#requests.push({ path, body });
