@@ -48,7 +48,7 @@ describe("a user with sudo on a fresh Debian 12", function () {
     assert.equal(await ok("bin/creel lab ls -q; find /tmp -maxdepth 1 -name 'creel-*'"), "");
   });
 
-  for (const prefix of ["", "sudo -E "])
+  for (const prefix of ["", "sudo -E ", "sudo "])
     it(`owns the lab and the context of ${prefix}creel lab up`, async () => {
       await ok(`rm -rf ~/.docker; ${prefix}bin/creel lab up --nodes 1; test -x build/native/creel-proxy`);
       try {
@@ -58,11 +58,20 @@ describe("a user with sudo on a fresh Debian 12", function () {
       }
     });
 
+  it("finds and removes a lab whose creation was interrupted", async () => {
+    const up = machine.open("bin/creel lab up");
+    await until("the first node", async () => up.output.includes("cluster created"));
+    up.pressCtrlC();
+    await up.exitCode;
+    assert.equal(await ok("bin/creel lab ls -q"), "lab\n");
+    await ok("bin/creel lab down; test ! -e /tmp/creel-lab");
+  });
+
   it("still builds as the user under sudo npm", async () => {
     assert.match(await ok("rm build/stamps/creel; sudo npm run build:client"), /✓ bundling creel/);
   });
 
   it("passes npm test, which skips nothing", async () => {
-    assert.match(await ok("npm test"), /^\d+ passed, 0 failed$/m);
+    assert.match(await ok("time npm test"), /^\d+ passed, 0 failed$/m);
   });
 });

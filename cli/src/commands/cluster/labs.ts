@@ -1,4 +1,4 @@
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, rmdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
@@ -34,24 +34,27 @@ export function up(command: Command, bind: Bind): void {
     .option("--dir <dir>", "directory for data and logs (default: /tmp/creel-NAME)")
     .action(
       bind(async ({ print }: Context, name: string, o: UpOptions) => {
-        const store = new ContextStore();
-        if (store.find(name) !== undefined)
+        const existing = stores().flatMap((store) => store.find(name) ?? []);
+        if (!existing.every(isOfRemovedLab))
           throw invalid(
             `context "${name}" already exists: choose another name, or remove that lab with creel lab down ${name}`,
           );
         checkName(name);
         const dir = resolve(o.dir ?? `/tmp/creel-${name}`);
         const managers = o.managers === undefined ? [] : ["--managers", String(o.managers)];
+        if (hasLab(dir))
+          throw invalid(
+            `there is already a lab in ${dir}: remove it with creel lab down ${name} --dir ${dir}`,
+          );
+        const context: StoredContext = {
+          Name: name,
+          Metadata: { Description: `a lab of ${o.nodes} nodes in ${dir}`, [LAB_DIR_KEY]: dir },
+          Endpoints: { docker: { Host: `unix://${join(dir, "node1/creel.sock")}`, SkipTLSVerify: false } },
+        };
+        // First, so that `lab ls` and `lab down` find a lab whose creation was interrupted.
+        for (const store of stores()) store.save(context, {});
         await runLab("up", "--dir", dir, "--nodes", String(o.nodes), ...managers).finally(() =>
-          removeEmptyDir(dir),
-        );
-        store.save(
-          {
-            Name: name,
-            Metadata: { Description: `a lab of ${o.nodes} nodes in ${dir}`, [LAB_DIR_KEY]: dir },
-            Endpoints: { docker: { Host: `unix://${join(dir, "node1/creel.sock")}`, SkipTLSVerify: false } },
-          },
-          {},
+          forgetRemovedLab(name, dir),
         );
         print(`\nThe lab is available as context "${name}" in Creel and Docker:`);
         print(`  creel -c ${name} node ls`);
@@ -115,37 +118,58 @@ export function down(command: Command, bind: Bind): void {
 }
 
 async function removeLab(name: string, o: { dir?: string }): Promise<string> {
-  const store = new ContextStore();
   const known = labs().find((each) => each.name === name);
   const dir = o.dir ?? known?.dir ?? `/tmp/creel-${name}`;
-  if (!existsSync(join(dir, "lab.json")) && known === undefined)
-    throw invalid(`lab "${name}" does not exist: see creel lab ls`);
-  if (existsSync(join(dir, "lab.json"))) await runLab("down", "--dir", dir);
-  removeEmptyDir(dir);
-  if (known !== undefined) {
-    if (store.current() === name) store.use("default");
-    store.remove(name);
-  }
+  if (!hasLab(dir) && known === undefined) throw invalid(`lab "${name}" does not exist: see creel lab ls`);
+  if (hasLab(dir)) await runLab("down", "--dir", dir);
+  forgetRemovedLab(name, dir);
   return name;
 }
 
-/** Removes a lab's folder after the lab has ended or failed to start, unless it contains other files. */
-function removeEmptyDir(dir: string): void {
+/** Once a lab has ended or failed to start, removes its context, and its folder unless that contains other files. */
+function forgetRemovedLab(name: string, dir: string): void {
   if (existsSync(dir) && readdirSync(dir).length === 0) rmdirSync(dir);
+  for (const store of stores()) {
+    const context = store.find(name);
+    if (!context || !isOfRemovedLab(context)) continue;
+    if (store.current() === name) store.use("default");
+    store.remove(name);
+  }
+}
+
+const hasLab = (dir: string): boolean => existsSync(join(dir, "lab.json"));
+
+function dirOf({ Metadata }: StoredContext): string | undefined {
+  const dir = Metadata?.[LAB_DIR_KEY];
+  return typeof dir === "string" ? dir : undefined;
+}
+
+function isOfRemovedLab(context: StoredContext): boolean {
+  const dir = dirOf(context);
+  return dir !== undefined && !hasLab(dir);
+}
+
+/** Under sudo, both root and the caller have a lab's context, so that later commands work with and without sudo. */
+function stores(): ContextStore[] {
+  const { SUDO_UID, DOCKER_CONFIG } = process.env;
+  const own = new ContextStore();
+  if (process.getuid?.() !== 0 || !SUDO_UID || DOCKER_CONFIG) return [own];
+  const home = spawnSync("getent", ["passwd", SUDO_UID], { encoding: "utf8" }).stdout?.split(":")[5];
+  return home && existsSync(home) ? [own, new ContextStore(join(home, ".docker"))] : [own];
 }
 
 function labs(): { name: string; dir: string }[] {
-  const labDir = (context: StoredContext) => context.Metadata[LAB_DIR_KEY];
-  return new ContextStore()
-    .list()
-    .flatMap((context) =>
-      typeof labDir(context) === "string" ? { name: context.Name, dir: labDir(context) as string } : [],
-    );
+  const found = new Map<string, string>();
+  for (const context of stores().flatMap((store) => store.list())) {
+    const dir = dirOf(context);
+    if (dir !== undefined && !found.has(context.Name)) found.set(context.Name, dir);
+  }
+  return [...found].map(([name, dir]) => ({ name, dir }));
 }
 
 async function nodesOf(name: string, dir: string): Promise<Row[]> {
   const gone = { lab: name, node: "-", address: "-", state: "gone", host: "-", dir };
-  if (!existsSync(join(dir, "lab.json"))) return [gone];
+  if (!hasLab(dir)) return [gone];
   const output = await runLab("ls", "--dir", dir, { capture: true });
   return output
     .split("\n")
