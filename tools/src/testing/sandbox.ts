@@ -79,13 +79,11 @@ export class Sandbox {
     const key = JSON.stringify([runsAsRoot, needs]);
     const prefix = this.#prefixes.get(key) ?? this.#prefix(needs, runsAsRoot);
     this.#prefixes.set(key, prefix);
-    const [program = "", ...args] = stage.command;
-    // Cargo compiles as the caller, and runs only the test programs as root.
-    if (program === "cargo" && stage.root)
-      return {
-        ...stage,
-        command: [program, `--config=target.'cfg(unix)'.runner=${JSON.stringify(prefix)}`, ...args],
-      };
+    // Cargo compiles as the caller, and runs only the test programs as root. Before `test`, a later --config would replace this one.
+    if (stage.command[0] === "cargo" && stage.root) {
+      const runner = `--config=target.'cfg(unix)'.runner=${JSON.stringify(prefix)}`;
+      return { ...stage, command: stage.command.toSpliced(2, 0, runner) };
+    }
     const limits = runsAsRoot && !stage.root ? WITHOUT_PRIVILEGES : [];
     return { ...stage, command: [...prefix, ...limits, ...stage.command] };
   }
