@@ -16,6 +16,7 @@ const NEEDS: PackageName[] = [
   "conntrack",
   "xz",
   "bzip2",
+  "zstd",
   "runc",
 ];
 
