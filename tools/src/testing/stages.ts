@@ -181,6 +181,7 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
       "rsync",
       "restic",
       "curl",
+      "python3",
       "zsh",
       "fish",
       ...linters,

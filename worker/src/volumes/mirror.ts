@@ -25,6 +25,8 @@ const RSYNC = [
   "--modify-window=-1",
   "--whole-file",
   "--force",
+  // With incremental recursion, rsync can deadlock when hard links vanish, and --timeout does not end that.
+  "--no-inc-recursive",
   ...OWN_ENTRIES.map((name) => `--exclude=/${name}`),
 ];
 /** What tells find's entries apart, and changes with each change of them. */
@@ -278,6 +280,8 @@ export class Mirror {
       runProgram(context, command, { lowPriority: isLive && this.#lowPriority }),
     );
     if (code === 0) return true;
+    // rsync ends with this protocol error if all names of a hard-linked file have vanished.
+    if (isLive && errors.includes("Invalid packet at end of run")) return false;
     if (isLive && [INCOMPLETE, VANISHED].includes(code))
       return code === VANISHED && !errors.includes("directory has vanished");
     if (code === VANISHED)
