@@ -20,8 +20,6 @@ use crate::proto::{self, FileSource, StepMount, file_source};
 
 /// The type of cache mounts in `docker buildx du`.
 const CACHE_KIND: &str = "exec.cachemount";
-/// Cache mounts of Creel up to 0.5.0 may hold copies of incorrectly unpacked files, and are not reused.
-const CACHE_VERSION: u32 = 2;
 /// The directories of a copy to write to: what is written, the kernel's, and the mount point.
 const UPPER: &str = "upper";
 const WORK: &str = "work";
@@ -182,7 +180,11 @@ impl Builds {
             _ => "",
         };
         // Caches with another first content, owner or mode are other caches.
-        let mut key = serde_json::json!([CACHE_VERSION, mount.id, from, mount.source_path]).to_string();
+        let mut key = serde_json::json!([mount.id, from, mount.source_path]).to_string();
+        if !from.is_empty() {
+            // Creel up to 0.5.0 may have filled such a cache from an incorrectly unpacked layer.
+            key += " v2";
+        }
         if !matches!((mount.uid, mount.gid, mount.mode), (0, 0, 0 | 0o755)) {
             key += &format!(" {}:{} {:o}", mount.uid, mount.gid, mount.mode);
         }
