@@ -1,6 +1,7 @@
 // A lab needs root, but belongs to the user who asked for it.
 import { spawnSync } from "node:child_process";
 import { chownSync, mkdirSync } from "node:fs";
+import { dirname } from "node:path";
 import { asRoot } from "../setup/sudo.mjs";
 
 export interface Owner {
@@ -16,6 +17,7 @@ export function sudoCaller(): Owner | undefined {
 
 /** Creates a directory that only `owner` and root can enter. An existing one stays as it is. */
 export function makePrivateDirectory(path: string, { uid, gid }: Owner): void {
+  mkdirSync(dirname(path), { recursive: true });
   if (mkdirSync(path, { recursive: true, mode: 0o700 }) !== undefined) chownSync(path, uid, gid);
 }
 
