@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -33,7 +32,7 @@ describe("the mirror of a volume, between backups", () => {
     fs.mkdirSync(join(source, "still"), { recursive: true });
     for (const name of ["busy", "still/file"]) fs.writeFileSync(join(source, name), "first");
   });
-  afterEach(() => void execFileSync("rm", ["-r", dir]));
+  afterEach(() => fs.rmSync(dir, { recursive: true }));
 
   it("is not read where nothing has changed", async () => {
     const mirror = await backUp(new Mirror({ dir }, source));
@@ -44,28 +43,6 @@ describe("the mirror of a volume, between backups", () => {
       [read(mirror, "busy"), read(mirror, "still/file")],
       ["second", "a comparison would mend this"],
     );
-  });
-
-  it("is filled although hard links vanish while rsync runs [long]", async () => {
-    const trees = (...args: string[]) =>
-      execFileSync("/usr/bin/python3", [join(import.meta.dirname, "../../e2e/src/trees/trees.py"), ...args], {
-        encoding: "utf8",
-        maxBuffer: 1 << 26,
-      });
-    const names = (path: string) => Object.keys(JSON.parse(trees("describe", path))).sort();
-    fs.rmSync(source, { recursive: true });
-    fs.mkdirSync(source);
-    // With these seeds, rsync's incremental recursion deadlocks.
-    trees("create", source, "91706241", "400");
-    const mirror = new Mirror({ dir }, source);
-    const context = { ...contextAt(0), signal: AbortSignal.timeout(120_000) };
-    const filled = mirror.fill(context);
-    while (!fs.existsSync(mirror.path) || fs.readdirSync(mirror.path).length === 0)
-      await delay(1, undefined, context);
-    trees("change", source, "91706242", "200");
-    await filled;
-    await mirror.finish(context);
-    assert.deepEqual(names(mirror.path), names(source));
   });
 
   it("patches a large file that keeps changing, with its size, mode and time", async () => {

@@ -13,26 +13,14 @@ import { OWN_ENTRIES } from "./mount-points.ts";
 import { patchFile } from "./patch.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
 import { freeShare } from "./room.ts";
-import { withAclRetry } from "./rsync.ts";
+import { EXACT_COPY, isPartial, VANISHED, withAclRetry } from "./rsync.ts";
 
 /** The name of the stored folder in every snapshot of files. */
 export const DATA = "_data";
 
-const RSYNC = [
-  "rsync",
-  "-lptgoDHAXS",
-  "--numeric-ids",
-  "--modify-window=-1",
-  "--whole-file",
-  "--force",
-  // With incremental recursion, rsync can deadlock when hard links vanish, and --timeout does not end that.
-  "--no-inc-recursive",
-  ...OWN_ENTRIES.map((name) => `--exclude=/${name}`),
-];
+const RSYNC = ["rsync", ...EXACT_COPY, "--whole-file", ...OWN_ENTRIES.map((name) => `--exclude=/${name}`)];
 /** What tells find's entries apart, and changes with each change of them. */
 const IDENTITY = "%D %i %s %C@ %T@\\n";
-/** rsync's exit statuses for files that it could not copy, and for those that vanished under it. */
-const [INCOMPLETE, VANISHED] = [23, 24];
 /** Such files go by `cp`, which is faster and clones them where the file system can. */
 const LARGE = { bytes: 4 << 20, count: 64 };
 /** btrfs and XFS. Elsewhere, a large file's copy is patched. */
@@ -280,9 +268,7 @@ export class Mirror {
       runProgram(context, command, { lowPriority: isLive && this.#lowPriority }),
     );
     if (code === 0) return true;
-    // rsync ends with this protocol error if all names of a hard-linked file have vanished.
-    if (isLive && errors.includes("Invalid packet at end of run")) return false;
-    if (isLive && [INCOMPLETE, VANISHED].includes(code))
+    if (isLive && isPartial({ code, errors }))
       return code === VANISHED && !errors.includes("directory has vanished");
     if (code === VANISHED)
       throw new CreelError("conflict", { message: `${this.#source} has changed during its backup` });

@@ -6,10 +6,20 @@ import { failure, type StepContext } from "./environment.ts";
 import { openLink } from "./link.ts";
 import { type Ended, lastLines, runProgram } from "./programs.ts";
 
-/** Owners, modes, times to the nanosecond, links, ACLs, extended attributes and holes. */
-const OPTIONS = ["-aHAXS", "--numeric-ids", "--modify-window=-1", "--force", "--blocking-io", "--timeout=60"];
-/** rsync's exit statuses for files that changed or vanished under it, and for a lost connection. */
-const CHANGED = [23, 24];
+/** For every copy: owners, modes, times to the nanosecond, links, ACLs, extended attributes and holes. Not recursive. */
+export const EXACT_COPY: readonly string[] = [
+  "-lptgoDHAXS",
+  "--numeric-ids",
+  "--modify-window=-1",
+  "--force",
+  // With incremental recursion, rsync can deadlock when hard links vanish, and --timeout does not end that.
+  "--no-inc-recursive",
+];
+const OPTIONS = [...EXACT_COPY, "-a", "--blocking-io", "--timeout=60"];
+/** rsync's exit codes for files that it could not copy, and for those that vanished under it. */
+const INCOMPLETE = 23;
+export const VANISHED = 24;
+/** rsync's exit codes for a lost connection. */
 const CUT_OFF = [5, 10, 12, 30, 35];
 
 /** Copies what another node has offered into a folder. */
@@ -56,6 +66,12 @@ export async function withAclRetry(run: () => Promise<Ended>): Promise<Ended> {
   return ended.code !== 0 && ended.errors.includes("[generator] get_acl:") ? await run() : ended;
 }
 
+/** Whether rsync has skipped files, as it does when the source changes during the copy. */
+export function isPartial({ code, errors }: Pick<Ended, "code" | "errors">): boolean {
+  // rsync ends with this protocol error if all names of a hard-linked file have vanished.
+  return code === INCOMPLETE || code === VANISHED || errors.includes("Invalid packet at end of run");
+}
+
 type Pass = Pick<Copy, "volume" | "last">;
 
 function check({ code, errors }: Ended, { volume, last }: Pass, addr: string): void {
@@ -63,7 +79,7 @@ function check({ code, errors }: Ended, { volume, last }: Pass, addr: string): v
   // first, since a file that cannot be created gives the same status as one that has changed
   if (/No space left|quota exceeded/.test(errors))
     throw failure(`not enough disk space on ${hostname()} for volume ${volume}`);
-  if (!last && CHANGED.includes(code)) return;
+  if (!last && isPartial({ code, errors })) return;
   const message = lastLines(errors.replace(/^rsync error: .*$/gm, "")) || `rsync: exit ${code}`;
   if (CUT_OFF.includes(code)) throw new CreelError("remote_unreachable", { addr, message });
   throw failure(`the copy of volume ${volume} failed: ${message}`);

@@ -18,6 +18,7 @@ import type { Moment } from "../moment.ts";
 import { OWN_ENTRIES } from "../mount-points.ts";
 import { lastLines, runProgram } from "../programs.ts";
 import { withinRoom } from "../room.ts";
+import { EXACT_COPY, VANISHED } from "../rsync.ts";
 import type { Place } from "../volume.ts";
 import { PATHS } from "./database.ts";
 import { runBeside } from "./programs.ts";
@@ -25,8 +26,6 @@ import { databaseOf, serverIn } from "./servers.ts";
 
 const RECIPE_FILE = "base.json";
 const TIMEOUT_MS = 24 * 3_600_000;
-/** rsync's exit status for files that have vanished under it. */
-const VANISHED = 24;
 
 /** What a replay has to know of a base backup. It is stored beside the files. */
 export interface Recipe {
@@ -106,7 +105,7 @@ async function copyOthers(context: StepContext, from: string, to: string, within
   const excluded = [`${within.replace(/[\\*?[]/g, "\\$&")}/*`, ...OWN_ENTRIES].map(
     (each) => `--exclude=/${each}`,
   );
-  const command = ["rsync", "-aHAXS", "--numeric-ids", ...excluded, `${from}/`, `${to}/`];
+  const command = ["rsync", ...EXACT_COPY, "-r", ...excluded, `${from}/`, `${to}/`];
   const { code, errors } = await runProgram(context, command, { lowPriority: true });
   if (code !== 0 && code !== VANISHED) throw failure(`rsync has failed: ${lastLines(errors)}`);
 }
