@@ -52,7 +52,7 @@ export async function checkoutDisk(disk: string, selection: Selection): Promise<
   const tree = `${disk}.tree`;
   try {
     checkBundle();
-    for (const path of ["e2e/vm", "package.json"])
+    for (const path of ["e2e/vm", "e2e/src/trees", "package.json"])
       cpSync(join(root, path), join(tree, path), { recursive: true });
     mkdirSync(join(tree, "guest"));
     writeTree(`${disk}.package`);

@@ -56,7 +56,7 @@ export function debianRoot(): DebianDisk {
   const masks = Object.fromEntries(NFS_UNITS.map((unit) => [`etc/systemd/system/${unit}`, ""]));
   const long = Boolean(process.env.CREEL_TEST_LONG);
   return debianDisk(long ? "vm-long" : "vm", {
-    packages: [KERNEL, ...PACKAGES, "nfs-kernel-server", ...(long ? ["apparmor"] : [])],
+    packages: [KERNEL, ...PACKAGES, "nfs-kernel-server", ...(long ? ["apparmor", "python3"] : [])],
     files: { ...FILES, ...masks },
     enabled: ENABLED,
     disk: DISK,

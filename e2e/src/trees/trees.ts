@@ -1,13 +1,10 @@
-// Random and real directory trees, and their comparison.
+// Random directory trees, and the comparison of trees. Virtual machines use this file too, without the rest of e2e/src.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { root } from "../../../tools/src/root.ts";
-import { debianArchive } from "../debian.ts";
-import { PYTHON } from "../python.ts";
 
-export const SEED: number = Number(process.env.CREEL_TEST_SEED);
+export const SEED: number = Number(process.env.CREEL_TEST_SEED ?? 1);
 const COUNT = process.env.CREEL_TEST_LONG ? 400 : 80;
 
 /** `time` is in whole seconds, and `link` is the first name of the same inode. */
@@ -33,7 +30,7 @@ export function run(program: string, ...args: string[]): string {
 }
 
 const script = (...args: (string | number)[]): string =>
-  run(PYTHON, join(import.meta.dirname, "trees.py"), ...args.map(String));
+  run("/usr/bin/python3", join(import.meta.dirname, "trees.py"), ...args.map(String));
 
 export const readTree = (dir: string): Tree => JSON.parse(script("describe", dir));
 
@@ -52,14 +49,6 @@ export function createTextTree(dir: string): void {
 /** Deletes some files, and changes the types and metadata of others. */
 export function changeTree(dir: string, round: number): void {
   script("change", dir, SEED + round, COUNT / 2);
-}
-
-/** Debian's root file system with a Python environment and this checkout's node_modules, without its larger files. */
-export function createRealTree(dir: string): void {
-  mkdirSync(join(dir, "usr/src/app"), { recursive: true });
-  unpackWithGnuTar(debianArchive(), dir);
-  run("rsync", "-aH", "--max-size=16K", join(root, "node_modules"), join(dir, "usr/src/app"));
-  run(PYTHON, "-m", "venv", join(dir, "opt/venv"));
 }
 
 /** Makes GNU tar keep all metadata. ACLs and capabilities are xattrs. */

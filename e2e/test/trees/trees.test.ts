@@ -1,6 +1,7 @@
 // Sends directory trees through every path that carries files, and compares the result with the source or a reference.
 import { TIMEOUT_MS, TreeFixture } from "../../src/trees/fixture.ts";
-import { createRandomTree, createRealTree } from "../../src/trees/trees.ts";
+import { createRealTree } from "../../src/trees/real-tree.ts";
+import { createRandomTree } from "../../src/trees/trees.ts";
 import { archiveCases } from "./archives.ts";
 import { clientCases } from "./clients.ts";
 import { dockerdCases } from "./dockerd.ts";

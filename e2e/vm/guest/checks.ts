@@ -33,7 +33,7 @@ const all: Item[] = [
       withBfq([bfqChecks, ociChecks]),
       ...validationChecks,
       userChecks,
-      ...deviceMapperChecks,
+      deviceMapperChecks,
       withService([...serviceChecks, ...restartChecks, rebootChecks, leaveCheck]),
       powerChecks,
       // After the clusters, whose heartbeats time out if the machine is still busy with its writes.
