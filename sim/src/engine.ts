@@ -1,7 +1,11 @@
 import { CreelError, invalid, type Random } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Container, type ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import {
+  Container,
+  type ContainerListeners,
+  type ContainerSpec,
+} from "@creel/shared/gen/engine/v1/container.ts";
 import type { SetLeaseRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Balancer, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import type { LeasePorts } from "@creel/worker";
@@ -14,7 +18,7 @@ type Exit = { exitCode: number; error: string };
 /**
  * A machine's engine, with containers as records that outlive the agent. An image's name determines its behaviour: `broken`
  * fails shortly after its start, `job` exits successfully after a while, `slow` ignores its stop signal, `absent` does not
- * exist.
+ * exist. All listen on port 80, except that `deaf` does not listen, and `loopback` only on localhost.
  */
 export class SimulatedEngine {
   readonly containers = new Map<string, Container>();
@@ -36,6 +40,8 @@ export class SimulatedEngine {
   readonly #listeners = new Set<(id: string) => void>();
   /** Calls take this many times longer than usual. */
   readonly #slowness: number;
+  readonly #changedListeners = new WeakMap<Container, ContainerListeners>();
+  #onListenersChange: (id: string) => void = () => {};
   #created = 0;
   /** Incremented when the machine is switched off. */
   #boot = 1;
@@ -58,6 +64,24 @@ export class SimulatedEngine {
     for (const { state, spec } of this.containers.values())
       if (state?.status === "running") found.push(spec.labels[TASK_LABEL]!);
     return found;
+  }
+
+  /** Where the container's program listens. */
+  listenersOf(id: string): ContainerListeners {
+    const container = this.#get(id);
+    const { image } = container.spec;
+    return (
+      this.#changedListeners.get(container) ?? {
+        open: /^(deaf|loopback)/.test(image) ? [] : [80],
+        loopback: image.startsWith("loopback") ? [80] : [],
+      }
+    );
+  }
+
+  /** The container's program opens or closes ports. The engine notices within a second. */
+  listen(id: string, open: number[]): void {
+    this.#changedListeners.set(this.#get(id), { open, loopback: [] });
+    void this.#sleep(1_000 * this.#random.next()).then(() => this.#onListenersChange(id));
   }
 
   /** Ends the container's process. */
@@ -156,7 +180,10 @@ export class SimulatedEngine {
           return { ...container, state: { ...container.state } };
         }),
       waitContainer: (id) => call(0, () => this.#wait(id)),
-      isListening: () => call(1, () => true),
+      listeners: (id) => call(1, () => this.listenersOf(id)),
+      watchListeners: (onChange, signal) => {
+        this.#onListenersChange = (id) => process.alive && !signal.aborted && onChange(id);
+      },
       exec: () => call(1, () => ({ exitCode: 0, output: "" })),
       findVolume: () => call(1, () => undefined),
       labelVolume: () => call(1, () => {}),
@@ -229,7 +256,10 @@ export class SimulatedEngine {
       if (other.name === name) throw new CreelError("name_in_use", { name, id: other.id });
     const id = `${this.#machine}-${++this.#created}`;
     for (const { type, source } of spec.mounts) if (type === "volume") this.createVolume(source);
-    this.containers.set(id, Container.fromPartial({ id, name, spec, state: { status: "created" } }));
+    this.containers.set(
+      id,
+      Container.fromPartial({ id, name, spec, mergedExposedPorts: ["80/tcp"], state: { status: "created" } }),
+    );
     return id;
   }
 

@@ -29,9 +29,9 @@ export function answerOf(engine: SimulatedEngine, taskId: string, random: Random
   const container = engine.containers
     .values()
     .find(({ spec, state }) => state?.status === "running" && spec?.labels[TASK_LABEL] === taskId);
-  const image = container?.spec?.image;
-  if (image === undefined) return undefined;
-  if (/^(deaf|broken)/.test(image)) return REFUSED;
+  if (!container) return undefined;
+  const { image } = container.spec;
+  if (image.startsWith("broken") || engine.listenersOf(container.id).open.length === 0) return REFUSED;
   const fails = image.startsWith("faulty") || (image.startsWith("flaky") && random.next() < 1 / 3);
   return { outcome: Outcome.OUTCOME_ANSWERED, status: fails ? 500 : 200 };
 }

@@ -158,7 +158,7 @@ export class Users {
       name,
       mode: { $case: "replicated", value: { replicas: 1 } },
       task: { container: { image, mounts, stopGracePeriod: 5_000 }, restart: this.#restart(image) },
-      endpoint: { ports: [{ protocol: "tcp", targetPort: 5432 }] },
+      endpoint: { ports: [{ protocol: "tcp", targetPort: 80 }] },
     });
     return { description: `create ${name} with a volume`, kind: { $case: "createService", value: { spec } } };
   }

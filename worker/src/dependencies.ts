@@ -4,6 +4,7 @@ import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { Hook, SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type {
   Container,
+  ContainerListeners,
   ContainerSpec,
   ListeningReply,
   Mount,
@@ -30,8 +31,10 @@ export interface Engine {
   inspectContainer(id: string): Promise<Container>;
   /** Resolves when the container has exited; at once if it is not running. */
   waitContainer(id: string): Promise<{ exitCode: number; error: string }>;
-  /** Whether the container listens on all of these TCP ports, or on any port if the list is empty. */
-  isListening(id: string, ports: number[]): Promise<boolean>;
+  /** The TCP ports on which a running container listens. */
+  listeners(id: string): Promise<ContainerListeners>;
+  /** Calls `onChange` within about a second when the listeners of a task's container may have changed, until `signal` aborts. */
+  watchListeners(onChange: (id: string) => void, signal: AbortSignal): void;
   /** What happens on the connections to the ports on which the container listens. */
   clientActivity?(id: string): Promise<ClientActivity>;
   /** Runs a command in a running container, and returns the end of its output. It goes on if `signal` aborts. */

@@ -242,6 +242,7 @@ export function startWorker(options: WorkerOptions): Worker {
     // while the engine hangs, the node has no session, so that the managers move its tasks to other nodes
     () => session.reconnect(),
   );
+  engine.watchListeners((id) => tasks.onListenersChange(id), stop.signal);
   session.start();
   void watchDescription();
   return {

@@ -96,10 +96,9 @@ describe("a task without a health check", () => {
   for (const order of ["start-first", "stop-first"])
     it(`is not ready before it listens, if its predecessor did (${order})`, async () => {
       const { engine, set } = worker();
-      assert.equal(await set("old", 1_000), RUNNING);
       const listening = new Set(["c-1"]);
-      engine.isListening = async (id) =>
-        listening.has(id) && engine.records.get(id)?.state.status === "running";
+      engine.listeners = async (id) => ({ open: listening.has(id) ? [80] : [], loopback: [] });
+      assert.equal(await set("old", 1_000), RUNNING);
       if (order === "stop-first") await set("old", 1_000, { desiredState: SHUTDOWN });
       assert.equal(await set("new", 20_000), STARTING);
       listening.add("c-2");

@@ -82,9 +82,8 @@ export class SimulatedEngine implements Engine {
     if (state.status === "exited") return Promise.resolve({ exitCode: state.exitCode, error: "" });
     return new Promise((resolve) => this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), resolve]));
   }
-  async isListening(_: string, ports: number[]) {
-    return ports.length === 0 ? this.listening.size > 0 : ports.every((port) => this.listening.has(port));
-  }
+  listeners: Engine["listeners"] = async () => ({ open: [...this.listening], loopback: [] });
+  watchListeners(): void {}
   clientActivity: NonNullable<Engine["clientActivity"]> = async () => ({ unansweredMillis: [] });
   exec: Engine["exec"] = async (_, { command }) => {
     this.#call(`exec ${command.join(" ")}`);

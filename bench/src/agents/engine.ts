@@ -47,7 +47,8 @@ export function simulatedEngine(number: number): Engine {
       return { ...blank, id, state: { ...blank.state, pid, status: pid === 0 ? "created" : "running" } };
     },
     waitContainer: (id) => new Promise((resolve) => ended.set(id, resolve)),
-    isListening: async () => true,
+    listeners: async () => ({ open: [80], loopback: [] }),
+    watchListeners() {},
     exec: async () => ({ exitCode: 0, output: "" }),
     findVolume: async () => undefined,
     labelVolume: async () => {},

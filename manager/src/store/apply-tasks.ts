@@ -180,6 +180,7 @@ function updateStatus(tx: Transaction, nodeId: string, { taskId, status }: TaskS
   row.containerId = status.containerId;
   row.pid = status.pid;
   row.exitCode = status.exitCode;
+  row.listeners = tx.tables.internListeners(status.listeners);
   if (status.dataUnchanged) row.dataUnchanged = true;
   if (row.spec.members) {
     row.checkExit = status.checkExit;
@@ -197,7 +198,7 @@ export function removeTasks(tx: Transaction, action: RemoveTasks): void {
   }
 }
 
-/** Without `errCode` and `dataUnchanged`, which older managers drop: all have to agree on whether a task has changed. */
+/** Without `errCode`, `dataUnchanged` and `listeners`, which older managers drop: all have to agree on whether a task has changed. */
 function sameStatus(a: TaskRow, b: TaskRow): boolean {
   return (
     a.state === b.state &&

@@ -41,6 +41,16 @@ export {
   stackOf,
 } from "./service-state.ts";
 export {
+  conditionText,
+  type PortCondition,
+  type PortFault,
+  portCondition,
+  portFaults,
+  portRegression,
+  preferListening,
+  targetPorts,
+} from "./serving.ts";
+export {
   awaitedByJob,
   backendsInSleep,
   expectedReplicas,

@@ -137,6 +137,7 @@ function readTask(tables: Tables, group: TaskGroup, task: Task): TaskRow {
     row.pid = status.pid;
     row.exitCode = status.exitCode;
     if (status.dataUnchanged) row.dataUnchanged = true;
+    row.listeners = tables.internListeners(status.listeners);
     row.checkExit = status.checkExit;
     if (status.hostPorts.length > 0) row.hostPorts = freeze(status.hostPorts);
   }

@@ -9,6 +9,7 @@ import {
   type Secret,
   type Service,
   type TaskAttachment,
+  type TaskListeners,
   TaskState,
   type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -39,6 +40,7 @@ export class Tables {
   private readonly taskNetworks = new WeakMap<TaskGroup, readonly TaskNetwork[]>();
   private readonly texts = new Map<string, string>();
   private lastCause: Cause | undefined;
+  private lastListeners: TaskListeners | undefined;
   private readonly groups = new Map<string, { of: Service; group: TaskGroup }>();
 
   /** An independent copy. Ids are copied; rows are shared until one of the copies writes to their page. */
@@ -93,6 +95,13 @@ export class Tables {
     if (!cause) return undefined;
     if (!isDeepStrictEqual(cause, this.lastCause)) this.lastCause = Object.freeze(cause);
     return this.lastCause;
+  }
+
+  /** Likewise for listeners, which the replicas of a service have in common. */
+  internListeners(listeners: TaskListeners | undefined): TaskListeners | undefined {
+    if (!listeners) return undefined;
+    if (!isDeepStrictEqual(listeners, this.lastListeners)) this.lastListeners = Object.freeze(listeners);
+    return this.lastListeners;
   }
 
   tasksOnNode(nodeId: string): TaskRow[] {

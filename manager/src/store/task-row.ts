@@ -6,6 +6,7 @@ import {
   type Task,
   type TaskAttachment,
   TaskError,
+  type TaskListeners,
   type TaskSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -61,6 +62,8 @@ export class TaskRow {
   checkExit: number | undefined = undefined;
   /** The log index at which it began to pass that check after it had not; 0: it does not pass, or always has. */
   promotedAt = 0;
+  /** Read it with `portCondition`. */
+  listeners: TaskListeners | undefined = undefined;
   hostPorts: PortConfig[] = NO_PORTS;
   genericResources: GenericResource[] = NO_RESOURCES;
   taskNetworks: readonly TaskNetwork[] = NO_NETWORKS;
@@ -132,6 +135,7 @@ export class TaskRow {
         exitCode: this.exitCode,
         hostPorts: this.hostPorts,
         checkExit: this.checkExit,
+        ...(this.listeners && { listeners: this.listeners }),
         ...(this.dataUnchanged && { dataUnchanged: true }),
       },
       attachments: this.attachments(),

@@ -145,10 +145,8 @@ export function workerEngine(
       }
       throw new CreelError("engine_unavailable", { socket: client.socket });
     },
-    async isListening(id, ports) {
-      const open = (await containers.listening({ id })).ports;
-      return ports.length === 0 ? open.length > 0 : ports.every((port) => open.includes(port));
-    },
+    listeners: async (id) => ({ open: (await containers.listening({ id })).ports, loopback: [] }),
+    watchListeners() {},
     clientActivity: (id) => containers.listening({ id }),
     exec: (id, hook, signal) => exec(client, id, hook, signal),
     volumeCreatedAt: (name) => findVolume(name).then((volume) => volume && createdAt(volume)),

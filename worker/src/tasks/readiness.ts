@@ -4,6 +4,7 @@ import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { policyOfTask } from "@creel/shared/policy";
 import type { ProbeFailure } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
+import { exposedPorts, type ListenerWatch } from "./listeners.ts";
 
 /** For a task whose service is known to listen. */
 const SERVER_TIMEOUT_MS = 30_000;
@@ -16,14 +17,15 @@ const MAX_PROBE_FAILURES = 10;
 
 /** What {@link Readiness} tells the task's runner. */
 interface Runner {
+  readonly listeners: ListenerWatch;
   /** It should ask again. */
   onChange(): void;
   onProbeFailure(failure: ProbeFailure): void;
 }
 
 /**
- * Whether a started task may get connections. One with a route may when the proxy gets an answer from it, however long that takes.
- * Any other may when it is healthy, listens, or has had the time to.
+ * Whether a started task counts as running. One with a route does when the proxy gets an answer from it, however long that takes.
+ * Any other does when it is healthy, listens, or has had the time to. Whether it serves a port follows from its listeners alone.
  */
 export class Readiness {
   readonly #env: RunnerEnvironment;
@@ -31,7 +33,7 @@ export class Readiness {
   readonly #ended = new AbortController();
   #route: "asked" | "answered" | "none" | undefined;
   #startedAt: number | undefined;
-  #isServer: Promise<boolean | undefined> | undefined;
+  #isServer: boolean | undefined;
   readonly #obstacles: string[] = [];
 
   constructor(env: RunnerEnvironment, runner: Runner) {
@@ -41,8 +43,13 @@ export class Readiness {
 
   async isReady(task: Task, container: Container): Promise<boolean> {
     this.#route ??= this.#askRoute(task);
-    if (this.#route !== "none") return this.#route === "answered";
-    return container.state?.health === "healthy" || (await this.#isListening(task, container));
+    if (this.#route === "asked") return false;
+    const open = await this.#runner.listeners.read(container);
+    return (
+      this.#route === "answered" ||
+      container.state?.health === "healthy" ||
+      this.#hasStarted(task, container, open)
+    );
   }
 
   /** The task is stopped, or has ended. */
@@ -69,29 +76,28 @@ export class Readiness {
     return "asked";
   }
 
-  async #isListening(task: Task, container: Container): Promise<boolean> {
-    const { clock, engine, calls, servers } = this.#env;
+  #hasStarted(task: Task, container: Container, open: number[]): boolean {
+    const { clock, servers } = this.#env;
     const ports = task.ports.filter(({ protocol }) => protocol === "tcp").map(({ targetPort }) => targetPort);
     const mayListen = task.ports.length === 0 && task.attachments.length > 0 && task.jobIteration === 0;
     if (ports.length === 0 && !mayListen) return true;
     this.#startedAt ??= elapsed(clock);
     const waited = elapsed(clock) - this.#startedAt;
     if (waited >= UNDECLARED_TIMEOUT_MS) this.#isServer ??= servers.isServer(task.serviceId);
-    const isServer = await this.#isServer;
+    const isServer = this.#isServer;
     const isDeclared = ports.length > 0 || (isServer ?? runsExposedServer(task, container));
     const timeout = isDeclared ? DECLARED_TIMEOUT_MS : UNDECLARED_TIMEOUT_MS;
     if (waited >= (isServer ? SERVER_TIMEOUT_MS : timeout)) return true;
     const awaited = waited < timeout ? ports : [];
-    // an error counts as not listening, so that the timeout applies
-    if (await calls.retry(() => engine.isListening(container.id, awaited)).catch(() => false)) return true;
+    if (open.length > 0 && awaited.every((port) => open.includes(port))) return true;
     clock.after(Math.min(Math.max(waited / 4, 10), 200), () => this.#runner.onChange());
     return false;
   }
 }
 
 /** An image's EXPOSE describes its own command, with whatever options, and not a queue worker that shares the image. */
-function runsExposedServer({ spec }: Task, { mergedExposedPorts }: Container): boolean {
+function runsExposedServer({ spec }: Task, container: Container): boolean {
   const { command, args } = spec.container;
   const isOwnCommand = command.length === 0 && (args[0]?.startsWith("-") ?? true);
-  return isOwnCommand && mergedExposedPorts.some((port) => !/\/(udp|sctp)$/.test(port));
+  return isOwnCommand && exposedPorts(container).length > 0;
 }

@@ -14,6 +14,7 @@ import {
 import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
 import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
+import type { ListenerWatch } from "./listeners.ts";
 import { joinedContainers } from "./neighbours.ts";
 import type { Readiness } from "./readiness.ts";
 import { awaitRequests } from "./requests-in-flight.ts";
@@ -39,6 +40,7 @@ export interface Runner {
   isEnding(): boolean;
   readonly hadEnded: boolean;
   readonly readiness: Readiness;
+  readonly listeners: ListenerWatch;
   nextChange(): Promise<void>;
   changed(): void;
   onPid(pid: number): void;
@@ -118,10 +120,14 @@ export class Supervision {
     this.#runner.onPid(state.pid);
     if (state.health === "unhealthy") {
       this.#stopping ??= this.#stopUnhealthy(state);
-    } else if (this.#runner.state() < TaskState.TASK_STATE_RUNNING && this.#hooksHaveRun()) {
+    } else if (this.#runner.state() === TaskState.TASK_STATE_RUNNING) {
+      this.#runner.listeners.follow(container);
+    } else if (this.#hooksHaveRun()) {
       if (state.health === "starting") this.#reportFailingCheck(state);
-      else if (await this.#runner.readiness.isReady(this.#runner.task(), container))
+      else if (await this.#runner.readiness.isReady(this.#runner.task(), container)) {
+        this.#runner.listeners.follow(container);
         this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
+      }
     }
   }
 
@@ -177,16 +183,14 @@ export class Supervision {
     const grace = () => graceSeconds(this.#runner.task());
     this.#stoppedFor = trouble;
     this.#runner.readiness.end();
+    this.#runner.listeners.end();
     const drained = this.#env.proxy?.drain(this.#runner.task().id, trouble ? 0 : grace() * 1000);
     if (
       isLoadBalanced(this.#runner.task()) &&
       this.#runner.state() === TaskState.TASK_STATE_RUNNING &&
       !trouble
     ) {
-      await Promise.all([
-        sleep(this.#env.clock, DRAIN_MS),
-        this.#env.servers.remember(this.#runner.task().serviceId, this.#containerId),
-      ]);
+      await sleep(this.#env.clock, DRAIN_MS);
       await awaitRequests(this.#env, this.#containerId, grace() * 1000);
     }
     if (drained) await drained;

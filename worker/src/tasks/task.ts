@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { invalid, isCreelError, messageOf, sleep, withTimeout } from "@creel/shared";
 import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
@@ -5,6 +6,7 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import { dataMounts, isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
 import { CONTAINER_GONE, type End, failed, interrupted, shutdownBefore, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
+import { ListenerWatch } from "./listeners.ts";
 import { watchMember } from "./member-check.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
@@ -35,6 +37,7 @@ export class TaskRunner {
   readonly #env: RunnerEnvironment;
   readonly #preparation: Preparation;
   readonly #readiness: Readiness;
+  readonly listeners: ListenerWatch;
   /** Aborts when the task is to stop. */
   readonly #unwanted = new AbortController();
   /** Aborts when it has ended. Exists once the check of a member has begun. */
@@ -64,7 +67,9 @@ export class TaskRunner {
       isUnwanted: () => this.#isUnwanted,
       nextChange: () => this.#nextChange(),
     });
+    this.listeners = new ListenerWatch(env, task, () => this.#reportListeners());
     this.#readiness = new Readiness(env, {
+      listeners: this.listeners,
       onChange: () => this.#changed(),
       onProbeFailure: (failure) =>
         this.#report(TaskState.TASK_STATE_STARTING, "waiting for a response", failure),
@@ -86,15 +91,6 @@ export class TaskRunner {
     return this.#ending || this.#isUnwanted ? "stopping" : "wanted";
   }
 
-  /** Whether this is a task of the service that is ready and wanted. */
-  serves(serviceId: string): boolean {
-    return (
-      this.#task.serviceId === serviceId &&
-      this.#state === TaskState.TASK_STATE_RUNNING &&
-      this.intent === "wanted"
-    );
-  }
-
   /** The managers have changed the task, for example its desired state. */
   update(task: Task): void {
     this.#task = task;
@@ -103,6 +99,8 @@ export class TaskRunner {
     const isForgotten =
       (task.status?.state ?? 0) < this.#state || task.status?.checkExit !== this.#status?.checkExit;
     if (this.#status && isForgotten) this.#env.report(task.id, this.#status);
+    // a leader of an older release has dropped them
+    else if (!isDeepStrictEqual(task.status?.listeners, this.#status?.listeners)) this.#reportListeners();
     this.#changed();
   }
 
@@ -136,6 +134,7 @@ export class TaskRunner {
           });
     this.#ending = true;
     this.#readiness.end();
+    this.listeners.end();
     this.#checks?.abort();
     const hasExited = end?.exitCode !== undefined;
     // After an exit, this waits for a `docker restart` that is under way, and ends what it has started.
@@ -207,6 +206,7 @@ export class TaskRunner {
       isEnding: () => this.#ending,
       hadEnded: this.hadEnded,
       readiness: this.#readiness,
+      listeners: this.listeners,
       nextChange: () => this.#nextChange(),
       changed: () => this.#changed(),
       onPid: (pid) => {
@@ -230,6 +230,14 @@ export class TaskRunner {
       this.#status = { ...this.#status, checkExit };
       this.#env.report(this.#task.id, this.#status);
     });
+  }
+
+  #reportListeners(): void {
+    if (!this.#status || this.#state !== TaskState.TASK_STATE_RUNNING || this.#isUnwanted) return;
+    // the managers tell a new status by its time
+    const timestamp = Math.max(this.#env.clock.now(), this.#status.timestamp + 1);
+    this.#status = { ...this.#status, timestamp, listeners: this.listeners.current };
+    this.#env.report(this.#task.id, this.#status);
   }
 
   get #awaitsManagers(): boolean {
@@ -341,6 +349,7 @@ export class TaskRunner {
   #report(state: TaskState, message: string, trouble?: Trouble, exitCode = 0): void {
     if (state < this.#state) return;
     const err = trouble?.text ?? "";
+    const listeners = this.listeners.current;
     this.#state = state;
     const level = state >= TaskState.TASK_STATE_FAILED ? "info" : "debug";
     this.#log(level, { state, error: err, container: this.#containerId }, message);
@@ -351,6 +360,7 @@ export class TaskRunner {
       err,
       ...(trouble && { errCode: trouble.code }),
       ...(this.#dataUnchanged && { dataUnchanged: true }),
+      ...(listeners && { listeners }),
       containerId: this.#containerId,
       pid: state === TaskState.TASK_STATE_RUNNING ? this.#pid : 0,
       exitCode,

@@ -30,10 +30,7 @@ export class Tasks {
     this.#env = {
       ...env,
       calls: new EngineCalls(env),
-      servers: new Servers(
-        env.engine,
-        (id) => this.#runners.values().find((runner) => runner.serves(id))?.containerId,
-      ),
+      servers: new Servers(),
       throttle: new ServiceThrottle(),
       intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "stopping",
     };
@@ -139,6 +136,12 @@ export class Tasks {
   onContainerChange(containerId: string): void {
     for (const runner of this.#runners.values())
       if (runner.containerId === containerId) runner.onContainerChange();
+  }
+
+  /** The container's listeners may have changed. */
+  onListenersChange(containerId: string): void {
+    for (const runner of this.#runners.values())
+      if (runner.containerId === containerId) runner.listeners.refresh();
   }
 
   /** The container of a task; undefined if the task is not on this node or has no container yet. */

@@ -1,0 +1,129 @@
+import { isDeepStrictEqual } from "node:util";
+import { elapsed, type Millis, type Timer } from "@creel/shared";
+import type { Task, TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Container, ContainerListeners } from "@creel/shared/gen/engine/v1/container.ts";
+import type { RunnerEnvironment } from "./environment.ts";
+
+/** A port that is open for less time while the task runs is not missed afterwards, such as one for an FTP transfer. */
+const LASTING_MS = 10_000;
+/** The engine compares its own samples, so it misses a change that is undone before its next one. */
+const CONFIRM_MS = 1_500;
+/** The managers store the lists. A task with more open ports counts as not observed. */
+const MAX_PORTS = { open: 1_024, other: 32 };
+
+/** Keeps track of the TCP ports on which one task listens. */
+export class ListenerWatch {
+  readonly #env: RunnerEnvironment;
+  readonly #serviceId: string;
+  readonly #isObserved: boolean;
+  readonly #onChange: () => void;
+  /** When ports were opened, except for those that were open when the task became ready. */
+  #openedAt = new Map<number, Millis>();
+  #container: { id: string; exposed: number[] } | undefined;
+  #current: TaskListeners | undefined;
+  #reading: Promise<void> = Promise.resolve();
+  #confirmation: Timer | undefined;
+  #phase: "starting" | "running" | "ended" = "starting";
+
+  /** `onChange` is called between `follow` and `end`. */
+  constructor(env: RunnerEnvironment, task: Task, onChange: () => void) {
+    this.#env = env;
+    this.#serviceId = task.serviceId;
+    // in the node's network, the listeners are those of all programs
+    this.#isObserved = task.jobIteration === 0 && !task.spec.hostNetwork;
+    this.#current = task.status?.listeners;
+    this.#onChange = onChange;
+  }
+
+  /** Undefined if they are unknown, and while the task starts. */
+  get current(): TaskListeners | undefined {
+    return this.#isObserved && this.#phase !== "starting" ? this.#current : undefined;
+  }
+
+  /** Reads the open ports of a task that is starting. */
+  async read(container: Container): Promise<number[]> {
+    this.#container ??= { id: container.id, exposed: exposedPorts(container) };
+    await this.#read();
+    return this.#current?.open ?? [];
+  }
+
+  /** The task is ready, or was so before the worker's start. */
+  follow(container: Container): void {
+    if (this.#phase !== "starting" || !this.#isObserved) return;
+    this.#phase = "running";
+    this.#rememberServer();
+    if (this.#container) this.#confirmLater();
+    else void this.read(container);
+  }
+
+  /** The listeners may have changed. */
+  refresh(): void {
+    if (this.#phase === "running") void this.#read();
+  }
+
+  /** The task is being stopped. It keeps its last listeners, with which its replacement is compared. */
+  end(): void {
+    this.#phase = "ended";
+    this.#confirmation?.cancel();
+  }
+
+  /** One call at a time, so that an earlier answer cannot overwrite a later one. */
+  #read(): Promise<void> {
+    const { engine, calls } = this.#env;
+    const { id = "", exposed = [] } = this.#container ?? {};
+    this.#reading = this.#reading.then(async () => {
+      // the container has ended, or the engine is away and reports all containers when it is back
+      const found = await calls.retry(() => engine.listeners(id)).catch(() => undefined);
+      if (found && this.#phase !== "ended") this.#record(found, exposed);
+    });
+    return this.#reading;
+  }
+
+  #record({ open, loopback }: ContainerListeners, exposed: number[]): void {
+    const before = this.#current;
+    const isRunning = this.#phase === "running";
+    this.#current =
+      open.length > MAX_PORTS.open
+        ? undefined
+        : {
+            open,
+            loopback: loopback.slice(0, MAX_PORTS.other),
+            stopped: isRunning && before ? this.#stoppedPorts(before, new Set(open)) : [],
+            exposed: exposed.slice(0, MAX_PORTS.other),
+          };
+    if (!isRunning || isDeepStrictEqual(before, this.#current)) return;
+    this.#rememberServer();
+    this.#confirmLater();
+    this.#onChange();
+  }
+
+  #stoppedPorts(before: TaskListeners, open: ReadonlySet<number>): number[] {
+    const now = elapsed(this.#env.clock);
+    const known = new Set([...before.open, ...before.stopped]);
+    const openedAt = (port: number): Millis =>
+      this.#openedAt.get(port) ?? (known.has(port) ? -Infinity : now);
+    const stopped = [...known.difference(open)].filter((port) => now - openedAt(port) >= LASTING_MS);
+    this.#openedAt = new Map([...open].map((port) => [port, openedAt(port)]));
+    return stopped.sort((a, b) => a - b).slice(0, MAX_PORTS.other);
+  }
+
+  #rememberServer(): void {
+    if (!this.#current) return;
+    const { open, stopped } = this.#current;
+    this.#env.servers.remember(this.#serviceId, open.length + stopped.length > 0);
+  }
+
+  #confirmLater(): void {
+    const { clock, signal } = this.#env;
+    this.#confirmation?.cancel();
+    this.#confirmation = clock.after(CONFIRM_MS, () => signal.aborted || this.refresh());
+  }
+}
+
+/** The TCP ports that the container's image exposes, in ascending order. */
+export function exposedPorts({ mergedExposedPorts }: Container): number[] {
+  return mergedExposedPorts
+    .filter((port) => /^\d+(\/tcp)?$/.test(port))
+    .map((port) => Number.parseInt(port, 10))
+    .sort((a, b) => a - b);
+}
