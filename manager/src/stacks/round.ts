@@ -1,7 +1,13 @@
 import type { Clock, Millis, Random } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { Deployment, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type {
+  Dependency,
+  Deployment,
+  StackContent,
+  StackService,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { policyOf } from "@creel/shared/policy";
 import { coreProposalFor } from "../control/core-requests.ts";
 import { checkFeatures } from "../control/features.ts";
 import type { RequestContext } from "../control/proposal.ts";
@@ -57,3 +63,27 @@ export function serviceIn({ content }: Round, name: string): StackService {
   const index = () => new Map(content.services.map((each) => [each.spec.name, each]));
   return byName.getOrInsertComputed(content, index).get(name)!;
 }
+
+/** The `depends_on` entries of the deployment's services that name this one. */
+export function dependenciesOn(round: Round, name: string): Dependency[] {
+  return round.deployment.steps
+    .flatMap((other) => serviceIn(round, other.service).dependsOn)
+    .filter(({ service }) => service === name);
+}
+
+export const isAwaitedAs = (round: Round, name: string, condition: Dependency["condition"]): boolean =>
+  dependenciesOn(round, name).some((each) => each.condition === condition);
+
+/** The service, and those of the stack that it needs directly or through others. */
+export function dependenciesOf({ services }: StackContent, name: string): Set<string> {
+  const needed = new Set(services.filter(({ spec }) => spec.name === name));
+  for (const { spec, dependsOn } of needed) {
+    const names = [...dependsOn, ...policyOf(spec).dependencies()].map(({ service }) => service);
+    for (const other of services) if (names.includes(other.spec.name)) needed.add(other);
+  }
+  return new Set([name, ...needed.values().map(({ spec }) => spec.name)]);
+}
+
+/** Whether the deployment changes a service that existed before. */
+export const isUpdated = ({ changes }: Deployment, service: string): boolean =>
+  changes.some(({ kind, name, action }) => kind === "service" && name === service && action === "update");

@@ -4,6 +4,7 @@ import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
 import type { Facts, Finding } from "../causes/finding.ts";
 import type { ServiceHealth } from "../status/services.ts";
 import { isJob, type StoreView, stackOf } from "../store/mod.ts";
+import { isUpdated } from "./round.ts";
 
 const MAX_LINES = 4;
 
@@ -51,11 +52,10 @@ export function deploymentFindings({ view }: Pick<Facts, "view">, services: Serv
 function outcomeOf(view: StoreView, deployment: Deployment): string {
   const outcome = deployment.cancellation ? "was cancelled" : "has failed";
   if (!deployment.undone) return outcome;
-  const updated = deployment.changes.filter(({ kind, action }) => kind === "service" && action === "update");
   const kept = deployment.steps
     .filter(({ attempts, state }) => attempts > 0 && state !== "undone")
     .flatMap(({ service }) => view.serviceByName(service) ?? [])
-    .filter((service) => !isJob(service) && updated.some(({ name }) => name === service.spec.name))
+    .filter((service) => !isJob(service) && isUpdated(deployment, service.spec.name))
     .map(({ spec }) => spec.name);
   return kept.length > 0
     ? `${outcome}; not rolled back: ${kept.join(", ")}`

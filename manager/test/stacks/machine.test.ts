@@ -1,14 +1,16 @@
 import assert from "node:assert/strict";
+import { decide, type Failure, type StackConditions } from "../../src/stacks/deployments/decision.ts";
 import {
   type Capacity,
   type Conditions,
   ordersFor,
   type Phase,
+  type State,
   transition,
 } from "../../src/stacks/rollout/machine.ts";
 
 const fault = (text: string) => ({ code: "exited", text }) as const;
-const [regression, stuck, timedOut, urgent, updateFailed] = [
+const [regression, stuck, timedOut, urgent, fatal] = [
   "regression",
   "stuck",
   "timeout",
@@ -16,16 +18,17 @@ const [regression, stuck, timedOut, urgent, updateFailed] = [
   "paused",
 ].map(fault);
 
-describe("the state machine of a rollout", () => {
-  const QUIET: Conditions = {
-    needsBaseline: false,
-    isReady: false,
-    hasPassed: false,
-    hasConverged: false,
-    hasNothingToProve: false,
-    canAbort: true,
-  };
-  const TRANSITIONS: [Phase, Partial<Conditions>, string][] = [
+describe("the state machine of a service", () => {
+  const TRANSITIONS: [State, Conditions, string][] = [
+    ["waiting", { dependencies: "pending" }, "waiting"],
+    ["waiting", { dependencies: "failed" }, "skipped"],
+    ["waiting", { dependencies: "met" }, "due"],
+    ["waiting", { dependencies: "met", work: "probation" }, "applied"],
+    ["waiting", { dependencies: "met", work: "converge" }, "finishing"],
+    ["waiting", { dependencies: "met", work: "none" }, "done"],
+    ["due", { fatal }, "failed paused"],
+    ["applied", {}, "due"],
+    ["applied", { firstPhase: "baseline" }, "baseline"],
     ["baseline", { needsBaseline: true }, "baseline"],
     ["baseline", {}, "starting"],
     ["starting", { hasConverged: true }, "starting"],
@@ -41,9 +44,9 @@ describe("the state machine of a rollout", () => {
     ["probation", { isReady: true, hasPassed: true }, "finishing"],
     ["probation", { isReady: true, hasPassed: true, regression }, "aborting"],
     ["probation", { hasPassed: true, timedOut }, "starting"],
-    ["probation", { isReady: true, updateFailed }, "failed paused"],
+    ["probation", { isReady: true, fatal }, "failed paused"],
     ["aborting", { isReady: true, hasPassed: true }, "aborting"],
-    ["aborting", { updateFailed }, "failed paused"],
+    ["aborting", { fatal }, "failed paused"],
     ["aborting", { hasConverged: true, canAbort: false }, "failed failed during probation"],
     ["finishing", { isReady: true }, "finishing"],
     ["finishing", { hasConverged: true }, "done"],
@@ -53,9 +56,9 @@ describe("the state machine of a rollout", () => {
   ];
   for (const [phase, conditions, expected] of TRANSITIONS)
     it(`goes from ${phase} to ${expected} by ${Object.keys(conditions).join(", ") || "itself"}`, () => {
-      const next = transition(phase, { ...QUIET, ...conditions });
-      const detail = "cause" in next ? next.cause.text : "reason" in next && next.reason;
-      assert.equal([next.phase, detail].filter(Boolean).join(" "), expected);
+      const next = transition(phase, { canAbort: true, ...conditions });
+      const detail = next.cause?.text ?? next.wait;
+      assert.equal([next.state, detail].filter(Boolean).join(" "), expected);
     });
 
   const ROOMY: Capacity = {
@@ -83,5 +86,31 @@ describe("the state machine of a rollout", () => {
     it(`sends traffic to ${expected[0]} in ${phase} with ${JSON.stringify(capacity)}`, () => {
       const { traffic, keepsOld } = ordersFor(phase, { ...ROOMY, ...capacity });
       assert.deepEqual([traffic, keepsOld], expected);
+    });
+});
+
+describe("the decision for a stack", () => {
+  const step = (state: "running" | "skipped", changes = true) => ({ steps: [{ state, changes }] });
+  const failed = (change: Failure["change"], more: Partial<Failure> = {}) => ({
+    failures: [{ service: "web", change, ...more }],
+  });
+  const DECISIONS: [Partial<StackConditions>, string][] = [
+    [{}, "stop completed"],
+    [step("running"), "continue in-progress"],
+    [{ interruption: "cancelled" }, "roll-back cancelled"],
+    [{ interruption: "rejected", isImmediate: true }, "stop rejected"],
+    [{ ...failed("update"), ...step("running") }, "roll-back update-failed"],
+    [failed("job", { othersFixSite: true }), "roll-back job-failed"],
+    [failed("job", { isOptional: true }), "stop completed optional"],
+    [{ ...failed("update", { othersFixSite: true }), ...step("running") }, "continue in-progress site-fixed"],
+    [failed("update", { crashedBefore: true }), "stop partly-failed"],
+    [failed("update", { continuesOnFailure: true }), "stop partly-failed"],
+    [{ ...failed("create"), ...step("skipped") }, "roll-back dependency-failed"],
+    [{ ...failed("none"), ...step("skipped", false) }, "stop partly-failed"],
+  ];
+  for (const [conditions, expected] of DECISIONS)
+    it(`is ${expected} for ${JSON.stringify(conditions)}`, () => {
+      const { action, reason, isolated } = decide({ steps: [], failures: [], ...conditions });
+      assert.equal([action, reason, ...isolated.map((each) => each.reason)].join(" "), expected);
     });
 });

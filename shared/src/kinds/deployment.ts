@@ -129,5 +129,5 @@ export function contentOf(view: View, valueId: string): StackContent {
 }
 
 /** Whether a deployment under way has nothing more to do for the step. */
-export const isStepOver = ({ state }: DeploymentStep): boolean =>
+export const isStepOver = ({ state }: Pick<DeploymentStep, "state">): boolean =>
   state === "done" || state === "failed" || state === "skipped";

@@ -5,13 +5,12 @@ import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment
 import type { LoopOptions } from "../../feature.ts";
 import type { Loop, LoopContext, LoopResult } from "../../loops/loop.ts";
 import { workflowLoop } from "../../runner/loop.ts";
-import { isDone, type StepProgress } from "../../runner/workflow.ts";
 import type { StoreView } from "../../store/mod.ts";
 import { forgetManualChanges } from "../manual-changes.ts";
 import { removeEndedRollouts } from "../rollout/end.ts";
 import { removeEndedWatches } from "../rollout/sites.ts";
 import { type Round, requestContext } from "../round.ts";
-import { cancel, end, finish, refuse, STEPS } from "./phases.ts";
+import { cancel, refuse, STEPS } from "./phases.ts";
 import { removeKilledJobs } from "./queue.ts";
 import { restoreDisplaced } from "./removals.ts";
 
@@ -61,9 +60,7 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
   };
 }
 
-function record(round: Round, progress: StepProgress): LoopResult {
-  if (progress.failure !== undefined) end(round, [progress.failure]);
-  else if (isDone(progress)) finish(round);
+function record(round: Round): LoopResult {
   const { view, deployment, actions, warnings, wakeAt } = round;
   deployment.warnings = [...new Set([...deployment.warnings, ...warnings])].slice(0, MAX_WARNINGS);
   if (!isDeepStrictEqual(deployment, view.of(DEPLOYMENTS).get(deployment.id)))

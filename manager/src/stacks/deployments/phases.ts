@@ -1,4 +1,4 @@
-// The steps of a deployment, in their order, and the ways in which it ends.
+// The steps of a deployment, in their order.
 
 import { append, type CreelError, maxOf, messageOf } from "@creel/shared";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -7,26 +7,21 @@ import { contentValue, deploymentsOf, STACK_VALUES } from "@creel/shared/kinds/d
 import { PROGRESS_TIMEOUT_MS } from "../../causes/deadline.ts";
 import type { Step, StepProgress } from "../../runner/workflow.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
-import { ongoingCrash } from "../excuses.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
-import { abortRollouts } from "../rollout/end.ts";
 import { watchSites } from "../rollout/sites.ts";
-import { type Round, serviceIn } from "../round.ts";
+import type { Round } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
-import { isOptional } from "./optional.ts";
-import { prepare, readValue, spreadValues } from "./prepare.ts";
+import { ongoingCrash } from "../unrelated-failures.ts";
+import { carryOut, decisionFor, end } from "./outcome.ts";
+import { prepare, readValue } from "./prepare.ts";
 import { goesFirst, waitOf } from "./queue.ts";
-import { keptWarnings, removeObsolete } from "./removals.ts";
-import { interrupt, mustStop, rollOut } from "./steps.ts";
-import { undo } from "./undo.ts";
+import { interrupt, rollOut } from "./steps.ts";
 import { awaitWakes } from "./wakes.ts";
 
 /** A deployment's record does not name its step: each round begins with the first, and each returns whether it is over. */
-export const STEPS: Step<Round>[] = [awaitTurn, prepare, awaitWakes, watchSites, rollOut, prune].map(
-  (isOver) => ({
-    advance: (round) => (isOver(round) ? {} : { waiting: "" }),
-  }),
-);
+export const STEPS: Step<Round>[] = [awaitTurn, prepare, awaitWakes, watchSites, rollOut].map((isOver) => ({
+  advance: (round) => (isOver(round) ? {} : { waiting: "" }),
+}));
 
 /** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
 export function workOf(
@@ -49,53 +44,23 @@ function awaitTurn(round: Round): boolean {
   return !isHeld && begin(round);
 }
 
-function prune(round: Round): boolean {
-  return mustStop(round) || errorsOf(round).length > 0 || removeObsolete(round);
-}
-
-/** Rolls a deployment back if it is cancelled. */
+/** Ends a deployment if it is cancelled. */
 export function cancel(round: Round): StepProgress | undefined {
-  const { cancellation, state, immediate } = round.deployment;
+  const { cancellation, state } = round.deployment;
   if (!cancellation) return undefined;
-  if (state !== "queued") {
+  if (state === "queued") end(round, cancellation);
+  else {
     interrupt(round);
-    if (!immediate) undo(round);
+    carryOut(round, decisionFor(round, "cancelled"), cancellation);
   }
-  return { failure: cancellation };
+  return {};
 }
 
-/** Rolls a deployment back after the managers have refused one of its changes. */
+/** Ends a deployment after the managers have rejected one of its changes. */
 export function refuse(round: Round, error: CreelError): StepProgress {
   round.deployment.refused = true;
-  abortRollouts(round);
-  if (!round.deployment.immediate) undo(round);
-  return { failure: messageOf(error) };
-}
-
-/** Ends a deployment whose steps are over. */
-export function finish(round: Round): void {
-  const errors = errorsOf(round);
-  append(round.warnings, keptWarnings(round));
-  if (mustStop(round) && !round.deployment.immediate) undo(round);
-  else {
-    spreadValues(round);
-    if (errors.length > 0) warnOfKeptUpdates(round);
-  }
-  end(round, errors);
-}
-
-/** Users expect a deployment that has failed to have gone back. */
-function warnOfKeptUpdates({ deployment, warnings }: Round): void {
-  const done = new Set(
-    deployment.steps.filter(({ state }) => state === "done").map(({ service }) => service),
-  );
-  const updated = deployment.changes.filter(
-    ({ kind, action, name }) => kind === "service" && action === "update" && done.has(name),
-  );
-  if (updated.length > 0)
-    warnings.push(
-      `the deployment failed, but these services keep their new version: ${updated.map(({ name }) => name).join(", ")}`,
-    );
+  carryOut(round, decisionFor(round, "rejected"), messageOf(error));
+  return {};
 }
 
 /** Stores what a queued deployment waits for. */
@@ -113,7 +78,7 @@ function limitWait(round: Round, text: string): void {
     deployment.meta?.createdAt ?? now,
   );
   const deadline = since + (deployment.timeout || PROGRESS_TIMEOUT_MS.job);
-  if (now >= deadline) end(round, [`it timed out in the queue: ${text}`]);
+  if (now >= deadline) end(round, `it timed out in the queue: ${text}`);
   else round.wakeAt = Math.min(round.wakeAt, deadline);
 }
 
@@ -143,27 +108,4 @@ function begin(round: Round): boolean {
   round.actions.push(write([STACK_VALUES.put(before)]));
   Object.assign(deployment, { changes, steps, before: before.id, state: "preparing", startedAt: now });
   return true;
-}
-
-function errorsOf(round: Round): string[] {
-  return round.deployment.steps
-    .filter((step) => step.error !== "" && !isOptional(round, step))
-    .map(({ service, error }) =>
-      [serviceIn(round, service).origin, `service ${service} ${error}`].filter(Boolean).join(": "),
-    );
-}
-
-/** Marks a deployment as completed, or with errors as failed. */
-export function end({ deployment, now }: Round, errors: string[]): void {
-  for (const step of deployment.steps)
-    if (step.state === "waiting" || step.state === "due") step.state = "skipped";
-  const state = errors.length > 0 ? "failed" : "completed";
-  Object.assign(deployment, {
-    state,
-    error: errors.join("\n"),
-    endedAt: now,
-    probationUntil: 0,
-    before: "",
-    wait: undefined,
-  });
 }

@@ -16,7 +16,7 @@ import {
   type TaskRecord,
   updatePlanOf,
 } from "../../store/mod.ts";
-import type { Room } from "../rollout/subject.ts";
+import type { Room } from "../rollout/observation.ts";
 import type { Round } from "../round.ts";
 import { isStillStopping, obsolete, removeFirst } from "./removals.ts";
 

@@ -1,7 +1,8 @@
-import { CreelError, invalid, messageOf } from "@creel/shared";
+import { append, CreelError, invalid, messageOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { isStepOver } from "@creel/shared/kinds/deployment";
+import { write } from "@creel/shared/kind";
+import { hasEnded, isStepOver } from "@creel/shared/kinds/deployment";
 import { toAllocate } from "@creel/shared/overlay-addresses";
 import { hasSchedule } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
@@ -10,103 +11,142 @@ import { withAwaitedPorts } from "../../control/awaited-ports.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
-import { advanceRollouts, advanceStep, meets, type Observed } from "../rollout/advance.ts";
-import { beginAfterFailure, beginForNew, beginForUpdate, rolloutIn } from "../rollout/begin.ts";
-import { abortRollout, abortRollouts } from "../rollout/end.ts";
-import { mayFixWithout } from "../rollout/sites.ts";
-import type { Room } from "../rollout/subject.ts";
+import { beginForUpdate, beginRollout, rolloutIn } from "../rollout/begin.ts";
+import { conditionsOf, isUnplaced, meets } from "../rollout/conditions.ts";
+import { type Conditions, isPhase, type Transition, transition } from "../rollout/machine.ts";
+import { noteOf } from "../rollout/notes.ts";
+import { type Observation, observe, phaseOf } from "../rollout/observation.ts";
+import { type Probation, probationOf } from "../rollout/probation.ts";
+import { fixesSite, siteWatchOf } from "../rollout/sites.ts";
+import { rolloutWrites, setState } from "../rollout/state.ts";
 import { type Round, request, serviceIn } from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
-import { goOnWithout, isOptional } from "./optional.ts";
+import { failsAsBefore, wasUnproven } from "../unrelated-failures.ts";
+import { carryOut, decisionFor } from "./outcome.ts";
 import { displace } from "./removals.ts";
 import { makeRoom } from "./room.ts";
-import { undoStep } from "./undo.ts";
 
 /** A spec is not stored if somebody else changes the service at that moment. */
 const MAX_ATTEMPTS = 5;
+/** What depends on the time is checked this often. */
+const TICK_MS = 250;
 
-/** Takes each service a step further, and returns true if none has any left. Throws if the managers refuse a spec. */
+/** The services that are in a phase, by name. */
+type Observations = Map<string, Observation & { conditions: Conditions }>;
+
+/** One round: observes the services, gives each its next state, and decides for the stack. Throws if the managers reject a spec. */
 export function rollOut(round: Round): boolean {
-  round.deployment.state = "running";
-  const { steps } = round.deployment;
-  const observed = new Map<string, Observed>();
-  const byService = new Map(steps.map((step) => [step.service, step]));
+  const { view, deployment, now } = round;
+  const { steps } = deployment;
+  deployment.state = "running";
+  const all = observeAll(round);
+  const probation = probationOf(round, [...all.values()]);
+  deployment.probationUntil = probation.until;
+
+  const writes = steps.flatMap((step) => {
+    const observed = all.get(step.service);
+    const state = step.state === "running" ? (observed?.phase ?? "finishing") : step.state;
+    const conditions = observed?.conditions ?? stepConditions(round, step, all);
+    const next = transition(state, { ...conditions, hasPassed: probation.hasPassed });
+    setState(step, next, now);
+    const service = view.serviceByName(step.service);
+    if (service && next.state === "applied") beginRollout(round, service.id, service.spec);
+    if (!observed) return [];
+    recordFindings(observed, next, probation);
+    return rolloutWrites(observed, next.state, probation);
+  });
+
+  const decision = decisionFor(round);
+  // in one write, so that all services pass together
+  if (decision.action !== "roll-back" && writes.length > 0) round.actions.push(write(writes));
+  carryOut(round, decision);
+  // one at a time, so that each spec is checked against those before it
+  const due = steps.find(
+    (step) => step.state === "due" && !isChangedManually(view, deployment, step.service),
+  );
+  if (due && displace(round, due)) apply(round, due);
+  return hasEnded(deployment);
+}
+
+function observeAll(round: Round): Observations {
+  const all: Observations = new Map();
   const room = makeRoom(round);
-  for (const step of steps) {
-    if (step.state === "waiting") awaitDependencies(round, step, byService, observed);
-    else if (step.state === "applied") confirm(round, step);
-    if (step.state === "running") watch(round, step, observed, room);
+  for (const step of round.deployment.steps) {
+    const service = round.view.serviceByName(step.service);
+    if (step.state !== "running" || !service) continue;
+    const observed = observe(round, step, service, room);
+    all.set(step.service, { ...observed, conditions: conditionsOf(observed) });
   }
-  // one at a time, so that each is checked against those before it
-  const next = steps.some(({ state }) => state === "applied")
-    ? undefined
-    : steps.find(({ state }) => state === "due");
-  if (next && isChangedManually(round.view, round.deployment, next.service))
-    Object.assign(next, { state: "failed", error: CHANGED_MANUALLY });
-  else if (next && !mustStop(round) && displace(round, next)) apply(round, next);
-  if (mustStop(round)) abortRollouts(round);
-  else advanceRollouts(round, [...observed.values()]);
-  return mustStop(round) || steps.every(isStepOver);
+  return all;
+}
+
+/** The conditions of a service that has no new tasks to observe. */
+function stepConditions(round: Round, step: DeploymentStep, all: Observations): Conditions {
+  const { view, deployment } = round;
+  const service = view.serviceByName(step.service);
+  if (step.state === "waiting") {
+    const dependencies = dependencyState(round, step, all);
+    if (step.changes || dependencies !== "met") return { dependencies };
+    if (deployment.immediate) return { dependencies, work: "none" };
+    const isUnproven = service && wasUnproven(view, deployment, step.service);
+    return { dependencies, work: isUnproven ? "probation" : "converge" };
+  }
+  if (step.state === "due" && isChangedManually(view, deployment, step.service))
+    return { fatal: { code: "update-failed", text: CHANGED_MANUALLY } };
+  if (step.state === "running")
+    return { fatal: { code: "update-failed", text: "was removed during the deployment" } };
+  if (step.state !== "applied" || !service) return {};
+  // under a new leader, the update may have failed and been rolled back already
+  const isRolledBack =
+    service.updateStatus?.state.startsWith("rollback") && service.updateStatus.startedAt >= step.appliedAt;
+  const isStored = !step.changes || isRolledBack || targetFor(round, step).differences.length === 0;
+  return isStored ? { firstPhase: phaseOf(round, rolloutIn(round, service)) } : {};
+}
+
+function dependencyState(round: Round, step: DeploymentStep, all: Observations): Conditions["dependencies"] {
+  let isMet = true;
+  for (const { service, condition, optional } of serviceIn(round, step.service).dependsOn) {
+    const other = round.deployment.steps.find((each) => each.service === service);
+    if (!other || other.state === "done") continue;
+    const observed = all.get(service);
+    if (!isStepOver(other)) isMet &&= observed !== undefined && meets(observed, condition);
+    else if (!optional && !other.failsAsBefore) return "failed";
+  }
+  return isMet ? "met" : "pending";
+}
+
+/** Stores what the user and later decisions need to know about a service. */
+function recordFindings(observed: Observation, next: Transition, { duration }: Probation): void {
+  const { round, step, service, rollout, phase, verdict } = observed;
+  if (failsAsBefore(observed, next.cause)) step.failsAsBefore = true;
+  if (fixesSite(round, step, rollout)) round.deployment.fixesSite = true;
+  step.note = [
+    !round.planning && noteOf(observed, next, duration),
+    next.state === "done" && addressNote(round, service),
+  ]
+    .filter(Boolean)
+    .join("; ");
+  if (phase === "finishing")
+    append(round.warnings, [...(rollout?.warnings ?? []), ...(siteWatchOf(round)?.warnings ?? [])]);
+  const wakeAt = round.planning && !isUnplaced(observed) ? verdict.deadline : round.now + TICK_MS;
+  if (isPhase(next.state)) round.wakeAt = Math.min(round.wakeAt, wakeAt);
 }
 
 /** Stops the steps of a cancelled deployment. A job that no node has got yet is removed, or it would start afterwards. */
 export function interrupt(round: Round): void {
-  abortRollouts(round);
   for (const step of round.deployment.steps) {
     const service = round.view.serviceByName(step.service);
     if (!service) continue;
     // the cancellation may have been stored just before the round that applied the step, whose own record was then refused
-    if (step.changes && step.attempts === 0 && targetFor(round, step).differences.length === 0)
-      Object.assign(step, { state: "running", attempts: 1 });
+    if (step.changes && step.attempts === 0 && targetFor(round, step).differences.length === 0) {
+      step.attempts = 1;
+      setState(step, { state: "starting" }, round.now);
+    }
     const isOpenJob =
       isJob(service) && !hasSchedule(service.spec) && step.attempts > 0 && step.state !== "done";
     if (isOpenJob && currentTasks(round.view, service).every(({ nodeId }) => nodeId === ""))
       round.actions.push({ kind: { $case: "removeService", value: service.id } });
   }
-}
-
-/** Whether a step has failed so that the deployment must not go on: the services would be left in different versions. */
-export const mustStop = (round: Round): boolean =>
-  round.deployment.steps.some((step) => stopsAll(round, step));
-
-function stopsAll(round: Round, step: DeploymentStep): boolean {
-  if (step.state === "skipped") return step.changes;
-  if (step.state !== "failed" || !step.changes || step.failsAsBefore || isOptional(round, step)) return false;
-  if (step.isUndoneAlone) return !round.deployment.fixesSite && !mayFixWithout(round, step);
-  const { spec } = serviceIn(round, step.service);
-  const isUpdate = round.deployment.changes.some(
-    ({ kind, name, action }) => kind === "service" && name === step.service && action === "update",
-  );
-  return isJob({ spec }) || (isUpdate && spec.update?.failureAction !== "continue");
-}
-
-function awaitDependencies(
-  round: Round,
-  step: DeploymentStep,
-  steps: Map<string, DeploymentStep>,
-  observed: Map<string, Observed>,
-): void {
-  let isDue = true;
-  for (const { service, condition, optional } of serviceIn(round, step.service).dependsOn) {
-    const other = steps.get(service);
-    if (other?.state === "failed" || other?.state === "skipped") {
-      if (optional || other.failsAsBefore) continue;
-      step.state = "skipped";
-      return;
-    }
-    const subject = observed.get(service);
-    isDue &&= !other || other.state === "done" || (subject !== undefined && meets(subject, condition));
-  }
-  if (!isDue) return;
-  if (round.deployment.immediate && !step.changes) {
-    step.state = "done";
-    return;
-  }
-  const unchanged = step.changes ? undefined : round.view.serviceByName(step.service);
-  if (unchanged?.spec) beginAfterFailure(round, unchanged, unchanged.spec);
-  // it is judged when its probation is stored
-  const state = step.changes ? "due" : step.wasOnProbation ? "applied" : "running";
-  Object.assign(step, { state, appliedAt: round.now });
 }
 
 function targetFor(round: Round, step: DeploymentStep): Target {
@@ -123,7 +163,7 @@ function apply(round: Round, step: DeploymentStep): void {
     if (step.attempts++ >= MAX_ATTEMPTS) throw invalid("it keeps being modified concurrently");
     if (!current) {
       const value = { spec: withAwaitedPorts("", spec, round.view).spec };
-      beginForNew(round, request(round, { $case: "createService", value }), spec);
+      beginRollout(round, request(round, { $case: "createService", value }), spec);
     } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
       request(round, { $case: "removeService", value: current.id });
     // An earlier leader has got so far. A second update would make the new spec the one that a rollback restores.
@@ -142,36 +182,7 @@ function apply(round: Round, step: DeploymentStep): void {
       `${origin && `${origin}: `}failed to ${current ? "update" : "create"} service ${step.service}: ${messageOf(error)}`,
     );
   }
-  Object.assign(step, { state: "applied", appliedAt: round.now });
-}
-
-/** Looks whether the service has got its spec. */
-function confirm(round: Round, step: DeploymentStep): void {
-  const service = round.view.serviceByName(step.service);
-  // under a new leader, the update may have failed and gone back already
-  const hasGoneBack =
-    service?.updateStatus?.state.startsWith("rollback") && service.updateStatus.startedAt >= step.appliedAt;
-  step.state =
-    service && (!step.changes || hasGoneBack || targetFor(round, step).differences.length === 0)
-      ? "running"
-      : "due";
-}
-
-function watch(round: Round, step: DeploymentStep, observed: Map<string, Observed>, room: Room): void {
-  const service = round.view.serviceByName(step.service);
-  if (!service)
-    Object.assign(step, { state: "failed", error: "was removed during the deployment", note: "" });
-  else if (hasSchedule(service.spec)) step.state = "done";
-  else observed.set(step.service, advanceStep(round, step, service, room));
-  if (step.state === "failed" && isOptional(round, step)) goOnWithout(round, step);
-  else if (service && !isJob(service) && stopsAll(round, step) && mayFixWithout(round, step)) {
-    step.isUndoneAlone = true;
-    abortRollout(round, step);
-    if (undoStep(round, step))
-      step.note = "only this service was rolled back, because the site was failing before this deployment";
-  }
-  if (service && step.state === "done")
-    step.note = [step.note, addressNote(round, service)].filter(Boolean).join("; ");
+  setState(step, { state: "applied" }, round.now);
 }
 
 /** Which of the addresses that it asks for a service does not have. */

@@ -6,13 +6,15 @@ import { updateService } from "../../control/services.ts";
 import { withdraw } from "../../loops/updater/failures.ts";
 import { isJob, updatePlanOf } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
+import { setState } from "../rollout/state.ts";
 import type { Round } from "../round.ts";
 import { convertedData } from "./converted-data.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 
 /** Gives the services that a failed deployment has updated their earlier specs back, with the values of that time. */
 export function undo(round: Round): void {
-  for (const step of round.deployment.steps) if (undoStep(round, step)) step.state = "undone";
+  for (const step of round.deployment.steps)
+    if (undoStep(round, step)) setState(step, { state: "undone" }, round.now);
   restoreValues(round);
   round.deployment.undone = true;
 }

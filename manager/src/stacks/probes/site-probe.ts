@@ -12,7 +12,7 @@ import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { Progress } from "../../causes/progress.ts";
 import { acceptsTraffic, hasFailed, isJob, type StoreView, updatePlanOf } from "../../store/mod.ts";
-import { isRecovering } from "../excuses.ts";
+import { isRecovering } from "../unrelated-failures.ts";
 import { baselinePage } from "./baseline.ts";
 import { isSettled } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";

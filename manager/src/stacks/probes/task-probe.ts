@@ -13,7 +13,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
-import { isRecovering, lastNodeOutage, wasUnproven } from "../excuses.ts";
+import { isRecovering, lastNodeOutage, wasUnproven } from "../unrelated-failures.ts";
 import { baselineTasks, takeBaseline } from "./baseline.ts";
 import { compare, compareWithUnproven, type Result, SERIES, type Trial } from "./comparison.ts";
 import { isError, NO_VISITS, sum } from "./judgement.ts";

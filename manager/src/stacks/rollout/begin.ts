@@ -1,7 +1,7 @@
 // Decides which services get a rollout, and stores its first state.
 
 import { isDeepStrictEqual } from "node:util";
-import { append, type Millis } from "@creel/shared";
+import { append } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { write } from "@creel/shared/kind";
@@ -9,21 +9,15 @@ import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollou
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { isJob, isLive, taskPorts, updatePlanOf } from "../../store/mod.ts";
-import { wasUnproven } from "../excuses.ts";
 import { baselineTasks } from "../probes/baseline.ts";
 import type { Round } from "../round.ts";
+import { wasUnproven } from "../unrelated-failures.ts";
 import { stopKeptTask } from "./keep-old.ts";
 import { ordersFor } from "./machine.ts";
-import { isInternalServer, overlapOf } from "./overlap.ts";
+import { hasPooledCallers, isInternalServer, overlapOf } from "./overlap.ts";
 
-const DEFAULT_MS = 20_000;
 /** A task that is restarted only after such a pause is meant to end. */
 const PERIODIC_MS = 30_000;
-
-/** How long a service's new tasks have to prove themselves. */
-export function durationOf({ deployment }: Round, { spec }: Service): Millis {
-  return spec?.update?.monitor || (deployment.probation ?? DEFAULT_MS);
-}
 
 /** The service's rollout in this deployment. */
 export function rolloutIn({ view, deployment }: Round, { id }: Service): Rollout | undefined {
@@ -44,8 +38,8 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
   const whatRuns = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
   if (!current) return;
   if (isDeepStrictEqual(whatRuns(current), whatRuns(next)) && !changesChecks(current, next)) {
-    if (hasNoReplicas(current) && !hasNoReplicas(next)) beginForNew(round, service.id, next);
-    else beginAfterFailure(round, service, next);
+    if (hasNoReplicas(current) && !hasNoReplicas(next)) beginRollout(round, service.id, next);
+    else if (wasUnproven(round.view, round.deployment, next.name)) beginRollout(round, service.id, next);
     return;
   }
   const { keptTask } = updatePlanOf(round.view, service);
@@ -53,10 +47,10 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
     .recordsOfService(service.id)
     .filter((task) => isLive(task) && task.id !== keptTask);
   const isInternal = isInternalServer(next, round.content);
-  begin(round, service.id, next, {
+  beginRollout(round, service.id, next, {
     earlier: earlier.map(({ id }) => id),
     overlap: overlapOf(round.view, current, next, isInternal),
-    isInternal,
+    isInternal: hasPooledCallers(next, round.content),
   });
 }
 
@@ -64,17 +58,8 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
 export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
   mode?.$case === "replicated" && mode.value.replicas === 0;
 
-/** Puts a service on probation that gets its first tasks. */
-export function beginForNew(round: Round, serviceId: string, spec: ServiceSpec): void {
-  begin(round, serviceId, spec, {});
-}
-
-/** A service that has kept the version with which it has failed has to prove itself again, though it does not change. */
-export function beginAfterFailure(round: Round, { id }: Service, spec: ServiceSpec): void {
-  if (wasUnproven(round.view, round.deployment, spec.name)) begin(round, id, spec, {});
-}
-
-function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollout>): void {
+/** Puts a service on probation, unless its tasks are meant to exit. */
+export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollout> = {}): void {
   const { view, deployment } = round;
   const hasChecks = policyOf(spec).checks.length > 0;
   const isPeriodic =
@@ -85,7 +70,7 @@ function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollou
   const stored = view.of(ROLLOUTS).get(id);
   if (stored?.deployment === deployment.id) return;
   const passed = round.planning || deployment.immediate === true;
-  const needsClearance = (hasChecks || more.isInternal === true) && !passed;
+  const needsClearance = (hasChecks || isInternalServer(spec, round.content)) && !passed;
   const plan = { isSupervised: true, needsClearance, cleared: more.earlier ?? [] };
   const rollout = Probation.fromPartial({ id, deployment: deployment.id, hasChecks, passed, plan, ...more });
   const canOverlap = startsBeside(rollout);

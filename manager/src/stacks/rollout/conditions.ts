@@ -1,9 +1,9 @@
 // Observes a service for the state machine.
 
-import type { Millis } from "@creel/shared";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
 import { contextIn, ONE_OFF_MS, policyOf } from "@creel/shared/policy";
+import { hasSchedule } from "@creel/shared/schedule";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { spareReplicas } from "../../scaling/give-way.ts";
 import {
@@ -15,39 +15,37 @@ import {
   isUpdating,
   type TaskRecord,
 } from "../../store/mod.ts";
-import { failsAsBefore, lastNodeOutage } from "../excuses.ts";
 import { baselineTasks } from "../probes/baseline.ts";
 import { serviceIn } from "../round.ts";
-import { changesChecks, durationOf } from "./begin.ts";
+import { failsAsBefore, lastNodeOutage } from "../unrelated-failures.ts";
+import { changesChecks } from "./begin.ts";
 import { faultsOf, lostNodesCause } from "./faults.ts";
 import type { Capacity, Conditions, Wait } from "./machine.ts";
-import { siteWatchOf } from "./sites.ts";
-import type { Subject } from "./subject.ts";
+import type { Observation } from "./observation.ts";
 
-export function conditionsOf(subject: Subject): Conditions {
-  const { round, service, rollout, verdict } = subject;
-  const faults = round.planning ? {} : faultsOf(subject);
-  const isLost = lostNodesCause(subject) !== undefined;
+export function conditionsOf(observed: Observation): Conditions {
+  const { round, service, rollout, verdict } = observed;
+  if (hasSchedule(service.spec)) return { hasConverged: true };
+  const faults = round.planning ? {} : faultsOf(observed);
+  const isLost = lostNodesCause(observed) !== undefined;
   const hasConverged =
-    verdict.state === "converged" || keepsRunning(subject) || (round.planning && isPlanned(subject));
+    verdict.state === "converged" || keepsRunning(observed) || (round.planning && isPlanned(observed));
   return {
     ...faults,
-    wait: waitOf(subject, faults.stuck?.code),
-    needsBaseline: rollout !== undefined && needsBaseline(subject, rollout),
-    isReady: !isLost && hasAllSlots(subject) && !rollout?.waiting,
-    hasPassed: false,
+    wait: waitOf(observed, faults.stuck?.code),
+    needsBaseline: rollout !== undefined && needsBaseline(observed, rollout),
+    isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting,
     hasConverged: hasConverged && !isLost,
-    hasNothingToProve: hasNothingToProve(subject),
+    hasNothingToProve: hasNothingToProve(observed),
     canAbort:
       isUpdating(service) &&
       service.spec.update?.failureAction !== "continue" &&
-      !failsAsBefore(subject, faults.regression),
+      !failsAsBefore(observed, faults.regression),
   };
 }
 
-export function capacityOf(subject: Subject, rollout: Rollout): Capacity {
-  const { round, service, phase, ready, verdict, deferred } = subject;
-  const halfTime: Millis = rollout.phaseSince + durationOf(round, service) / 2;
+export function capacityOf(observed: Observation, rollout: Rollout, isHalfway: boolean): Capacity {
+  const { round, phase, ready, verdict, deferred } = observed;
   return {
     traffic: rollout.plan.traffic,
     canOverlap: startsBeside(rollout),
@@ -57,13 +55,33 @@ export function capacityOf(subject: Subject, rollout: Rollout): Capacity {
     mustDropOld:
       (rollout.isInternal || round.deployment.rollbackTo > 0) &&
       phase === "probation" &&
-      round.now >= halfTime &&
-      !siteWatchOf(round)?.error,
+      (isHalfway || !rollout.plan.keepsOld),
   };
 }
 
+/** Whether a dependent may start. It waits for the new version to serve, but not for the probation. */
+export function meets(observed: Observation, condition: "started" | "healthy" | "completed"): boolean {
+  const { phase, rollout, ready } = observed;
+  const { progress } = observed.verdict;
+  if (condition === "completed") return progress.completed >= progress.wanted;
+  const isReplaced = progress.outdated.length === 0;
+  if (condition === "started" && isReplaced && progress.started >= progress.wanted) return true;
+  if (phase === "finishing") return isReplaced && progress.readyFor(0) >= progress.wanted;
+  return (
+    phase !== "aborting" &&
+    hasAllSlots(observed) &&
+    (rollout?.plan.traffic !== "old" || ready.old.length === 0)
+  );
+}
+
 /** Whether each slot has a new task that is ready or has completed, or waits for capacity or for a recycled worker. */
-export function hasAllSlots({ service, rollout, ready, deferred, verdict: { progress } }: Subject): boolean {
+export function hasAllSlots({
+  service,
+  rollout,
+  ready,
+  deferred,
+  verdict: { progress },
+}: Observation): boolean {
   if (!rollout || (!startsBeside(rollout) && progress.outdated.length > 0)) return false;
   // A later crash restarts the probation, even if it does not fail the deployment because of a node outage.
   const crashed = progress.tasks.filter(hasFailed);
@@ -77,7 +95,7 @@ export function hasAllSlots({ service, rollout, ready, deferred, verdict: { prog
 }
 
 /** Whether a job has turned out to be a server. */
-export function keepsRunning({ round, step, verdict: { state, progress } }: Subject): boolean {
+export function keepsRunning({ round, step, verdict: { state, progress } }: Observation): boolean {
   const { timeout } = round.deployment;
   const { role } = policyOf(
     serviceIn(round, step.service).spec,
@@ -93,7 +111,7 @@ export function keepsRunning({ round, step, verdict: { state, progress } }: Subj
 }
 
 /** Whether a task has no node, or a global service none at all. */
-export function isUnplaced({ verdict: { state, progress } }: Subject): boolean {
+export function isUnplaced({ verdict: { state, progress } }: Observation): boolean {
   return (
     (progress.wanted === 0 && state === "stuck") ||
     progress.tasks.some((task) => isLive(task) && task.nodeId === "" && task.err !== "")
@@ -101,15 +119,15 @@ export function isUnplaced({ verdict: { state, progress } }: Subject): boolean {
 }
 
 /** A plan goes on where the deployment would fail, so that it shows the whole change. */
-function isPlanned(subject: Subject): boolean {
-  return subject.round.now >= subject.verdict.deadline || (isUnplaced(subject) && !subject.room.isComing);
+function isPlanned(observed: Observation): boolean {
+  return observed.round.now >= observed.verdict.deadline || (isUnplaced(observed) && !observed.room.isComing);
 }
 
-function needsBaseline({ round, service }: Subject, rollout: Rollout): boolean {
+function needsBaseline({ round, service }: Observation, rollout: Rollout): boolean {
   return !startsBeside(rollout) && baselineTasks(round.view, service, rollout).length > 0;
 }
 
-function hasNothingToProve({ service, rollout, verdict: { progress } }: Subject): boolean {
+function hasNothingToProve({ service, rollout, verdict: { progress } }: Observation): boolean {
   if (progress.wanted === 0) return true;
   const known = new Set(rollout?.earlier);
   return (
@@ -118,7 +136,7 @@ function hasNothingToProve({ service, rollout, verdict: { progress } }: Subject)
 }
 
 function waitOf(
-  { round, service, room, deferred }: Subject,
+  { round, service, room, deferred }: Observation,
   stuckCode: string | undefined,
 ): Wait | undefined {
   const { view, deployment } = round;

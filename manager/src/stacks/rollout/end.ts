@@ -9,12 +9,7 @@ import { type StoreView, updatePlanOf } from "../../store/mod.ts";
 import type { Round } from "../round.ts";
 import { keptUntil, stopKeptTask } from "./keep-old.ts";
 
-/** Keeps visitors from what a failed deployment leaves behind. To be called before its services are rolled back. */
-export function abortRollouts(round: Round): void {
-  for (const step of round.deployment.steps) abortRollout(round, step);
-}
-
-/** Likewise for one service. */
+/** Keeps visitors from the new tasks that a failure leaves behind. To be called before the service is rolled back. */
 export function abortRollout({ view, actions }: Round, step: DeploymentStep): void {
   if (step.state === "running") step.note = "";
   const service = view.serviceByName(step.service);

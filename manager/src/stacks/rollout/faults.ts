@@ -24,10 +24,11 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
-import { isRecovering, lastNodeOutage } from "../excuses.ts";
+import { isAwaitedAs } from "../round.ts";
+import { isRecovering, lastNodeOutage } from "../unrelated-failures.ts";
 import type { Faults } from "./machine.ts";
+import type { Observation } from "./observation.ts";
 import { brokenSiteOf } from "./sites.ts";
-import { dependentsOf, type Subject } from "./subject.ts";
 
 /** After this long out of reach, a service is superseded by the next deployment. */
 const IN_TROUBLE_MS = 60_000;
@@ -38,28 +39,28 @@ type Fault = VerdictCause | undefined;
 const headed = (heading: string, cause: Fault): Fault =>
   cause && { ...cause, text: `${heading}: ${cause.text}` };
 
-export function faultsOf(subject: Subject): Faults {
-  const { round, rollout, phase } = subject;
-  const regression = regressionOf(subject);
+export function faultsOf(observed: Observation): Faults {
+  const { round, rollout, phase } = observed;
+  const regression = regressionOf(observed);
   const unready =
     rollout && phase !== "finishing"
-      ? (unreachable(subject, rollout) ?? superseded(subject, rollout))
+      ? (unreachable(observed, rollout) ?? superseded(observed, rollout))
       : undefined;
   return {
-    updateFailed: updateFailure(subject),
+    fatal: updateFailure(observed),
     regression: headed("failed during probation", regression && objectionCause(round.view, regression)),
-    urgent: unready ?? awaitedCrash(subject),
-    stuck: stuck(subject),
-    timedOut: timeout(subject),
+    urgent: unready ?? awaitedCrash(observed),
+    stuck: stuck(observed),
+    timedOut: timeout(observed),
   };
 }
 
 /** The new task that shows that the release is bad, and how. */
-export function regressionOf(subject: Subject): Objection | undefined {
-  const { round, rollout, ready, step, phase } = subject;
+export function regressionOf(observed: Observation): Objection | undefined {
+  const { round, rollout, ready, step, phase } = observed;
   if (!rollout) return undefined;
   if (rollout.fault) return rollout.fault;
-  const crashed = crashedTask(subject, rollout);
+  const crashed = crashedTask(observed, rollout);
   if (crashed) return { taskId: crashed.id, text: "" };
   const site = phase === "finishing" ? undefined : brokenSiteOf(round, step);
   return site && { taskId: ready.fresh[0]?.id ?? "", text: `breaks the site: ${site.text}` };
@@ -73,7 +74,12 @@ export function objectionCause(view: StoreView, { taskId, text }: Objection): Ve
 }
 
 /** A global service wants no task once its nodes are down. That does not prove the tasks that were lost with them. */
-export function lostNodesCause({ round: { view }, service, phase, verdict: { progress } }: Subject): Fault {
+export function lostNodesCause({
+  round: { view },
+  service,
+  phase,
+  verdict: { progress },
+}: Observation): Fault {
   if (phase === "finishing" || !isPerNode(service)) return undefined;
   if (progress.wanted > 0 || progress.completed > 0 || progress.unheard) return undefined;
   const task = progress.tasks.findLast(({ nodeId }) => isDown(view.node(nodeId)));
@@ -86,7 +92,7 @@ export function lostNodesCause({ round: { view }, service, phase, verdict: { pro
 }
 
 function crashedTask(
-  { round, step, service, verdict: { progress } }: Subject,
+  { round, step, service, verdict: { progress } }: Observation,
   rollout: Rollout,
 ): TaskRecord | undefined {
   // The first tasks of a service may exit because others are not there yet, or not start on one node. They are restarted as usual.
@@ -119,7 +125,7 @@ function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: R
   );
 }
 
-function updateFailure({ round: { view }, step, service, verdict: { state, cause } }: Subject): Fault {
+function updateFailure({ round: { view }, step, service, verdict: { state, cause } }: Observation): Fault {
   if (!cause || (state !== "paused" && state !== "rolled-back")) return undefined;
   if (service.updateStatus?.state === "paused") return headed("could not be updated", cause);
   // a leader may be lost after it has begun the rollback, and before it has stored why
@@ -136,7 +142,7 @@ function updateFailure({ round: { view }, step, service, verdict: { state, cause
  * A new task that its route cannot reach, or that listens elsewhere while no old task is left to serve. It has as long as in a
  * `service update`, unless the deployment has its own timeout.
  */
-function unreachable({ round, service, ready, verdict }: Subject, { earlier }: Rollout): Fault {
+function unreachable({ round, service, ready, verdict }: Observation, { earlier }: Rollout): Fault {
   if (round.deployment.timeout !== 0) return undefined;
   const isSiteDown = earlier.length > 0 && ready.old.length + ready.fresh.length === 0;
   const task = verdict.progress.tasks.find(
@@ -155,7 +161,7 @@ function unreachable({ round, service, ready, verdict }: Subject, { earlier }: R
 }
 
 /** Waiting is probably of no use, and the next deployment may be the fix. */
-function superseded({ round, step, verdict }: Subject, { waiting }: Rollout): Fault {
+function superseded({ round, step, verdict }: Observation, { waiting }: Rollout): Fault {
   const tasks = verdict.progress.tasks.filter((task) => isLive(task) && errorCodeOf(task) === "unreachable");
   const isLate = (tasks.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
   if (!round.isAwaited || !(isLate || tasks.some(isMisdirected))) return undefined;
@@ -163,25 +169,25 @@ function superseded({ round, step, verdict }: Subject, { waiting }: Rollout): Fa
 }
 
 /** One failed task is enough if others wait: dependents for its health, or the next deployment. */
-function awaitedCrash({ round, step, service, verdict }: Subject): Fault {
+function awaitedCrash({ round, step, service, verdict }: Observation): Fault {
   const task = verdict.progress.tasks.findLast(hasFailed);
   if (isJob(service) || isUpdating(service) || !task || task.updatedAt < step.appliedAt) return undefined;
   const wasNeverHealthy = errorCodeOf(task) === "unhealthy" && task.runningSince === 0;
-  if (wasNeverHealthy && dependentsOf(round, step.service).includes("healthy"))
+  if (wasNeverHealthy && isAwaitedAs(round, step.service, "healthy"))
     return headed("did not become healthy", endCause(round.view, task));
   return round.isAwaited ? headed(SUPERSEDED, endCause(round.view, task)) : undefined;
 }
 
-function stuck(subject: Subject): Fault {
-  const { state, cause } = subject.verdict;
-  if (state !== "stuck" || !cause) return headed("failed during probation", lostNodesCause(subject));
-  const isEndOfJob = isJob(subject.service) && cause.task !== undefined && hasFailed(cause.task);
+function stuck(observed: Observation): Fault {
+  const { state, cause } = observed.verdict;
+  if (state !== "stuck" || !cause) return headed("failed during probation", lostNodesCause(observed));
+  const isEndOfJob = isJob(observed.service) && cause.task !== undefined && hasFailed(cause.task);
   return isEndOfJob || cause.code === "keeps-ending" ? cause : headed("cannot converge", cause);
 }
 
 /** A node's outage restarts the timeout. Otherwise, a service that waits for capacity or a port depends on the timeouts of others. */
-function timeout(subject: Subject): Fault {
-  const { round, service, rollout, verdict } = subject;
+function timeout(observed: Observation): Fault {
+  const { round, service, rollout, verdict } = observed;
   if (round.now < verdict.deadline) return undefined;
   const outage = lastNodeOutage(round.view, round.deployment);
   const limit = progressTimeoutOf(service, verdict.progress.tasks, round.deployment.timeout);
@@ -189,5 +195,5 @@ function timeout(subject: Subject): Fault {
   if (rollout?.waiting)
     return headed("did not become ready in time", objectionCause(round.view, rollout.waiting));
   if (verdict.state === "timed-out") return headed("did not converge", verdict.cause);
-  return outage === undefined ? undefined : stuck(subject);
+  return outage === undefined ? undefined : stuck(observed);
 }

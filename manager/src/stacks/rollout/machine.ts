@@ -1,17 +1,19 @@
-// The state machine of a rollout. It is pure: conditions.ts observes the cluster, and docs/architecture.md has the drawing.
+// The state machine of one service in a deployment. It is pure, and docs/architecture.md has its table.
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { VerdictCause } from "../../causes/cause.ts";
 
-/** A service without a stored rollout, such as a job, is `finishing` from the start. */
+/** The states of a service that has its new spec. One without a rollout, such as a job, begins in `finishing`. */
 export type Phase = "baseline" | "starting" | "probation" | "finishing" | "aborting";
+
+export type State = "waiting" | "due" | "applied" | Phase | "done" | "failed" | "skipped" | "undone";
 
 /** Why a service that is stuck may still get through. */
 export type Wait = "WaitingForCapacity" | "WaitingForNode" | "WaitingForPort";
 
 /** Each text follows the service's name. */
 export interface Faults {
-  /** The updater has paused the update, or rolled it back. */
-  updateFailed?: VerdictCause | undefined;
+  /** The update was paused or rolled back, or a user has changed or removed the service. */
+  fatal?: VerdictCause | undefined;
   /** A new task has crashed or responds badly, or a site has broken. */
   regression?: VerdictCause | undefined;
   /** A new task is in trouble, and visitors, dependents or the next deployment cannot wait for the timeout. */
@@ -20,47 +22,63 @@ export interface Faults {
   timedOut?: VerdictCause | undefined;
 }
 
-/** All that decides the next phase. */
+/** All that decides the next state. */
 export interface Conditions extends Faults {
+  dependencies?: "pending" | "met" | "failed";
+  /** What the deployment has to do: store a new spec, repeat a failed probation, wait for convergence, or nothing. */
+  work?: "update" | "probation" | "converge" | "none";
+  /** The phase to begin in, once the new spec is stored. */
+  firstPhase?: Phase | undefined;
   wait?: Wait | undefined;
   /** The old tasks have not been probed yet, and would be stopped. */
-  needsBaseline: boolean;
+  needsBaseline?: boolean;
   /** Each slot has a new task that has passed its checks. */
-  isReady: boolean;
+  isReady?: boolean;
   /** The probation that all services of the deployment share is over, and its last checks were good. */
-  hasPassed: boolean;
-  hasConverged: boolean;
+  hasPassed?: boolean;
+  hasConverged?: boolean;
   /** No task or route is new. */
-  hasNothingToProve: boolean;
+  hasNothingToProve?: boolean;
   /** An update is under way, which must be paused or rolled back on a failure. */
-  canAbort: boolean;
+  canAbort?: boolean;
 }
 
-export type Transition =
-  | { phase: Phase; reason?: Wait | undefined }
-  | { phase: "done" }
-  | { phase: "failed"; cause: VerdictCause };
+export interface Transition {
+  state: State;
+  /** Why it fails. */
+  cause?: VerdictCause;
+  wait?: Wait | undefined;
+}
 
 const ABORTED: VerdictCause = { code: "update-failed", text: "failed during probation" };
+const AFTER_WAITING = { update: "due", probation: "applied", converge: "finishing", none: "done" } as const;
 
-/** The next phase. */
-export function transition(phase: Phase, conditions: Conditions): Transition {
-  const { updateFailed, regression, canAbort, hasConverged, wait } = conditions;
-  if (updateFailed) return { phase: "failed", cause: updateFailed };
-  if (phase === "aborting" || regression) {
-    if (canAbort) return { phase: "aborting" };
-    if (phase !== "finishing") return { phase: "failed", cause: regression ?? ABORTED };
+export const isPhase = (state: string): state is Phase =>
+  ["baseline", "starting", "probation", "finishing", "aborting"].includes(state);
+
+/** The next state. Only the stack's decision leads from `due` to `applied`, and to `undone`. */
+export function transition(state: State, conditions: Conditions): Transition {
+  const { fatal, dependencies, work = "update", regression, hasConverged, wait } = conditions;
+  if (fatal) return { state: "failed", cause: fatal };
+  if (state === "waiting" && dependencies === "failed") return { state: "skipped" };
+  if (state === "waiting" && dependencies === "met") return { state: AFTER_WAITING[work] };
+  if (state === "applied") return { state: conditions.firstPhase ?? "due" };
+  if (!isPhase(state)) return { state };
+
+  if (state === "aborting" || regression) {
+    if (conditions.canAbort) return { state: "aborting" };
+    if (state !== "finishing") return { state: "failed", cause: regression ?? ABORTED };
   }
-  if (hasConverged && (phase === "finishing" || conditions.hasNothingToProve)) return { phase: "done" };
-  if (phase !== "finishing" && conditions.isReady)
-    return { phase: phase === "probation" && conditions.hasPassed ? "finishing" : "probation" };
+  if (hasConverged && (state === "finishing" || conditions.hasNothingToProve)) return { state: "done" };
+  if (state !== "finishing" && conditions.isReady)
+    return { state: state === "probation" && conditions.hasPassed ? "finishing" : "probation" };
   // A task was lost through no fault of its own. Its replacement gets a whole probation.
-  if (phase === "probation") return { phase: "starting", reason: wait };
+  if (state === "probation") return { state: "starting", wait };
 
   const cause = conditions.urgent ?? (wait ? undefined : conditions.stuck) ?? conditions.timedOut;
-  if (cause) return { phase: "failed", cause };
-  if (phase === "finishing") return { phase, reason: wait };
-  return { phase: conditions.needsBaseline ? "baseline" : "starting", reason: wait };
+  if (cause) return { state: "failed", cause };
+  if (state === "finishing") return { state, wait };
+  return { state: conditions.needsBaseline ? "baseline" : "starting", wait };
 }
 
 /** What decides, besides the phase, which tasks run and get traffic. */

@@ -1,5 +1,6 @@
 // What the user is told about a service during and after its rollout.
 
+import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
@@ -9,26 +10,32 @@ import type { Progress } from "../../causes/progress.ts";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import { hasLeft, isDown, isDrained, isPaused, isPerNode, type StoreView } from "../../store/mod.ts";
-import { durationOf, hasNoReplicas } from "./begin.ts";
+import { hasNoReplicas } from "./begin.ts";
 import { keepsRunning } from "./conditions.ts";
 import { objectionCause } from "./faults.ts";
 import type { Transition } from "./machine.ts";
+import type { Observation } from "./observation.ts";
 import { siteWatchOf } from "./sites.ts";
-import type { Subject } from "./subject.ts";
 
 /** Empty if the service's verdict says enough. */
-export function noteOf(subject: Subject, next: Transition): string {
-  const { round, service, rollout, verdict, phase } = subject;
-  if (next.phase === "done" && keepsRunning(subject))
+export function noteOf(observed: Observation, next: Transition, duration: Millis): string {
+  const { round, service, rollout, verdict, phase } = observed;
+  if (next.state === "done" && keepsRunning(observed))
     return "it is still running and will not be restarted when it exits: if it is a server, change its restart policy";
-  if (!rollout || next.phase === "failed") return "";
-  if (next.phase === "done") return unprovenNote(round.view, service, rollout, verdict.progress);
-  if (next.reason === "WaitingForNode") return "waiting for its node to come back";
-  if (next.phase === "probation" && phase === "probation") return probationNote(subject, rollout);
+  if (observed.step.failsAsBefore)
+    return "not rolled back, because it was already crashing this way before the deployment";
+  if (!rollout || next.state === "failed") return "";
+  if (next.state === "done") return unprovenNote(round.view, service, rollout, verdict.progress);
+  if (next.wait === "WaitingForNode") return "waiting for its node to come back";
+  if (next.state === "probation" && phase === "probation") return probationNote(observed, rollout, duration);
   return rollout.waiting ? objectionCause(round.view, rollout.waiting).text : "";
 }
 
-function probationNote({ round, service, verdict, ready, deferred }: Subject, rollout: Rollout): string {
+function probationNote(
+  { round, verdict, ready, deferred }: Observation,
+  rollout: Rollout,
+  duration: Millis,
+): string {
   if (verdict.progress.wanted === 0) return "";
   const { steps, probationUntil } = round.deployment;
   const old = rollout.plan.traffic === "new" ? " with the old one on standby" : " beside the old one";
@@ -36,7 +43,7 @@ function probationNote({ round, service, verdict, ready, deferred }: Subject, ro
     ({ changes, state, servingSince }) => changes && state !== "done" && servingSince === 0,
   );
   return [
-    `the new version ${rollout.hasChecks ? "is serving" : "is running"}${ready.old.length > 0 ? old : ""}, on probation for ${durationOf(round, service) / 1000}s`,
+    `the new version ${rollout.hasChecks ? "is serving" : "is running"}${ready.old.length > 0 ? old : ""}, on probation for ${duration / 1000}s`,
     deferred.length > 0 && `no capacity for ${plural(deferred.length, "task")} until then`,
     probationUntil === 0 && awaited && `waiting for ${awaited.service}`,
     siteWatchOf(round)?.error?.text,

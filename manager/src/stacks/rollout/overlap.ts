@@ -4,6 +4,7 @@ import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contextIn, isTemplate, policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import type { StoreView } from "../../store/mod.ts";
+import { dependenciesOf } from "../round.ts";
 
 /** Whether the tasks of a service's next spec may run beside those of its current one. */
 export function overlapOf(
@@ -35,5 +36,16 @@ export function overlapOf(
 /** Whether only other services call it, and it may run twice. A queue worker has no dependents, and would take jobs on standby. */
 export function isInternalServer(spec: ServiceSpec, { services }: StackContent): boolean {
   const { role, updates } = policyOf(spec, contextIn(services, spec.name));
-  return role.clients === "services" && updates.order === "start-first";
+  return role.kind === "server" && role.clients !== "visitors" && updates.order === "start-first";
+}
+
+/** Whether a proxy or another service calls it. Their keep-alive connections stay with the old tasks, and hide the new ones' errors. */
+export function hasPooledCallers(spec: ServiceSpec, content: StackContent): boolean {
+  const { role, routes, ports, updates } = policyOf(spec, contextIn(content.services, spec.name));
+  if (routes.length > 0 || updates.order !== "start-first") return false;
+  if (role.clients !== "visitors") return role.clients === "services";
+  const isLocal = ports.every(({ hostIp = "" }) => hostIp.startsWith("127.") || hostIp === "::1");
+  return content.services
+    .filter((site) => site.spec.name !== spec.name && policyOf(site.spec).servesVisitors)
+    .some((site) => isLocal || dependenciesOf(content, site.spec.name).has(spec.name));
 }

@@ -11,7 +11,7 @@ import { policyOf } from "@creel/shared/policy";
 import { HTTP_PORT } from "../../sites/claims.ts";
 import { canAskTasks, isJob, type StoreView, servingTasks, stackOf } from "../../store/mod.ts";
 import { isExposed, pageKey } from "../probes/site-probe.ts";
-import type { Round } from "../round.ts";
+import { dependenciesOf, type Round } from "../round.ts";
 
 const MAX_PAGES = 32;
 /** A site that hangs must not delay its fix for long. */
@@ -51,7 +51,8 @@ function newWatch(round: Round): SiteWatch {
       policyOf(spec)
         .checks // a database on a published port would log each request as an attack
         .filter(
-          ({ isRoute, port }) => isRoute || port === HTTP_PORT || dependenciesOf(round, spec.name).size > 1,
+          ({ isRoute, port }) =>
+            isRoute || port === HTTP_PORT || dependenciesOf(round.content, spec.name).size > 1,
         )
         .filter(({ path }) => path !== "")
         .map((check) => ({ service: spec.name, check: pageKey(check) })),
@@ -67,7 +68,7 @@ function newWatch(round: Round): SiteWatch {
 export function brokenSiteOf(round: Round, step: DeploymentStep): SiteError | undefined {
   const error = siteWatchOf(round)?.error;
   if (!error?.isFinal) return undefined;
-  const needed = dependenciesOf(round, error.service);
+  const needed = dependenciesOf(round.content, error.service);
   const open = round.deployment.steps.filter(
     ({ state, wasOnProbation }) => state === "running" && wasOnProbation,
   );
@@ -79,7 +80,7 @@ export function brokenSiteOf(round: Round, step: DeploymentStep): SiteError | un
 export function fixesSite(round: Round, step: DeploymentStep, rollout: Rollout | undefined): boolean {
   const watch = siteWatchOf(round);
   if (watch?.isFixed || !rollout?.releasesOld) return watch?.isFixed ?? false;
-  const needed = dependenciesOf(round, step.service);
+  const needed = dependenciesOf(round.content, step.service);
   const followsChange = round.deployment.steps.some(
     (other) => other !== step && other.wasOnProbation && needed.has(other.service),
   );
@@ -92,7 +93,9 @@ export function mayFixWithout(round: Round, step: DeploymentStep): boolean {
   const isChecked = probationUntil > 0 && (siteWatchOf(round)?.passedAt ?? 0) >= probationUntil;
   const isOpen = steps.some((each) => each.changes && !isStepOver(each));
   return (
-    isOpen && !isChecked && brokenBefore(round).some((site) => !dependenciesOf(round, site).has(step.service))
+    isOpen &&
+    !isChecked &&
+    brokenBefore(round).some((site) => !dependenciesOf(round.content, site).has(step.service))
   );
 }
 
@@ -101,15 +104,6 @@ function brokenBefore(round: Round): string[] {
   return (siteWatchOf(round)?.pages ?? [])
     .filter(({ before }) => before && (before.loops || before.status === 0 || before.status >= 500))
     .map(({ service }) => service);
-}
-
-/** The service, and all that it needs directly or through others. */
-function dependenciesOf({ content }: Round, name: string): Set<string> {
-  const names = new Set([name]);
-  for (const each of names)
-    for (const { service } of content.services.find(({ spec }) => spec.name === each)?.dependsOn ?? [])
-      names.add(service);
-  return names;
 }
 
 /** The watch of a failed deployment stays: it tells whether the rollback has brought the sites back. */

@@ -9,6 +9,7 @@ import { currentTasks } from "../causes/progress.ts";
 import { byAge } from "../loops/slots.ts";
 import {
   acceptsTraffic,
+  errorCodeOf,
   hasFailed,
   isJob,
   type ReadyTasks,
@@ -62,7 +63,9 @@ export function ongoingCrash(view: StoreView, service: Service | undefined, now:
       task.state === TaskState.TASK_STATE_COMPLETE ||
       (acceptsTraffic(task) && now - task.runningSince > 2 * ranFor + TOLERANCE_MS),
   );
-  return hasRecovered ? undefined : { error: crashed.err, ranFor };
+  return hasRecovered
+    ? undefined
+    : { error: crashed.err, code: errorCodeOf(crashed), exitCode: crashed.exitCode, ranFor };
 }
 
 /** Whether a task has crashed as the service did before the deployment, so that a rollback would gain nothing. */
@@ -77,7 +80,8 @@ export function failsAsBefore(
   const task = cause?.task;
   if (!earlierCrash || !task || !hasFailed(task) || (rollout?.hasChecks && ready.old.length > 0))
     return false;
-  return task.err === earlierCrash.error && 2 * runTimeOf(task) + TOLERANCE_MS >= earlierCrash.ranFor;
+  const isSame = errorCodeOf(task) === earlierCrash.code && task.exitCode === earlierCrash.exitCode;
+  return isSame && 2 * runTimeOf(task) + TOLERANCE_MS >= earlierCrash.ranFor;
 }
 
 /** Whether a deployment finds the service with a version that has not passed its probation. Its errors excuse nothing. */

@@ -9,9 +9,9 @@ import {
   readyTasks,
   type TaskRecord,
 } from "../../store/mod.ts";
-import { type Round, serviceIn } from "../round.ts";
+import { isAwaitedAs, type Round } from "../round.ts";
 import { rolloutIn } from "./begin.ts";
-import type { Phase } from "./machine.ts";
+import { isPhase, type Phase } from "./machine.ts";
 
 /** What the lack of room means for the deployment's services. */
 export interface Room {
@@ -22,7 +22,7 @@ export interface Room {
 }
 
 /** A service that has got its new spec, as one round of the deployment finds it. */
-export interface Subject {
+export interface Observation {
   round: Round;
   step: DeploymentStep;
   service: Service;
@@ -37,15 +37,14 @@ export interface Subject {
   deferred: TaskRecord[];
 }
 
-export function subjectOf(round: Round, step: DeploymentStep, service: Service, room: Room): Subject {
+export function observe(round: Round, step: DeploymentStep, service: Service, room: Room): Observation {
   const { view, now, planning, deployment } = round;
   const rollout = rolloutIn(round, service);
-  // In a plan, nothing can prove itself.
-  const phase = !rollout?.phase || rollout.phase === "keeping" || planning ? "finishing" : rollout.phase;
+  const phase = phaseOf(round, rollout);
   const verdict = verdictOf(view, service, now, {
     since: Math.max(step.appliedAt, round.leadsSince, rollout?.passed ? deployment.probationUntil : 0),
     timeoutMs: deployment.timeout,
-    goal: dependentsOf(round, step.service).includes("completed")
+    goal: isAwaitedAs(round, step.service, "completed")
       ? "completed"
       : planning || rollout?.passed
         ? "ready"
@@ -62,10 +61,7 @@ export function subjectOf(round: Round, step: DeploymentStep, service: Service, 
   return { round, step, service, rollout, phase, verdict, cleared, ready, room, deferred };
 }
 
-/** The conditions with which other services of the deployment depend on this one. */
-export function dependentsOf(round: Round, name: string): string[] {
-  return round.deployment.steps
-    .flatMap((other) => serviceIn(round, other.service).dependsOn)
-    .filter(({ service }) => service === name)
-    .map(({ condition }) => condition);
+/** In a plan, no service has a probation. */
+export function phaseOf({ planning }: Round, rollout: Rollout | undefined): Phase {
+  return rollout && isPhase(rollout.phase) && !planning ? rollout.phase : "finishing";
 }

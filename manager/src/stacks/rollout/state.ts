@@ -1,0 +1,53 @@
+// Derives the stored step, rollout and update plan from a service's state. No other code changes a stored state.
+import { isDeepStrictEqual } from "node:util";
+import type { Millis } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { capacityOf, hasAllSlots } from "./conditions.ts";
+import { regressionOf } from "./faults.ts";
+import { keeping, taskToKeep } from "./keep-old.ts";
+import { isPhase, ordersFor, type Phase, type State, type Transition } from "./machine.ts";
+import type { Observation } from "./observation.ts";
+import type { Probation } from "./probation.ts";
+
+/** Stores a state in the step, where all phases are `running`. */
+export function setState(step: DeploymentStep, { state, cause }: Transition, now: Millis): void {
+  if (state !== step.state && (step.state === "waiting" || state === "applied")) step.appliedAt = now;
+  if (state === "probation") step.servingSince ||= now;
+  else if (state !== "finishing" && state !== "done") step.servingSince = 0;
+  if (cause) Object.assign(step, { error: cause.text, taskId: cause.task?.id ?? "", note: "" });
+  step.state = isPhase(state) ? "running" : state;
+}
+
+/** Stores a state in the rollout, if that changes it. */
+export function rolloutWrites(observed: Observation, state: State, probation: Probation): ObjectWrite[] {
+  const { round, service, rollout } = observed;
+  if (!rollout || rollout.phase === "keeping") return [];
+  let next = rollout;
+  if (isPhase(state))
+    next = {
+      ...rollout,
+      phase: state,
+      phaseSince: state === rollout.phase ? rollout.phaseSince : round.now,
+      passed: state === "finishing",
+      plan: planIn(state, observed, rollout, probation),
+    };
+  else if (state === "done" && rollout.plan.keptTask !== "") next = keeping(rollout, service, round.now);
+  return isDeepStrictEqual(next, rollout) ? [] : [ROLLOUTS.put(next, rollout.meta?.version)];
+}
+
+function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfway }: Probation): UpdatePlan {
+  const { round, service, cleared, ready, room } = observed;
+  const plan = { ...rollout.plan, ...ordersFor(phase, capacityOf(observed, rollout, isHalfway)), cleared };
+  if (phase === "aborting") return { ...plan, keptTask: "", abort: plan.abort ?? regressionOf(observed) };
+  // the proxies count from 0 again when the new version begins to serve
+  const servesNew = ready.fresh.length > 0 && plan.traffic !== "old";
+  if (phase !== "finishing")
+    return { ...plan, counting: (rollout.meta?.createdAt ?? 0) + 1 + Number(servesNew) };
+  if (observed.phase === "probation" && rollout.earlier.length > 0)
+    plan.keptTask = taskToKeep(round, service, room.deferred.length === 0 ? ready.old : []) ?? "";
+  else if (!hasAllSlots(observed)) plan.keptTask = "";
+  return { ...plan, needsClearance: false, cleared: [], counting: 0 };
+}
