@@ -1,5 +1,16 @@
 const NANOSECONDS = new Map(
-  Object.entries({ ns: 1, us: 1e3, µs: 1e3, μs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3_600e9, d: 86_400e9 }),
+  Object.entries({
+    ns: 1,
+    us: 1e3,
+    µs: 1e3,
+    μs: 1e3,
+    ms: 1e6,
+    s: 1e9,
+    m: 60e9,
+    h: 3_600e9,
+    d: 86_400e9,
+    w: 604_800e9,
+  }),
 );
 
 /** The numbers of a duration, each with the text after it as its unit. Undefined if it does not consist of such parts. */
@@ -13,7 +24,7 @@ export function durationParts(text: string): { unit: string; nanos?: number }[] 
   });
 }
 
-/** A duration as Go writes it, or with days, in nanoseconds: `500ms`, `1.5h`, `7d12h`, `0`. Undefined if it is none. */
+/** A duration as Go writes it, or with days and weeks, in nanoseconds: `500ms`, `1.5h`, `7d12h`, `0`. Undefined if it is none. */
 export function durationInNanos(text: string): number | undefined {
   if (text === "0") return 0;
   const total = durationParts(text)?.reduce((sum, { nanos = Number.NaN }) => sum + nanos, 0);

@@ -12,7 +12,7 @@ describe("durations", () => {
   });
 
   it("are not found in other text", () => {
-    const texts = ["", "5", "s", "-1s", "1s ", " 1s", "1 s", "1w", "1h5", "1..5s", "1constructor"];
+    const texts = ["", "5", "s", "-1s", "1s ", " 1s", "1 s", "1y", "1h5", "1..5s", "1constructor"];
     for (const text of [...texts, `${"9".repeat(400)}h`])
       assert.equal(durationInNanos(text), undefined, text);
   });

@@ -1,3 +1,4 @@
+import { posix } from "node:path";
 import { isObject } from "@creel/shared/objects";
 import type { FileUse, Model, Mount, Port, Service } from "./model.ts";
 
@@ -9,9 +10,15 @@ const REPLACED = new Set(["command", "entrypoint", "test"]);
 const KEYED: Record<string, (entry: never) => string> = {
   ports: ({ target, published, protocol }: Port) => `${target} ${published ?? ""} ${protocol}`,
   volumes: ({ target }: Mount) => target,
-  secrets: ({ target, source }: FileUse) => target ?? source,
-  configs: ({ target, source }: FileUse) => target ?? source,
+  secrets: ({ target, source }: FileUse) => posix.resolve("/run/secrets", target ?? source),
+  configs: ({ target, source }: FileUse) => posix.resolve("/", target ?? source),
   env_file: ({ path }: { path: string }) => path,
+};
+
+/** The same for lists of strings. The key is the path in the container. */
+const KEYED_STRINGS: Record<string, (entry: string) => string | undefined> = {
+  devices: (entry) => entry.split(":").findLast((part) => part.startsWith("/")),
+  tmpfs: (entry) => /^\/[^:$]*(?=:|$)/.exec(entry)?.[0],
 };
 
 /** Keys that say where the data of a secret or config comes from: the later file's key replaces an earlier one. */
@@ -53,14 +60,19 @@ function mergeValues(key: string, base: unknown, over: unknown): unknown {
 
 function mergeLists(key: string, base: unknown[], over: unknown[]): unknown[] {
   if (REPLACED.has(key)) return over;
-  const keyOf = (KEYED[key] ?? JSON.stringify) as (entry: unknown) => string;
-  const nameOf = (entry: unknown) => (isObject(entry) ? keyOf(entry) : JSON.stringify(entry));
+  const nameOf = (entry: unknown): string => entryKey(key, entry);
   const found = new Map(base.map((entry) => [nameOf(entry), entry]));
   for (const entry of over) {
     const before = found.get(nameOf(entry));
     found.set(nameOf(entry), isObject(before) && isObject(entry) ? { ...before, ...entry } : entry);
   }
   return [...found.values()];
+}
+
+/** Identifies an entry of the list with this name. Of entries with the same key, the last one counts. */
+export function entryKey(list: string, entry: unknown): string {
+  if (typeof entry === "string") return KEYED_STRINGS[list]?.(entry) ?? JSON.stringify(entry);
+  return (isObject(entry) && KEYED[list]?.(entry as never)) || JSON.stringify(entry);
 }
 
 /** Removes the value at a path of keys. */

@@ -115,4 +115,16 @@ describe("extends", () => {
       volumes: [{ type: "bind", source: "/stack/sub/y", target: "/y" }],
     });
   });
+
+  it("replace devices, tmpfs and secrets by their path in the container", () => {
+    const { web } = both(
+      `services: {web: {image: a, devices: ["/dev/a:/dev/c"], tmpfs: "/t:size=1m", secrets: [s]}}
+secrets: {s: {external: true}, t: {external: true}}`,
+      `services: {web: {devices: ["/dev/b:/dev/c:r"], tmpfs: "/t:size=2m", secrets: [{source: t, target: /run/secrets/s, mode: "0440"}]}}`,
+    ).services;
+    assert.deepEqual(
+      [web?.devices, web?.tmpfs, web?.secrets],
+      [["/dev/b:/dev/c:r"], ["/t:size=2m"], [{ source: "t", target: "/run/secrets/s", mode: 0o440 }]],
+    );
+  });
 });

@@ -35,21 +35,33 @@ export const some =
       generate(oneOf(...choices), random),
     ).join("");
 
-/** Whatever the reference accepts must give the same result. Creel may accept more. `skip` matches intended differences. */
+/** Up to `count` different texts, shortest first. */
+export function randomInputs(grammar: Grammar, count: number): string[] {
+  const random = seededRandom(Number(process.env.CREEL_TEST_SEED));
+  const inputs = new Set(Array.from({ length: count }, () => generate(grammar, random)));
+  return [...inputs].sort((a, b) => a.length - b.length);
+}
+
+/** Compares `parse` with a format of the Go program. `skip` matches intended differences. */
 export function compareWithReference(
   format: string,
   grammar: Grammar,
   parse: (text: string) => unknown,
   skip?: RegExp,
 ): void {
-  const seed = Number(process.env.CREEL_TEST_SEED);
-  const random = seededRandom(seed);
-  const inputs = [...new Set(Array.from({ length: INPUTS }, () => generate(grammar, random)))]
-    .filter((input) => !skip?.test(input))
-    .sort((a, b) => a.length - b.length);
+  const inputs = randomInputs(grammar, INPUTS).filter((input) => !skip?.test(input));
   const cwd = join(import.meta.dirname, "reference");
   const options = { cwd, input: JSON.stringify(inputs), stdio: "pipe", maxBuffer: 1 << 26 } as const;
   const expected: unknown[] = JSON.parse(execFileSync("go", ["run", ".", format], options).toString());
+  assertSameResults(inputs, expected, parse);
+}
+
+/** Whatever the reference accepts must give the same result. Creel may also accept the inputs whose result is null. */
+export function assertSameResults(
+  inputs: string[],
+  expected: unknown[],
+  parse: (text: string) => unknown,
+): void {
   assert.ok(expected.filter((each) => each !== null).length > 100, "the reference accepts too few inputs");
   const differences = inputs.flatMap((input, i) => {
     if (expected[i] === null) return [];
@@ -65,6 +77,6 @@ export function compareWithReference(
   });
   assert.ok(
     differences.length === 0,
-    `${differences.length} differences (CREEL_TEST_SEED=${seed}):\n${differences.slice(0, 14).join("\n")}`,
+    `${differences.length} differences (CREEL_TEST_SEED=${process.env.CREEL_TEST_SEED}):\n${differences.slice(0, 14).join("\n")}`,
   );
 }

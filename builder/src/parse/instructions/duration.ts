@@ -15,7 +15,7 @@ export function parseDuration(text: string): number {
   for (const { unit, nanos } of parts) {
     if (unit === "") throw syntaxError(`missing unit in duration ${quote(text)}: write it like 30s or 1m30s`);
     // Docker would not build a file with days
-    if (nanos === undefined || unit === "d")
+    if (nanos === undefined || unit === "d" || unit === "w")
       throw syntaxError(`unknown unit ${quote(unit)} in duration ${quote(text)}: use ms, s, m or h`);
     total += nanos;
   }

@@ -20,7 +20,7 @@ import type { RunOptions } from "./run-options.ts";
 export function createBody(image: string, command: string[], o: RunOptions): CreateContainer {
   const interactive = o.interactive ?? false;
   const attached = o.detach ? [] : (o.attach?.map((name) => name.toLowerCase()) ?? ["stdout", "stderr"]);
-  const volumes = o.volume ?? [];
+  const volumes = [...new Set(o.volume)];
   const networks = (o.network ?? []).map(networkOf);
   return {
     Image: image,
@@ -213,7 +213,7 @@ function deviceLimit<Field extends "Weight" | "Rate">(
 /** Makes a relative source absolute. */
 function bindMount(text: string): string {
   const [source, ...rest] = text.split(":");
-  return [/^\.\.?(\/|$)/.test(source) ? resolve(source) : source, ...rest].join(":");
+  return [source.startsWith(".") ? resolve(source) : source, ...rest].join(":");
 }
 
 /** Replaces the path of a seccomp profile by its content. */

@@ -1,18 +1,7 @@
 import { sizeInBytes } from "@creel/shared/text";
 import type { Mount } from "../model.ts";
-import {
-  anyValue,
-  bool,
-  integer,
-  list,
-  object,
-  oneOf,
-  oneOrList,
-  type Reader,
-  type Scope,
-  text,
-} from "./schema.ts";
-import { size } from "./values.ts";
+import { anyValue, bool, list, object, oneOf, oneOrList, type Reader, type Scope, text } from "./schema.ts";
+import { fileMode, size } from "./values.ts";
 
 const PROPAGATIONS = ["private", "rprivate", "shared", "rshared", "slave", "rslave"];
 const TYPES = ["bind", "volume", "tmpfs", "image"];
@@ -32,7 +21,7 @@ const readLongForm = object<Mount>(
     }),
     volume: object({ nocopy: bool, subpath: text, labels: anyValue }),
     image: object({ subpath: text }),
-    tmpfs: object({ size, mode: integer(0, 0o7777) }),
+    tmpfs: object({ size, mode: fileMode }),
   },
   { required: ["type", "target"] },
 );

@@ -1,13 +1,13 @@
 import { parsePorts } from "../../options/ports.ts";
 import type { Port } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
-import { integer, object, oneOf, type Reader, type Scope, text } from "./schema.ts";
+import { integer, object, oneOf, optional, type Reader, type Scope, text } from "./schema.ts";
 
 const port = integer(1, 65535);
 const longFormSchema = object<Port & { app_protocol?: string; name?: string }>(
   {
     target: port,
-    published: integer(0, 65535),
+    published: optional(integer(0, 65535)),
     protocol: oneOf("tcp", "udp", "sctp"),
     mode: oneOf("ingress", "host"),
     host_ip: text,

@@ -113,9 +113,10 @@ export const scalarText: Reader<string> = (node, scope) =>
     ? node.source
     : scope.fail(node, `must be a string, not ${describeNode(node)}`);
 
-/** A number, or a string with one, which a variable may have inserted. */
+/** A number, or a string with one, which a variable may have inserted. Underscores may group its digits. */
 export const number: Reader<number> = (node, scope) => {
-  const value = isText(node) && node.value.trim() !== "" ? Number(node.value) : undefined;
+  const value =
+    isText(node) && node.value.trim() !== "" ? Number(node.value.replace(/(?<=\d)_(?=\d)/g, "")) : undefined;
   if (node.kind === "scalar" && typeof node.value === "number" && Number.isFinite(node.value))
     return node.value;
   if (value !== undefined && Number.isFinite(value)) return value;

@@ -1,5 +1,6 @@
 import { byOption } from "@creel/shared/api/service-options";
 import type { Extends } from "../extends.ts";
+import { entryKey } from "../merge.ts";
 import type { Dependency, EnvFile, Healthcheck, Hook, PreStartHook, Service, Ulimit } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
 import { build } from "./build.ts";
@@ -168,12 +169,20 @@ const sizeOrUnlimited: Reader<string> = (node, scope) =>
 const restart: Reader<string> = (node, scope) =>
   node.kind === "scalar" && node.value === false ? "no" : text(node, scope);
 
+/** A list in which a later entry replaces an earlier one for the same path. */
+function lastPerTarget<T>(name: string, read: Reader<T[]>): Reader<T[]> {
+  return (node, scope) => {
+    const entries = read(node, scope);
+    return entries && [...new Map(entries.map((entry) => [entryKey(name, entry), entry])).values()];
+  };
+}
+
 const OPTION_TYPES = {
   flag: bool,
   bytes: optional(sizeText),
   text,
   numbers: optional(scalarText),
-  devices: list(device),
+  devices: lastPerTarget("devices", list(device)),
 };
 
 const KEYS: Keys = {
@@ -219,7 +228,7 @@ const KEYS: Keys = {
   cap_add: list(text),
   cap_drop: list(text),
   command,
-  configs: list(fileUse),
+  configs: lastPerTarget("configs", list(fileUse)),
   credential_spec: object({ config: text, file: text, registry: text }),
   deploy,
   dns: oneOrList(text),
@@ -250,13 +259,13 @@ const KEYS: Keys = {
   read_only: bool,
   restart: optional(restart),
   scale: integer(),
-  secrets: list(fileUse),
+  secrets: lastPerTarget("secrets", list(fileUse)),
   security_opt: list(securityOption),
   stdin_open: bool,
   stop_grace_period: duration,
   stop_signal: text,
   sysctls: keyValueMap(""),
-  tmpfs,
+  tmpfs: lastPerTarget("tmpfs", tmpfs),
   tty: bool,
   ulimits: dictOf(ulimit),
   user: scalarText,

@@ -72,23 +72,32 @@ export const command: Reader<string[]> = (node, scope) => {
 export const extraHosts: Reader<string[]> = (node, scope) => {
   if (node.kind === "dict") {
     const found = dictOf(oneOrList(text))(node, scope) ?? {};
-    return Object.entries(found).flatMap(([name, addresses]) => addresses.map((each) => host(name, each)));
+    return Object.entries(found).flatMap(([name, addresses]) =>
+      addresses.flatMap((each) => hosts(name, each)),
+    );
   }
   return list((line: Node, inner: Scope) => {
     const value = text(line, inner);
     const [, name, address] = /^([^=:]+)[=:](.+)$/.exec(value ?? "") ?? [];
     if (value === undefined) return undefined;
-    if (name && address) return host(name, address);
+    if (name && address) return hosts(name, address);
     return inner.fail(line, `"${value}" is not NAME:ADDRESS`);
-  })(node, scope);
+  })(node, scope)?.flat();
 };
-const host = (name: string, address: string) => `${name}:${address.replace(/^\[(.*)\]$/, "$1")}`;
+const hosts = (name: string, addresses: string): string[] =>
+  addresses.split(",").map((address) => `${name}:${address.replace(/^\[(.*)\]$/, "$1")}`);
+
+/** File permissions. A leading zero means octal, also in quotes or from a variable. */
+export const fileMode: Reader<number> = (node, scope) =>
+  isText(node) && /^0[0-7]{1,4}$/.test(node.value)
+    ? Number.parseInt(node.value, 8)
+    : integer(0, 0o7777)(node, scope);
 
 /** The use of a secret or config: its name, or a mapping. */
 export const fileUse: Reader<FileUse> = (node, scope) => {
   if (isText(node)) return { source: node.value };
   return object<FileUse>(
-    { source: text, target: text, uid: scalarText, gid: scalarText, mode: integer(0, 0o7777) },
+    { source: text, target: text, uid: scalarText, gid: scalarText, mode: fileMode },
     { required: ["source"] },
   )(node, scope);
 };

@@ -1,16 +1,16 @@
 package main
 
 import (
-	"context"
-	"fmt"
+	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/loader"
-	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/opts"
+	"github.com/docker/distribution/registry/client/auth/challenge"
 	"github.com/moby/buildkit/frontend/dockerfile/dfgitutil"
+	"github.com/moby/buildkit/util/resolvconf"
 	"github.com/moby/sys/user"
 	"golang.org/x/net/http/httpproxy"
 )
@@ -52,32 +52,26 @@ func mount(text string) (any, error) {
 	return []any{m.Type, m.Source, m.Target, m.ReadOnly, m.VolumeOptions != nil && m.VolumeOptions.NoCopy}, nil
 }
 
-// Merges the files between "---", and lists some settings of the service "a".
-func compose(text string) (any, error) {
-	details := types.ConfigDetails{WorkingDir: "/"}
-	for _, file := range strings.Split(text, "---\n") {
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: "compose.yaml", Content: []byte(file)})
+// The name servers, search domains and options.
+func resolvConf(text string) (any, error) {
+	conf, err := resolvconf.Parse(strings.NewReader(text), "")
+	return []any{
+		append([]netip.Addr{}, conf.NameServers()...),
+		append([]string{}, conf.Search()...),
+		append([]string{}, conf.Options()...),
+	}, err
+}
+
+// A WWW-Authenticate header. Returns the scheme, and for a token its realm and service.
+func authChallenge(text string) (any, error) {
+	response := http.Response{StatusCode: http.StatusUnauthorized, Header: http.Header{"Www-Authenticate": {text}}}
+	for _, found := range challenge.ResponseChallenges(&response) {
+		switch realm := found.Parameters["realm"]; {
+		case found.Scheme == "basic":
+			return []string{"basic"}, nil
+		case found.Scheme == "bearer" && realm != "":
+			return []string{"bearer", realm, found.Parameters["service"]}, nil
+		}
 	}
-	project, err := loader.LoadWithContext(context.Background(), details, func(options *loader.Options) {
-		options.SetProjectName("test", true)
-		options.SkipValidation = true
-	})
-	if err != nil {
-		return nil, err
-	}
-	service, lines := project.Services["a"], []string{}
-	for i, word := range service.Command {
-		lines = append(lines, fmt.Sprintf("%d %s", i, word))
-	}
-	for name, value := range service.Environment {
-		lines = append(lines, name+"="+*value)
-	}
-	for _, p := range service.Ports {
-		lines = append(lines, fmt.Sprintf("%s:%s:%d/%s", p.HostIP, p.Published, p.Target, p.Protocol))
-	}
-	for _, v := range service.Volumes {
-		lines = append(lines, fmt.Sprintf("%s %s %s %t", v.Type, v.Source, v.Target, v.ReadOnly))
-	}
-	slices.Sort(lines)
-	return lines, nil
+	return nil, nil
 }
