@@ -101,6 +101,6 @@ export function useDefaults(
     return { ...given, pidsLimit: given.pidsLimit ?? automaticPidsLimit };
   };
   const { create } = containers;
-  containers.create = ({ name, spec }, options) =>
-    create({ name, spec: spec && withDefaults(spec, current()) }, options);
+  containers.create = ({ spec, ...request }, options) =>
+    create({ ...request, spec: spec && withDefaults(spec, current()) }, options);
 }

@@ -3,6 +3,8 @@ import { allocator } from "./loops/allocator/allocator.ts";
 import { awaitedPorts } from "./loops/awaited-ports/awaited-ports.ts";
 import { caRotation } from "./loops/ca-rotation/ca-rotation.ts";
 import { global } from "./loops/global/global.ts";
+import { containerSource } from "./loops/identity/containers.ts";
+import { hostNames } from "./loops/identity/host-names.ts";
 import { jobs } from "./loops/jobs/jobs.ts";
 import type { NamedLoop } from "./loops/loop.ts";
 import { networkKeys } from "./loops/network-keys/network-keys.ts";
@@ -32,10 +34,11 @@ export function allLoops({ planning = false } = {}): NamedLoop[] {
     { name: "global", run: global },
     { name: "jobs", run: jobs },
     ...FEATURES.flatMap((feature) => feature.loops?.(options) ?? []),
+    { name: "host names", run: hostNames },
     { name: "network keys", run: networkKeys },
     { name: "allocator", run: allocator() },
     { name: "awaited ports", run: awaitedPorts },
-    { name: "scheduler", run: scheduler() },
+    { name: "scheduler", run: scheduler(containerSource) },
     { name: "secret rotation", run: secretRotation },
     { name: "reaper", run: reaper },
     { name: "CA rotation", run: caRotation },

@@ -55,6 +55,9 @@ export const POOL_CHANGES: Feature = { what: "changing the address pool", level:
 /** Records of the nodes whose ports for routes are closed. */
 export const EXPOSURE: Feature = { what: "checking the ports of routes", level: 4 };
 
+/** Host names that the leader adds to the tasks that it sends. */
+export const KEPT_HOST_NAMES: Feature = { what: "keeping host names", level: 5 };
+
 /** Leases on data, which every node has to honour. */
 export const FAILOVER: Feature = {
   what: "the label creel.failover",

@@ -165,7 +165,7 @@ export class SimulatedEngine {
         call(2, () =>
           [...this.containers.values()].filter((container) => container.spec?.labels[label] !== undefined),
         ),
-      createContainer: (name, spec) => call(2, () => this.#create(name, spec)),
+      createContainer: (name, spec, reuse) => call(2, () => this.#create(name, spec, reuse)),
       startContainer: (id) => call(2, () => this.#start(id)),
       stopContainer: (id, grace) => call(1, () => this.#stop(id, grace)),
       removeContainer: (id) =>
@@ -251,10 +251,13 @@ export class SimulatedEngine {
     return container;
   }
 
-  #create(name: string, spec: ContainerSpec): string {
+  #create(name: string, spec: ContainerSpec, reuse = ""): string {
+    const isReused = ["created", "exited"].includes(this.containers.get(reuse)?.state.status ?? "");
     for (const other of this.containers.values())
-      if (other.name === name) throw new CreelError("name_in_use", { name, id: other.id });
-    const id = `${this.#machine}-${++this.#created}`;
+      if (other.name === name && !(isReused && other.id === reuse))
+        throw new CreelError("name_in_use", { name, id: other.id });
+    const id = isReused ? reuse : `${this.#machine}-${++this.#created}`;
+    this.#leases.delete(id);
     for (const { type, source } of spec.mounts) if (type === "volume") this.createVolume(source);
     this.containers.set(
       id,

@@ -22,7 +22,8 @@ export interface Engine {
   containersWithLabel(label: string): Promise<Container[]>;
   /** All running and stopped containers. */
   allContainers(): Promise<Container[]>;
-  createContainer(name: string, spec: ContainerSpec): Promise<string>;
+  /** With `reuse`, that stopped container gets the name and spec instead, if it can. Returns the id of either. */
+  createContainer(name: string, spec: ContainerSpec, reuse?: string): Promise<string>;
   startContainer(id: string): Promise<void>;
   /** SIGTERM (or the container's own signal), then SIGKILL after `graceSeconds`. */
   stopContainer(id: string, graceSeconds: number): Promise<void>;

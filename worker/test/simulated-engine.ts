@@ -53,9 +53,9 @@ export class SimulatedEngine implements Engine {
   async allContainers() {
     return [...this.records.values()];
   }
-  async createContainer(name: string, spec: ContainerSpec) {
+  async createContainer(name: string, spec: ContainerSpec, reuse?: string) {
     this.#call(`create ${name}`);
-    const id = `c-${this.records.size + 1}`;
+    const id = reuse ?? `c-${this.records.size + 1}`;
     const health = spec.healthcheck ? "starting" : "";
     this.records.set(id, Container.fromPartial({ id, name, spec, state: { status: "created", health } }));
     return id;

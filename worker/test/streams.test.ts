@@ -27,6 +27,7 @@ describe("a task's log, requested by a manager", () => {
     server.addService(NodeStreamsService, {
       ...nodeStreams(
         engine,
+        "n1",
         () => "container",
         logger,
         () => Promise.reject(new Error("none")),

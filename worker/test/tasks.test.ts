@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { setTimeout as delay } from "node:timers/promises";
 import { CreelError, createLogger, systemClock } from "@creel/shared";
 import {
   type DeepPartial,
@@ -50,6 +51,44 @@ function setUp(engine = new SimulatedEngine(), values = new SecretsAndConfigs(),
     until(`state ${state}`, () => reports.find((each) => each.state === state));
   return { engine, reports, tasks, reached };
 }
+
+describe("a task that restarts an earlier task's container", () => {
+  const next = task({ id: "t2", reuseContainer: "c-1" });
+  const stopped = task({
+    desiredState: TaskState.TASK_STATE_SHUTDOWN,
+    status: { state: TaskState.TASK_STATE_RUNNING },
+  });
+
+  it("waits for that task to end, which then neither stops nor removes the container", async () => {
+    const { engine, tasks, reached, reports } = setUp();
+    tasks.set(task());
+    await reached(TaskState.TASK_STATE_RUNNING);
+    reports.length = 0;
+    tasks.set(next);
+    await delay(20);
+    assert.equal(engine.records.get("c-1")?.name, "web.3.t1");
+    tasks.set(stopped);
+    assert.equal((await reached(TaskState.TASK_STATE_RUNNING)).containerId, "c-1");
+    tasks.onContainerChange("c-1");
+    tasks.remove("t1");
+    await delay(20);
+    assert.deepEqual(
+      [...engine.records.values()].map(({ name, state }) => [name, state.status]),
+      [["web.3.t2", "running"]],
+    );
+  });
+
+  it("leaves the container with that task if it is rejected", async () => {
+    const { engine, tasks, reached } = setUp();
+    tasks.set(task());
+    await reached(TaskState.TASK_STATE_RUNNING);
+    engine.exit("c-1", 1);
+    engine.createContainer = () => Promise.reject(new Error("no space left on device"));
+    tasks.set(next);
+    await reached(TaskState.TASK_STATE_REJECTED);
+    assert.deepEqual([tasks.containerOf("t1"), tasks.containerOf("t2")], ["c-1", undefined]);
+  });
+});
 
 describe("tasks", () => {
   it("starts with a template of plain fields, however slow the node is", async () => {

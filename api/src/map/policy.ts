@@ -38,10 +38,17 @@ export function toPolicyFacts(
   });
   return [
     fact("role", role.kind, role.reason, role.isGuess),
-    ...(role.kind === "job" ? [] : orders),
+    ...(role.kind === "job" ? [] : [...orders, ...identityFacts(policy)]),
     ...checkFacts(policy),
     ...dependencies.map(({ service, reason, isGuess }) => fact("depends on", service, reason, isGuess)),
     ...dataFacts(policy),
+  ];
+}
+
+function identityFacts({ identity: { container, hostname } }: ServicePolicy): PolicyFact[] {
+  return [
+    fact("after a crash", container.isKept ? "same container" : "new container", container.reason),
+    fact("host name", hostname.isKept ? "permanent" : "as in Docker", hostname.reason),
   ];
 }
 

@@ -108,6 +108,7 @@ export class Logs {
       done: Promise.resolve(),
     };
     log.name = name;
+    log.labels = labels;
     this.#logs.set(id, log);
     // the log of the previous run may not have been read to its end
     log.done = log.done.then(() => this.#read(log));

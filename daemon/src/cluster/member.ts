@@ -323,6 +323,7 @@ export class Member {
       NodeStreamsService,
       nodeStreams(
         engine,
+        this.identity.current().nodeId,
         (taskId) => worker.containerOf(taskId),
         logger,
         (id) => taskApi.open(id),

@@ -7,6 +7,9 @@ import {
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { dataVolumes, isNeeded } from "../locations/mod.ts";
+import { containerSource } from "../loops/identity/containers.ts";
+import { specWithHostname } from "../loops/identity/host-names.ts";
+import { isComposeService } from "../loops/identity/policy.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { leasesOn } from "./leases.ts";
@@ -201,11 +204,15 @@ function addTask(
   desired: TaskState,
   view: StoreView,
 ): void {
-  const known = specs.lastIndexOf(task.spec);
-  specOf.push(known === -1 ? specs.push(task.spec) - 1 : known);
+  const spec = specWithHostname(view, task);
+  const known = specs.lastIndexOf(spec);
+  specOf.push(known === -1 ? specs.push(spec) - 1 : known);
   const sent = task.toTask();
   sent.desiredState = desired;
   (sent as { spec?: unknown }).spec = undefined;
+  if (isComposeService(view, view.service(task.serviceId))) sent.isCompose = true;
+  const source = containerSource(view, task);
+  if (source?.nodeId === task.nodeId) sent.reuseContainer = source.containerId;
   const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
   if (limits) sent.limits = { volumes: limits.volumes, onlyRead: limits.onlyRead };
   // What the node has reported may be a few seconds old, so it checks the volumes again.

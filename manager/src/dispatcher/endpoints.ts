@@ -12,6 +12,7 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
+import { defaultHostname, specWithHostname } from "../loops/identity/host-names.ts";
 import { affectedLostTasks, backendTasks, dependentServices, isAbandoned } from "../loops/lost-tasks.ts";
 import { heldUntil } from "../loops/replacement.ts";
 import { SlotFinder } from "../loops/slots.ts";
@@ -60,19 +61,16 @@ export function networksOf(service: Service): Set<string> {
 function ownNames(record: TaskRecord, view: StoreView): string[] {
   const task = record.toTask();
   const { description } = view.node(task.nodeId) ?? {};
-  const hostname = record.spec.container?.hostname ?? "";
+  const hostname = specWithHostname(view, record).container?.hostname ?? "";
   try {
     const node = description ?? NodeDescription.fromPartial({});
     const expanded = expandName(hostname, { task, nodeId: task.nodeId, node }, "hostname");
-    return [taskName(task), expanded || record.containerId.slice(0, SHORT_ID)].filter((name) => name !== "");
+    return [taskName(task), expanded || defaultHostname(record.containerId)].filter((name) => name !== "");
   } catch {
     // such a task is refused by its node
     return [taskName(task)];
   }
 }
-
-/** The length of a container's id as its host name. */
-const SHORT_ID = 12;
 
 function isStarting(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_STARTING && task.desiredState === TaskState.TASK_STATE_RUNNING;

@@ -33,7 +33,7 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
   const policy = service.spec?.task?.restart;
   const condition = restartConditionOf(service.spec);
   if (condition === "none" || runsOnce(service)) return false;
-  if (wasStopped(ended)) return true;
+  if (wasStopped(ended) || mayHaveStaleFiles(slot, ended)) return true;
   if (condition === "on-failure" && ended.state === TaskState.TASK_STATE_COMPLETE) return false;
   const max = policy?.maxAttempts ?? 0;
   if (max === 0) return true;
@@ -46,6 +46,12 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
       t.updatedAt >= since,
   );
   return Math.max(ends.length, policy?.window ? 0 : restartsBefore(ended) + 1) <= max;
+}
+
+/** Whether a container that used to run has exited right after its restart. The slot must not be given up before a new one is tried. */
+function mayHaveStaleFiles(slot: TaskRecord[], ended: TaskRecord): boolean {
+  const runs = slot.filter(({ containerId }) => containerId !== "" && containerId === ended.containerId);
+  return endedWithin(ended, STARTUP_PERIOD) && runs.some((task) => !endedWithin(task, STARTUP_PERIOD));
 }
 
 /** Number of consecutive restarts before this task, including tasks that are no longer in the history. */

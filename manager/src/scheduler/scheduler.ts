@@ -10,6 +10,7 @@ import { dataVolumes, isHolding } from "../locations/mod.ts";
 import {
   type ChangeSet,
   changesOf,
+  couldNotStart,
   inBatches,
   isWanted,
   occupiesNode,
@@ -37,8 +38,11 @@ type Scheduler = (
   context: { now: Millis },
 ) => { actions: Action[]; wakeAt?: Millis };
 
+/** Finds the earlier task whose container a task would restart. */
+type ContainerSource = (view: StoreView, task: TaskRecord) => TaskRecord | undefined;
+
 /** Assigns pending tasks to nodes, or records why no node is suitable. */
-export function scheduler(): Scheduler {
+export function scheduler(containerSource: ContainerSource = () => undefined): Scheduler {
   const usage = new Usage();
   const pending = new Pending();
   /** When tasks that wait for the rest of their stack are due. */
@@ -51,7 +55,7 @@ export function scheduler(): Scheduler {
       deferredUntil = Number.POSITIVE_INFINITY;
     }
     if (changed.tasks.size > 0) pending.retry(({ spec }) => joinedServices(spec.container).length > 0);
-    const round = { view, usage, volumes: new VolumePlacement(view), now };
+    const round = { view, usage, volumes: new VolumePlacement(view), now, containerSource };
     const assignments: TaskAssignment[] = [];
     for (const [group, tasks] of pending.take()) {
       const until = round.volumes.waitsUntil(oldest(tasks));
@@ -105,6 +109,7 @@ interface Round {
   view: StoreView;
   usage: Usage;
   volumes: VolumePlacement;
+  containerSource: ContainerSource;
   now: Millis;
 }
 
@@ -135,7 +140,26 @@ function assignFreely(
 ): AssignmentBatch {
   const woken = assignWoken(round, requirements, oldest(tasks));
   if (woken) return { assignments: [woken], complete: tasks.size === 1 };
+  const restarts = tasks
+    .values()
+    .take(limit)
+    .flatMap((task) => assignToContainer(round, requirements, task))
+    .toArray();
+  if (restarts.length > 0) return { assignments: restarts, complete: restarts.length === tasks.size };
   return assignToBestNodes(round, requirements, tasks, limit);
+}
+
+/** Assigns the successor of a task that has exited to the node with its container, if that node still suits it. */
+function assignToContainer(
+  { view, usage, now, containerSource }: Round,
+  requirements: Requirements,
+  task: TaskRecord,
+): TaskAssignment[] {
+  const source = task.madeBy?.kind === CauseKind.CAUSE_RESTART ? containerSource(view, task) : undefined;
+  if (!source || source.id !== task.madeBy?.subject || couldNotStart(source)) return [];
+  if (usage.node(source.nodeId)?.manyFailures(task.serviceId, now)) return [];
+  const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId: source.nodeId });
+  return typeof result === "string" ? [] : [result];
 }
 
 /** `place` returns a task's assignment, or the reason why there is none. */
@@ -220,7 +244,7 @@ function refusal(task: TaskRecord, err: string): TaskAssignment {
 function assignToPresetNode(
   usage: Usage,
   requirements: Requirements,
-  task: TaskRecord,
+  task: Pick<TaskRecord, "id" | "nodeId">,
 ): TaskAssignment | string {
   const info = usage.node(task.nodeId);
   if (!info) return "no suitable node";

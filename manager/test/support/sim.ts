@@ -13,6 +13,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate } from "@creel/shared/task-template";
 import { allLoops } from "../../src/all-loops.ts";
+import { containerSource } from "../../src/loops/identity/containers.ts";
 import { loopContext, runLoops } from "../../src/loops/mod.ts";
 import {
   type ChangeSet,
@@ -251,7 +252,12 @@ export class Sim {
     if (breaksAt === undefined || breaksAt > next) {
       if (next !== S.TASK_STATE_READY) return { ...status, state: next };
       this.createVolumes(task);
-      return { ...status, state: next, containerId: `c-${task.id}` };
+      const source = containerSource(this.view, task);
+      return {
+        ...status,
+        state: next,
+        containerId: source?.nodeId === task.nodeId ? source.containerId : `c-${task.id}`,
+      };
     }
     if (breaksAt < S.TASK_STATE_STARTING)
       return { ...status, state: S.TASK_STATE_REJECTED, err: `No such image: ${image}` };

@@ -9,6 +9,7 @@ import { checksOf } from "./checks.ts";
 import { type Copies, moveOrder, type Order, resolveCopies, updateOrder } from "./copies.ts";
 import { type DataPolicy, type RecoveryPolicy, resolveData, resolveRecovery } from "./data.ts";
 import { type RuntimeDependency, resolveDependencies } from "./dependencies.ts";
+import { type Identity, resolveIdentity } from "./identity.ts";
 import { resolveMembers } from "./members.ts";
 import { type Role, resolveRole } from "./role.ts";
 import { type LabelledRoute, resolveRoutes } from "./routes.ts";
@@ -63,6 +64,7 @@ interface SpecPolicy extends RecoveryPolicy {
 export interface ServicePolicy extends SpecPolicy {
   role: Role;
   updates: Order;
+  identity: Identity;
   /** A function, since it scans the environment. */
   dependencies(): RuntimeDependency[];
 }
@@ -71,7 +73,7 @@ const NO_SPEC: PolicySpec = { labels: {} };
 const resolved = new WeakMap<PolicySpec, { settings: Settings; policy: ServicePolicy }>();
 
 /**
- * Never throws: an invalid setting is off, and is listed in `issues`. Only `role`, `updates` and `dependencies` depend on `stack`.
+ * Never throws: an invalid setting is off, and is listed in `issues`. Only `role`, `updates`, `identity` and `dependencies` depend on `stack`.
  * The result is cached, so `spec` must not change afterwards.
  */
 export function policyOf(spec: PolicySpec = NO_SPEC, stack?: StackContext): ServicePolicy {
@@ -112,6 +114,7 @@ function withStack(
     ...policy,
     role: resolveRole(settings, spec, stack),
     updates: updateOrder(policy, spec, stack),
+    identity: resolveIdentity(policy.data, spec, stack),
     dependencies: () => resolveDependencies(settings, spec, stack),
   };
 }

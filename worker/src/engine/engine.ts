@@ -129,7 +129,7 @@ export function workerEngine(
     containersWithLabel: async (label) =>
       (await containers.list({ all: true, labels: { [label]: "" } })).containers,
     allContainers: async () => (await containers.list({ all: true, labels: {} })).containers,
-    createContainer: async (name, spec) => (await containers.create({ name, spec })).id,
+    createContainer: async (name, spec, reuse) => (await containers.create({ name, spec, reuse })).id,
     startContainer: async (id) => void (await containers.start({ id })),
     async stopContainer(id, graceSeconds) {
       const request = { id, timeoutSeconds: graceSeconds, defaultTimeout: false, signal: "" };

@@ -1,8 +1,11 @@
 import { connect } from "node:net";
 import { addAbortSignal } from "node:stream";
 
-/** The pieces of Docker's frames on a socket of the engine, each with the number of its stream. */
-export async function* framesOf(path: string, signal: AbortSignal): AsyncGenerator<[number, Buffer]> {
+/** The pieces of Docker's frames on a socket of the engine, each with the number of its stream and whether it ends its frame. */
+export async function* framesOf(
+  path: string,
+  signal: AbortSignal,
+): AsyncGenerator<[number, Buffer, boolean]> {
   let [pending, stream, left]: [Buffer, number, number] = [Buffer.alloc(0), 0, 0];
   try {
     for await (const chunk of addAbortSignal(signal, connect(path))) {
@@ -12,7 +15,7 @@ export async function* framesOf(path: string, signal: AbortSignal): AsyncGenerat
           [stream, left, pending] = [pending.readUInt8(0), pending.readUInt32BE(4), pending.subarray(8)];
         const data = pending.subarray(0, left);
         [left, pending] = [left - data.length, pending.subarray(data.length)];
-        if (data.length > 0) yield [stream, data];
+        if (data.length > 0) yield [stream, data, left === 0];
       }
     }
   } finally {

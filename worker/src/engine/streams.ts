@@ -8,11 +8,15 @@ import type {
   TaskApiChunk,
   TaskLogsRequest,
 } from "@creel/shared/gen/cluster/v1/control.ts";
+import { LogRecord, SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { firstOf } from "@creel/shared/streams";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { EngineClient } from "./client.ts";
 import { CopyContainers } from "./copy-containers.ts";
+import { framesOf } from "./frames.ts";
+
+const FRAME_HEADER = 8;
 
 /**
  * The gRPC service from which managers read the logs of this node's tasks, and through which they reach this node's REST API
@@ -20,6 +24,7 @@ import { CopyContainers } from "./copy-containers.ts";
  */
 export function nodeStreams(
   client: EngineClient,
+  nodeId: string,
   containerOf: (taskId: string) => string | undefined,
   logger: Logger,
   openApi: (container: string) => Promise<Duplex>,
@@ -61,7 +66,7 @@ export function nodeStreams(
         );
     },
     logs(call) {
-      sendLogs(client, containerOf, call).then(
+      sendLogs(client, nodeId, containerOf, call).then(
         () => call.end(),
         (error: unknown) => {
           logger.debug(
@@ -95,13 +100,42 @@ function join(a: Duplex, b: Duplex): void {
 
 async function sendLogs(
   client: EngineClient,
+  nodeId: string,
   containerOf: (taskId: string) => string | undefined,
   call: ServerWritableStream<TaskLogsRequest, Chunk>,
 ): Promise<void> {
   const { taskId, options } = call.request;
   const id = containerOf(taskId) ?? (await findContainer(client, taskId));
-  if (id === undefined || options === undefined) return;
-  await relay(await client.containers.logs({ ...options, id }), call);
+  if (options === undefined) return;
+  if (id !== undefined) return await relay(await client.containers.logs({ ...options, id }), call);
+  // a later task may have its container, and then the log is among the kept ones
+  const tail = options.tail < 0 ? undefined : options.tail;
+  const search = SearchLogsRequest.fromPartial({
+    ...options,
+    nodeId,
+    selectors: [{ taskId }],
+    tail,
+    follow: false,
+  });
+  await relayLines((await client.containers.searchLogs(search)).socket, call);
+}
+
+/** Sends the lines that a search has found, in the format of a container's log with timestamps. */
+async function relayLines(path: string, call: ServerWritableStream<unknown, Chunk>): Promise<void> {
+  const cancelled = new AbortController();
+  call.on("cancelled", () => cancelled.abort());
+  let pieces: Buffer[] = [];
+  for await (const [stream, piece, isLast] of framesOf(path, cancelled.signal)) {
+    if (call.cancelled) return;
+    if (stream !== LogRecord.LOG_RECORD_STDOUT && stream !== LogRecord.LOG_RECORD_STDERR) continue;
+    pieces.push(piece);
+    if (!isLast) continue;
+    const data = Buffer.concat([Buffer.alloc(FRAME_HEADER), ...pieces]);
+    data.writeUInt8(stream, 0);
+    data.writeUInt32BE(data.length - FRAME_HEADER, 4);
+    pieces = [];
+    if (!call.write({ data, raw: false })) await firstOf(call, ["drain", "cancelled", "close"]);
+  }
 }
 
 /** Sends what the engine writes to a socket. */

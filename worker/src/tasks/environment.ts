@@ -41,4 +41,13 @@ export interface RunnerEnvironment extends TaskEnvironment {
   servers: Servers;
   throttle: ServiceThrottle;
   intentOf(container: Container): Intent;
+  /** The task other than `taskId` that has the container. */
+  ownerOf(containerId: string, taskId: string): ContainerOwner | undefined;
+}
+
+/** A task whose container a later one restarts. */
+export interface ContainerOwner {
+  readonly intent: Intent;
+  /** Leaves the container alone during `create`, and for good if that returns its id. */
+  handOver(create: () => Promise<string>): Promise<string>;
 }

@@ -35,8 +35,8 @@ export class Preparation {
     this.#run = run;
   }
 
-  /** The id of the new container; undefined if the task was stopped in the meantime. */
-  async container(): Promise<string | undefined> {
+  /** The id of the container; undefined if the task was stopped in the meantime. `own`: one that it has prepared before. */
+  async container(own?: string): Promise<string | undefined> {
     const { engine, calls } = this.#env;
     const container = this.#run.task().spec?.container;
     if (container === undefined) throw invalid("the task has no container");
@@ -47,10 +47,18 @@ export class Preparation {
     }
     await calls.retry(() => checkVolumes(engine, this.#run.task()));
     const neighbours = await this.#waitForNeighbours(container);
-    return neighbours && (await this.#createContainer(neighbours));
+    if (!neighbours) return undefined;
+    const { id, reuseContainer } = this.#run.task();
+    const owner = reuseContainer && !own ? this.#env.ownerOf(reuseContainer, id) : undefined;
+    if (!owner) return await this.#createContainer(neighbours, own);
+    const hasEnded = await this.poll(
+      "the previous task to stop",
+      async () => owner.intent === "ended" || undefined,
+    );
+    return hasEnded && (await owner.handOver(() => this.#createContainer(neighbours, reuseContainer)));
   }
 
-  async #createContainer(neighbours: Map<string, string>): Promise<string> {
+  async #createContainer(neighbours: Map<string, string>, reuse: string | undefined): Promise<string> {
     const { engine, calls, networks, secretsAndConfigs, files } = this.#env;
     const context = this.#env.context(this.#run.task());
     const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
@@ -72,7 +80,7 @@ export class Preparation {
     await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
     return await calls.retry(async () => {
       try {
-        return await engine.createContainer(taskName(this.#run.task()), spec);
+        return await engine.createContainer(taskName(this.#run.task()), spec, reuse);
       } catch (error) {
         if (!isCreelError(error, "name_in_use")) throw error;
         // by an attempt whose answer was lost

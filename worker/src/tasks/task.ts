@@ -54,6 +54,8 @@ export class TaskRunner {
   #changed: () => void = () => {};
   #ending = false;
   #ended = false;
+  /** The stops since the task's end, which must not hit the container's next task. */
+  #lateStops: Promise<unknown> = Promise.resolve();
   /** Whether the task's container had ended before the worker's start. */
   readonly hadEnded: boolean;
   /** Resolves when the task has ended and its final status is reported. */
@@ -106,8 +108,24 @@ export class TaskRunner {
 
   /** The container's state or health may have changed. */
   onContainerChange(): void {
-    if (this.#ending) void this.#stopContainer(0);
+    if (this.#ending) this.#lateStops = Promise.all([this.#lateStops, this.#stopContainer(0)]).then(() => {});
     this.#changed();
+  }
+
+  /** Passes the container of this task, which has ended, to its successor. */
+  async handOver(create: () => Promise<string>): Promise<string> {
+    const id = this.#containerId;
+    if (id === "" || this.#removed) throw invalid("the previous task's container is no longer available");
+    this.#containerId = "";
+    let created: string | undefined;
+    try {
+      await this.#lateStops;
+      created = await create();
+      return created;
+    } finally {
+      if (created !== id) this.#containerId = id;
+      if (created !== id && this.#removed) void this.#removeContainer();
+    }
   }
 
   /** Stops the task and removes its container. */
@@ -140,7 +158,8 @@ export class TaskRunner {
     // After an exit, this waits for a `docker restart` that is under way, and ends what it has started.
     if (this.#containerId !== "" && (end || !this.hadEnded))
       await this.#stopContainer(hasExited ? 0 : graceSeconds(this.#task));
-    if (end && !hasExited && neverStarted(existing)) await this.#removeIfSecrets();
+    // the engine deletes secrets only when a container exits
+    if (end && !hasExited && neverStarted(existing) && this.#hasSecrets) await this.#discardUnused();
     if (hasExited && end.state === TaskState.TASK_STATE_FAILED) await this.#scanData();
     this.#ended = true;
     if (end) this.#report(end.state, end.message, end.trouble, end.exitCode);
@@ -186,12 +205,8 @@ export class TaskRunner {
     };
     // secrets are only in memory, so a container that was prepared before a reboot has lost them
     const isPrepared =
-      existing &&
-      !(
-        needsStart &&
-        !this.#task.spec.container.runOptions?.startedByClient &&
-        (await this.#removeIfSecrets())
-      );
+      existing && !(needsStart && !this.#task.spec.container.runOptions?.startedByClient && this.#hasSecrets);
+    if (existing && !isPrepared) await this.#discardUnused();
     let end = isPrepared ? undefined : await throttled(prepare);
     if (!end && needsStart) {
       while (this.#awaitsManagers) await this.#nextChange();
@@ -255,8 +270,9 @@ export class TaskRunner {
     this.#report(TaskState.TASK_STATE_ACCEPTED, "accepted");
     this.#report(TaskState.TASK_STATE_PREPARING, "preparing");
     try {
-      this.#containerId = (await this.#preparation.container()) ?? "";
-      if (this.#containerId === "") return shutdownBefore("prepared");
+      const id = await this.#preparation.container(this.#isReused ? this.#containerId : undefined);
+      if (id === undefined) return shutdownBefore("prepared");
+      this.#containerId = id;
       // so that a conflict shows while the previous task still runs
       if (this.#task.spec.container.sent)
         await this.#preparation.fillVolumes(this.#containerId, { dryRun: true });
@@ -370,12 +386,19 @@ export class TaskRunner {
     this.#beginChecks();
   }
 
-  /** Removes a container that was never started if it has secrets: the engine deletes secrets only when a container exits. Returns whether it did. */
-  async #removeIfSecrets(): Promise<boolean> {
+  get #hasSecrets(): boolean {
     const container = this.#task.spec?.container;
-    if (this.#containerId === "" || !container || secretAndConfigKeys(container).length === 0) return false;
-    await this.#removeContainer();
-    return true;
+    return container !== undefined && secretAndConfigKeys(container).length > 0;
+  }
+
+  get #isReused(): boolean {
+    return this.#containerId === this.#task.reuseContainer;
+  }
+
+  /** Removes the container unless a process has run in it, whose files the next task may need. */
+  async #discardUnused(): Promise<void> {
+    if (this.#containerId !== "" && !this.#isReused && this.#state < TaskState.TASK_STATE_RUNNING)
+      await this.#removeContainer();
   }
 
   #log(level: "debug" | "info" | "warn" | "error", fields: object, message: string): void {

@@ -33,6 +33,10 @@ export class Tasks {
       servers: new Servers(),
       throttle: new ServiceThrottle(),
       intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "stopping",
+      ownerOf: (containerId, taskId) =>
+        this.#runners
+          .entries()
+          .find(([id, runner]) => id !== taskId && runner.containerId === containerId)?.[1],
     };
     this.#engine = env.engine;
     this.#logger = env.logger;

@@ -5,6 +5,7 @@ import { policyOf } from "@creel/shared/policy";
 import { joinedServices, sentParts } from "@creel/shared/stack";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { assignedData } from "../../dispatcher/secrets.ts";
+import { specWithHostname } from "../../loops/identity/host-names.ts";
 import { isJob, isReady, type StoreView } from "../../store/mod.ts";
 import { secondText } from "../continuous/points.ts";
 import { isNodeInterface } from "../folders.ts";
@@ -152,5 +153,5 @@ function taskOf(view: StoreView, { id, spec }: Service, holdings: Holding[], nod
     slot,
     nodeId,
   };
-  return { ...Task.fromPartial(about), spec: spec.task };
+  return { ...Task.fromPartial(about), spec: specWithHostname(view, { ...about, spec: spec.task }) };
 }

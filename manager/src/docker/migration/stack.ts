@@ -14,10 +14,12 @@ import {
   hasEnded,
   STACK_VALUES,
 } from "@creel/shared/kinds/deployment";
+import { HOST_NAMES } from "@creel/shared/kinds/host-names";
 import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { isOnEachNode, newCopy, putVolume } from "../../locations/mod.ts";
+import { defaultHostname } from "../../loops/identity/host-names.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { isDown, isIngress, listenersOn, occupiesNode, portName, stackOf } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
@@ -105,7 +107,16 @@ export function recordPlaces({
     );
     return users.length > 0 ? { ...path, users: Object.fromEntries(users) } : path;
   });
-  return { writes: record && paths ? [STACK_RECORDS.put({ ...record, paths }, record.meta.version)] : [] };
+  const writes = record && paths ? [STACK_RECORDS.put({ ...record, paths }, record.meta.version)] : [];
+  // the data may contain the host names of Docker's containers; a slot's running one comes last, and wins
+  const containers = plan.containers.toSorted((a, b) => Number(a.running) - Number(b.running));
+  for (const [key, own] of Map.groupBy(containers, ({ service }) => service)) {
+    const inherited = Object.fromEntries(
+      own.map(({ slot, nodeId, id }) => [slot || nodeId, defaultHostname(id)]),
+    );
+    writes.push(HOST_NAMES.put({ id: `${procedure.subject}_${key}`, meta: undefined, inherited }));
+  }
+  return { writes };
 }
 
 /** Whether a task has run that anything outside the stack can reach. */

@@ -4,6 +4,8 @@ import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1
 import { inBatches, isFinished, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
+import { lastRuns } from "../identity/containers.ts";
+import { identityOf } from "../identity/policy.ts";
 import type { Loop } from "../loop.ts";
 import { historyNeeded } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
@@ -37,11 +39,14 @@ function isRemovable(task: TaskRecord, serviceRemoved: boolean): boolean {
 
 function beyondHistory(view: StoreView, service: Service): string[] {
   const limit = Math.max(view.cluster().spec?.taskHistoryLimit ?? DEFAULT_HISTORY, historyNeeded(service));
+  const keepsContainers = identityOf(view, service).container.isKept;
   const ids: string[] = [];
   for (const slot of slotsOf(view, service).values()) {
     if (slot.length <= limit) continue;
     const finished = slot.filter((t) => isFinished(t) && t.desiredState === TaskState.TASK_STATE_SHUTDOWN);
-    for (const task of finished.slice(0, Math.max(0, finished.length - limit))) ids.push(task.id);
+    const needed = keepsContainers ? lastRuns(slot) : [];
+    for (const task of finished.slice(0, Math.max(0, finished.length - limit)))
+      if (!needed.includes(task)) ids.push(task.id);
   }
   return ids;
 }

@@ -47,6 +47,7 @@ impl TestEngine {
         let request = proto::CreateContainerRequest {
             name: name.into(),
             spec: Some(spec),
+            reuse: None,
         };
         Ok(self.containers().create(request).await?.into_inner().id)
     }

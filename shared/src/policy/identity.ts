@@ -1,0 +1,56 @@
+// What a replica keeps from one task to the next.
+import { dataMounts } from "../volume-mounts.ts";
+import { type DataPolicy, mountText } from "./data.ts";
+import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
+
+/** Whether something outlives a task, and why. */
+export interface Kept {
+  isKept: boolean;
+  reason: string;
+}
+
+/** The identity of a service's replicas. */
+export interface Identity {
+  /** After a crash or reboot, the next task restarts the same container. */
+  container: Kept;
+  /** Creel assigns each replica a host name, which all its containers have. */
+  hostname: Kept;
+}
+
+const API_SOCKET = /\/(docker|creel)\.sock$/;
+const notKept = (reason: string): Kept => ({ isKept: false, reason });
+
+/** Services of `service create` and `docker stack deploy` have no `stack`, and behave as in Swarm. */
+export function resolveIdentity(
+  data: DataPolicy,
+  spec: PolicySpec,
+  stack: StackContext | undefined,
+): Identity {
+  if (stack && !hasJobMode(spec))
+    return {
+      container: { isKept: true, reason: "deployed by creel up" },
+      hostname: resolveHostname(data, spec),
+    };
+  const neither = notKept(stack ? "a job" : "not deployed by creel up");
+  return { container: neither, hostname: neither };
+}
+
+/** Why a task's host name is not Creel's to choose; undefined if it is. */
+export function hostnameSource(task: PolicySpec["task"]): string | undefined {
+  const { hostname, runOptions } = task?.container ?? {};
+  if (hostname) return "sets hostname";
+  if (task?.members) return "has members";
+  if (task?.hostNetwork || runOptions?.utsMode === "host") return "shares its node's name";
+  return runOptions?.networkOf ? `shares the network of ${runOptions.networkOf}` : undefined;
+}
+
+function resolveHostname(data: DataPolicy, { task }: PolicySpec): Kept {
+  const source = hostnameSource(task);
+  if (source) return notKept(source);
+  const { mounts = [], runOptions } = task?.container ?? {};
+  // such programs find their own container by taking the host name for its id
+  if (runOptions?.apiSocket || mounts.some((mount) => API_SOCKET.test(mount.source)))
+    return notKept("mounts the API socket");
+  const [mount] = data.isCache ? [] : dataMounts(data.written);
+  return mount ? { isKept: true, reason: `keeps data in ${mountText(mount)}` } : notKept("has no data");
+}
