@@ -1,6 +1,7 @@
-import { mkdir, open, readFile, rename, writeFile } from "node:fs/promises";
+import { mkdir, readFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { unless } from "@creel/shared";
+import { writeDurably } from "@creel/shared/durable-file";
 import { removeTree } from "@creel/shared/remove-tree";
 
 /** Access to a manager's small files; a simulation brings its own. */
@@ -15,14 +16,9 @@ export interface Files {
 /** Files on the disk, readable only by their owner. */
 export const diskFiles: Files = {
   read: (path) => readFile(path, "utf8").catch(unless("ENOENT")),
-  write: writeDurably,
+  async write(path, data) {
+    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+    await writeDurably(path, data, { mode: 0o600 });
+  },
   removeTree,
 };
-
-async function writeDurably(path: string, data: string): Promise<void> {
-  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  await writeFile(`${path}.new`, data, { mode: 0o600, flush: true });
-  await rename(`${path}.new`, path);
-  await using directory = await open(dirname(path), "r");
-  await directory.sync();
-}
