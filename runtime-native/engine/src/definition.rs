@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::plugin::PluginDirs;
 use crate::proto::{ContainerSpec, Healthcheck, Mount};
 
-/// The definition of a container. After its creation only its name, limits and restart policy change.
+/// The definition of a container. Until another task reuses it, only its name, limits and restart policy change.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Definition {
     pub format: u32,
@@ -20,6 +20,9 @@ pub struct Definition {
     /// Anonymous volumes that were created for this container.
     pub anonymous_volumes: Vec<String>,
     pub log_path: String,
+    /// Set when another task reuses the container, since each task has a log of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_id: Option<String>,
     pub storage_driver: String,
     /// Whether it executes a step of a build. Such a container is in no list, and ends with the engine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -30,6 +33,11 @@ pub struct Definition {
 }
 
 impl Definition {
+    /// Identifies the log of its current task.
+    pub fn log_id(&self) -> &str {
+        self.log_id.as_ref().unwrap_or(&self.id)
+    }
+
     /// Whether users do not see the container.
     pub fn is_hidden(&self) -> bool {
         self.build || self.plugin.is_some()

@@ -56,8 +56,14 @@ impl Containers {
             links: self.resolve_links(&spec)?,
             ..State::default()
         };
+        let name = request.name.trim_start_matches('/');
+        if let Some(id) = request.reuse
+            && self.reuse(&id, name, &spec, &state).await?
+        {
+            return Ok((id, warnings));
+        }
         let id = ids::new_id();
-        let name = self.index.reserve(request.name.trim_start_matches('/'), &id)?;
+        let name = self.index.reserve(name, &id)?;
         let under_way = self.starts.begin();
         let created = self.create_named(id.clone(), name.clone(), spec, state).await;
         drop(under_way);
@@ -174,6 +180,7 @@ impl Containers {
             created_nanos: now_nanos(),
             mounts: resolved.mounts,
             anonymous_volumes: resolved.anonymous,
+            log_id: None,
             build: false,
             plugin: None,
             merged,

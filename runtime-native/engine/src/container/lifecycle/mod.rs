@@ -11,6 +11,7 @@ mod plugin;
 pub mod remove;
 pub mod restart;
 pub mod restore;
+mod reuse;
 pub mod start;
 pub mod stop;
 mod update;

@@ -11,7 +11,7 @@ use crate::logs::options;
 use crate::plugin::Timeouts;
 
 /// The file in a container's directory with the position up to which its log has been sent.
-const RECORD: &str = "log-sent";
+pub(crate) const RECORD: &str = "log-sent";
 
 impl Containers {
     /// Connects to the receiver of a container that is about to start; none if its driver has no receiver, or connects

@@ -39,6 +39,11 @@ impl ContainerDir {
         &self.0
     }
 
+    /// A directory of the same layout in it.
+    pub fn child(&self, name: &str) -> Self {
+        Self(self.file(name))
+    }
+
     /// The path of a file in it.
     pub fn file(&self, name: &str) -> PathBuf {
         self.0.join(name)

@@ -49,7 +49,7 @@ impl Place {
 /// The log of a task, with a container or without.
 #[derive(Clone, Debug)]
 pub struct TaskLog {
-    /// That of its container.
+    /// See [`Definition::log_id`].
     pub id: String,
     pub origin: Origin,
     pub place: Place,
@@ -63,7 +63,7 @@ impl TaskLog {
     /// The log of a container that is in these files.
     pub fn plain(definition: &Definition, origin: Origin, source: Source) -> Self {
         Self {
-            id: definition.id.clone(),
+            id: definition.log_id().to_owned(),
             origin,
             place: Place::Plain(source),
             first: definition.created_nanos,
@@ -114,9 +114,14 @@ impl KeptLogs {
         })
     }
 
+    /// Whether the limits allow keeping any log.
+    pub fn is_enabled(&self) -> bool {
+        self.limits.bytes > 0 && !self.limits.age.is_zero()
+    }
+
     /// Takes the directory of a container that is being removed, if its log is to be kept. If not, the directory stays.
     pub fn take_over(&self, dir: &Path, definition: &Definition) -> bool {
-        if self.limits.bytes == 0 || self.limits.age.is_zero() {
+        if !self.is_enabled() {
             return false;
         }
         let Some(log) = self.waiting_log(definition) else {
@@ -152,7 +157,7 @@ impl KeptLogs {
         let origin = Origin::of(definition)?;
         let name = driver::file_name(driver::of(definition.spec.log.as_ref()), &definition.id);
         let source = Source {
-            path: self.path(&definition.id, "waiting").join(name),
+            path: self.path(definition.log_id(), "waiting").join(name),
             ..options::source(definition).ok()?
         };
         Some(TaskLog::plain(definition, origin, source))

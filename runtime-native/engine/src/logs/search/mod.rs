@@ -164,7 +164,10 @@ impl Selection {
             let new = logs
                 .into_iter()
                 .map(|log| Reader::following(log, times.clone(), None));
-            let present: HashSet<String> = (self.containers)().iter().map(|each| each.id.clone()).collect();
+            let present: HashSet<String> = (self.containers)()
+                .iter()
+                .map(|each| each.log_id().to_owned())
+                .collect();
             let is_there = |id: &String| present.contains(id) || context.kept.place(id).is_some();
             // A log that is nowhere is read a last time, as far as it is open.
             let gone: HashSet<String> = readers
@@ -197,7 +200,7 @@ impl Selection {
         // Containers come first, as that is the way that logs move.
         for definition in (self.containers)() {
             if let Some(origin) = Origin::of(&definition).filter(is_selected)
-                && self.known.insert(definition.id.clone())
+                && self.known.insert(definition.log_id().to_owned())
             {
                 match options::source(&definition) {
                     Ok(source) => logs.push(TaskLog::plain(&definition, origin, source)),
