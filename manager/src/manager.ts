@@ -32,6 +32,7 @@ import { newMember, readMember, retireMember } from "./startup/raft-member.ts";
 import { openRaftServer } from "./startup/raft-server.ts";
 import { Startup } from "./startup/startup.ts";
 import { Monitor } from "./status/monitor.ts";
+import { withStatus } from "./status/why.ts";
 import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./store/mod.ts";
 import { why } from "./why/why.ts";
 
@@ -242,7 +243,7 @@ export class Manager {
 
   /** Explains the state of a service, task or node. */
   async why(kind: Why["kind"], id: string): Promise<Why> {
-    return this.#why(await this.#replica.linearizableView(), kind, id);
+    return withStatus(this.#why(await this.#replica.linearizableView(), kind, id), this.monitor.health());
   }
 
   #why(view: StoreView, kind: Why["kind"], id: string): Why {

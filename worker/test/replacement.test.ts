@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { createLogger } from "@creel/shared";
-import { type DeepPartial, NodeDescription, Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type DeepPartial,
+  NodeDescription,
+  Task,
+  type TaskListeners,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import type { ClientActivity } from "../src/dependencies.ts";
 import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
@@ -19,6 +25,7 @@ const {
 function worker(engine = new SimulatedEngine()) {
   const { clock, pass } = steppedClock();
   const states = new Map<string, TaskState>();
+  const reported: (TaskListeners | undefined)[] = [];
   const tasks = new Tasks({
     engine,
     clock,
@@ -28,7 +35,10 @@ function worker(engine = new SimulatedEngine()) {
     secretsAndConfigs: new SecretsAndConfigs(),
     describeNode: async () => {},
     signal: new AbortController().signal,
-    report: (id, { state }) => states.set(id, state),
+    report: (id, { state, listeners }) => {
+      states.set(id, state);
+      if (state >= RUNNING) reported.push(listeners);
+    },
   });
   /** Assigns a task, and returns its state so much later. */
   async function set(id: string, ms: number, fields: DeepPartial<Task> = {}): Promise<TaskState | undefined> {
@@ -38,7 +48,7 @@ function worker(engine = new SimulatedEngine()) {
     await pass(ms);
     return states.get(id);
   }
-  return { engine, clock, tasks, set };
+  return { engine, clock, tasks, set, pass, reported };
 }
 
 describe("a task that has ended while creeld was away", () => {
@@ -120,5 +130,42 @@ describe("a task without a health check", () => {
       }),
       RUNNING,
     );
+  });
+});
+
+describe("a task's listeners", () => {
+  it("are reported at each change, and only a lasting port counts as stopped", async () => {
+    const { engine, tasks, set, pass, reported } = worker();
+    engine.listening.add(80);
+    await set("t", 5_000);
+    for (const open of [[80], [80, 21_000], [80], [], [80]]) {
+      engine.listeners = async () => ({ open, loopback: [] });
+      tasks.onListenersChange("c-1");
+      await pass(2_000);
+    }
+    engine.listeners = async () => ({ open: [], loopback: [] });
+    assert.equal(await set("t", 2_000, { desiredState: SHUTDOWN, status: { state: RUNNING } }), SHUTDOWN);
+    assert.deepEqual(
+      reported.map((each) => `${each?.open}/${each?.stopped}`),
+      ["80/", "80,21000/", "80/", "/80", "80/", "80/"],
+    );
+  });
+
+  it("are sent again to a leader that lacks them", async () => {
+    const { engine, set, reported } = worker();
+    engine.listening.add(80);
+    await set("t", 1_000);
+    await set("t", 1_000, { status: { state: RUNNING } });
+    await set("t", 1_000, { status: { state: RUNNING, listeners: { open: [80] } } });
+    assert.deepEqual(
+      reported.map((each) => each?.open),
+      [[80], [80]],
+    );
+  });
+
+  it("are unknown in the host's network", async () => {
+    const { set, reported } = worker();
+    await set("t", 5_000, { spec: { container: { image: "app:1" }, hostNetwork: true } });
+    assert.deepEqual(reported, [undefined]);
   });
 });

@@ -98,7 +98,9 @@ async function describe(
     task.status?.state === TaskState.TASK_STATE_RUNNING &&
     task.status.err === "" &&
     task.desiredState === TaskState.TASK_STATE_RUNNING;
-  const state = serves ? "" : ", gets no new connections: it is starting, stopping or unhealthy";
+  const stopped = task.status?.listeners?.stopped ?? [];
+  const lost = stopped.length > 0 ? `, has stopped listening on port ${stopped.join(", ")}` : "";
+  const state = serves ? lost : ", gets no new connections: it is starting, stopping or unhealthy";
   let found: TaskInterface | undefined;
   let counted = "no interface yet";
   try {

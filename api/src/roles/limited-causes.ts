@@ -13,7 +13,10 @@ const QUOTING: Partial<Record<WhyCause["code"], string>> = {
 };
 
 /** An explanation that the user may ask for. That of a node is about all stacks. */
-export function limitedWhy(scope: Scope, why: Why): Why {
+export function limitedWhy(scope: Scope, whole: Why): Why {
+  // a service's risk may quote one of its settings
+  const hidesRisks = whole.kind === "service" && !scope.owns(scope.view.service(whole.id)?.spec);
+  const why = { ...whole, causes: whole.causes.filter(({ code }) => !(hidesRisks && code === "risk")) };
   if (scope.user.role === "viewer" || why.kind !== "node") return withoutCommands(scope, why);
   const isOwn = (task: string) =>
     scope.owns(scope.view.serviceByName(task.slice(0, task.lastIndexOf(".")))?.spec);

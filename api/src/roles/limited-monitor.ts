@@ -22,6 +22,7 @@ export function limitedMonitor(monitor: Monitor, currentScope: () => Promise<Sco
             : {
                 ...each,
                 Cause: undefined,
+                Warning: undefined,
                 MissingMembers: undefined,
                 UpdateFailure: each.UpdateFailure && { ...each.UpdateFailure, Message: HIDDEN },
               },

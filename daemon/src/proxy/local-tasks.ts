@@ -5,7 +5,6 @@ import { type EngineClient, GATEWAY_BRIDGE, TASK_LABEL } from "@creel/worker";
 
 const RETRY_MS = 500;
 const TIMEOUT_MS = 10_000;
-const LISTENING_TIMEOUT_MS = 2_000;
 
 /** How the proxy reaches a task on its own node. */
 export interface LocalTask {
@@ -81,23 +80,6 @@ function toLocalTask(
     exposed,
     port: exposed.length === 1 ? exposed[0]! : 0,
   };
-}
-
-/** Why a task that has been ready gets no requests of routes with these ports, though none may have been tried; empty if it does. */
-export async function lostPortText(
-  task: LocalTask,
-  routePorts: number[],
-  engine: EngineClient,
-): Promise<string> {
-  const obstacle = routePorts.map((port) => obstacleOf(task, port)).find(Boolean);
-  // the engine leaves out loopback addresses, by which the proxy reaches a task in the node's network
-  if (obstacle || !task.containerId || task.hasHostNetwork || routePorts.length === 0) return obstacle ?? "";
-  // without the engine nothing is known, and tasks serve on
-  const open = await engine.containers
-    .listening({ id: task.containerId }, { timeoutMs: LISTENING_TIMEOUT_MS })
-    .catch(() => undefined);
-  const lost = open && routePorts.map((port) => port || task.port).find((port) => !open.ports.includes(port));
-  return lost ? refusalText(task.id, `${lost}`) : "";
 }
 
 export function refusalText(taskId: string, port: string): string {

@@ -16,7 +16,7 @@ import { proxyPort } from "@creel/shared/kinds/routes";
 import type { EngineClient, HttpProxy, ProbeFailure } from "@creel/worker";
 import { lastRequests } from "./access-log.ts";
 import type { NodeActivity } from "./activity.ts";
-import { findTask, type LocalTask, lostPortText, refusalText } from "./local-tasks.ts";
+import { findTask, type LocalTask, obstacleOf, refusalText } from "./local-tasks.ts";
 import { basesIn, killProxy, type ProxyPaths } from "./process.ts";
 import { ProxyProcesses } from "./processes.ts";
 import { TaskChecks } from "./task-checks.ts";
@@ -169,11 +169,7 @@ export class ProxySupervisor implements HttpProxy {
     // the warnings tell of a proxy that does not run
     const status = await this.#processes.current?.status().catch(() => undefined);
     const problems: ProxyProblem[] = this.warnings().map((text) => ({ text, serviceId: "", taskId: "" }));
-    const ofTasks = new Map(
-      await Promise.all(
-        this.#all("task").map(async (task) => [task.id, await this.#problemOf(task)] as const),
-      ),
-    );
+    const ofTasks = new Map(this.#all("task").map((task) => [task.id, this.#problemOf(task)]));
     for (const { id, isTask, addr, error } of status?.failures ?? []) {
       const cause = error.replace(/ \(os error \d+\)/, "");
       if (isTask) ofTasks.set(id, refusalText(id, `${addr.split(":").at(-1)} (${cause})`));
@@ -213,7 +209,7 @@ export class ProxySupervisor implements HttpProxy {
     return await this.checks.awaitAnswer(task, signal, tell);
   }
 
-  #problemOf(task: LocalTask): Promise<string> {
+  #problemOf(task: LocalTask): string {
     const serviceId = this.#listed.get(task.id) ?? "";
     const backends = this.#entries.get(`backends/${serviceId}`);
     const own =
@@ -221,7 +217,7 @@ export class ProxySupervisor implements HttpProxy {
         ? backends.value.tasks.find(({ id }) => id === task.id)?.ports
         : undefined;
     const ports = this.#routesOf(serviceId).map(({ host, path, port }) => own?.[host + path] ?? port);
-    return lostPortText(task, [...new Set(ports)], this.#tools.engine);
+    return ports.map((port) => obstacleOf(task, port)).find(Boolean) ?? "";
   }
 
   /** Those that lead to the service's tasks. */

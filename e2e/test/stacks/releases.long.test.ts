@@ -215,8 +215,7 @@ describe("a release", () => {
       "only leads its route to a wrong port is no success of service update": async () => {
         const project = await deployFirst(site("label"));
         const update = ["service", "update", "--label-add", "creel.http.port=8001", "label_web"];
-        const cause =
-          "as a task cannot be reached: it listens on port 8000, but its route points to port 8001";
+        const cause = "as a task cannot be reached: it listens on port 8000, but not on port 8001";
         assert.match(
           await project.fails(...update, "--update-failure-action", "rollback"),
           /rolled back[\s\S]*label_web\.1 cannot be reached: it listens on port 8000/,

@@ -1,5 +1,6 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { awaitedPorts } from "../loops/updater/port-guard.ts";
 import { hasFailed, isJob, isLive, isUpdating, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { type Progress, STARTED_MS } from "./progress.ts";
 
@@ -11,7 +12,7 @@ const GRACE_PERIODS = 3;
 
 /**
  * When one of the tasks last got a step further. A task that fails and is replaced does not count. One that is stopping makes
- * progress throughout its grace period, as a worker does that finishes a long job.
+ * progress throughout its grace period, as a worker does that finishes a long job. So does one that still has time to open its port.
  */
 export function lastProgress(
   view: StoreView,
@@ -33,6 +34,7 @@ export function lastProgress(
     [
       ...first.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
       ...stopping.map((task) => Math.min(now, endOfGrace(task))),
+      ...awaitedPorts(view, service).map(({ until }) => Math.min(now, until)),
       ...stopped.map(({ updatedAt }) => updatedAt),
     ],
     since,

@@ -2,9 +2,17 @@ import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { startTimeOf } from "../loops/restart/restart.ts";
 import { byAge, SlotFinder } from "../loops/slots.ts";
-import { hasFailed, isFinished, isWanted, type StoreView, type TaskRecord } from "../store/mod.ts";
+import {
+  conditionText,
+  hasFailed,
+  isFinished,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { creationText, endText, failureText, newCause, nodeName, stopText, taskName } from "./format.ts";
 import { unavailableText, unplacedText } from "./placement.ts";
+import { currentPortFaults } from "./ports.ts";
 
 /** Earlier tasks of the slot that are explained too. */
 const MAX_PREDECESSORS = 20;
@@ -13,6 +21,8 @@ const MAX_PREDECESSORS = 20;
 export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
   const service = view.service(task.serviceId);
   const causes = [...presentCauses(view, task, now)];
+  const fault = service && currentPortFaults(view, service).find((each) => each.task.id === task.id);
+  if (fault) causes.unshift(newCause("not-listening", task.statusAt, conditionText(fault)));
   append(causes, pastCauses(view, task));
   for (const before of predecessors(view, service, task)) {
     const past = pastCauses(view, before).filter(({ code }) => code !== "restarted");
@@ -90,12 +100,17 @@ function waitCause(view: StoreView, task: TaskRecord, slots: SlotFinder): WhyCau
   return newCause("turn", createdAt, "is waiting for the old container to stop");
 }
 
+/** Points to the task's log if it has crashed. */
+export function crashLogOf(task: TaskRecord | undefined): Pick<WhyCause, "failedTaskId"> {
+  return task?.state === TaskState.TASK_STATE_FAILED ? { failedTaskId: task.id } : {};
+}
+
 /** How a finished task ended. */
 function endCauses(view: StoreView, task: TaskRecord): WhyCause[] {
   if (!isFinished(task)) return [];
   if (hasFailed(task)) {
     const code = task.state === TaskState.TASK_STATE_REJECTED ? "rejected" : "failed";
-    return [newCause(code, task.statusAt, endText(view, task))];
+    return [newCause(code, task.statusAt, endText(view, task), crashLogOf(task))];
   }
   const code = task.state === TaskState.TASK_STATE_COMPLETE ? "completed" : "stopped";
   return [newCause(code, task.statusAt, endText(view, task))];
@@ -113,7 +128,8 @@ export function pastCauses(view: StoreView, task: TaskRecord): WhyCause[] {
 function creationCause(view: StoreView, task: TaskRecord, madeBy: Cause): WhyCause {
   const { kind, at } = madeBy;
   const text = creationText(view, madeBy);
-  if (kind === CauseKind.CAUSE_RESTART) return newCause("restarted", at, text);
+  if (kind === CauseKind.CAUSE_RESTART)
+    return newCause("restarted", at, text, crashLogOf(view.record(madeBy.subject)));
   if (!movesTasks(kind)) return newCause("made", at, `created: ${text}`);
   if (task.nodeId === "") return newCause("moved", at, `is waiting for a node: ${text}`);
   const what = task.nodeId === madeBy.subject ? "started again on" : "moved to";

@@ -2,8 +2,10 @@ import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VerdictCode } from "@creel/shared/verdict";
 import { memberWaits } from "../loops/member-turns.ts";
+import { awaitedPorts } from "../loops/updater/port-guard.ts";
 import {
   awaitedByJob,
+  conditionText,
   errorCodeOf,
   isDown,
   isJob,
@@ -29,6 +31,13 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
     const text = `${taskName(view, unheard)} is on ${nodeName(view, unheard.nodeId)}, which is not responding`;
     return { code: "node-down", text, task: unheard };
   }
+  const [fault] = awaitedPorts(view, service);
+  if (fault)
+    return {
+      code: "unreachable",
+      text: `${taskName(view, fault.task)} ${conditionText(fault)}`,
+      task: fault.task,
+    };
   const port = awaitedPortText(view, service);
   if (port !== "") return { code: "port-taken", text: port };
   if (stopping.length > 0)

@@ -1,5 +1,6 @@
 import { type Clock, elapsed, type Millis, type Timer } from "@creel/shared";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { SlotFinder } from "../loops/slots.ts";
 import { acceptsTraffic, isReady, mayStillServe, type StoreView, type TaskRecord } from "../store/mod.ts";
@@ -28,6 +29,8 @@ interface Group {
   tasks: TaskRecord[];
   /** The versions of the networks' endpoint tables from which the tasks are missing. */
   versions: Map<string, number>;
+  /** When the user's own proxy has dropped them too. */
+  notBefore: Millis;
   until: Millis;
   /** How far a slow or lost node can extend `until`. Without it, the tasks wait only for connected nodes. */
   limit: Millis | undefined;
@@ -66,6 +69,9 @@ function mayLinger(view: StoreView, { spec, nodeId }: TaskRecord): boolean {
   return writtenVolumes(spec.container?.mounts).length === 0 && isReady(view.node(nodeId));
 }
 
+const discoveryMs = (view: StoreView, { serviceId }: TaskRecord): Millis =>
+  policyOf(view.service(serviceId)?.spec).discoveryMs;
+
 /** The tasks that may linger, and whose services have another replica that serves. Members cannot stand in for each other. */
 function redundantOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
   const candidates = tasks.filter((task) => !task.spec.members && mayLinger(view, task));
@@ -74,12 +80,15 @@ function redundantOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
   );
 }
 
-/** The tasks that may linger, and in whose slots another task serves. */
+/** The tasks that may linger or have to for the user's proxy, and in whose slots another task serves. */
 function replacedOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
   const finder = new SlotFinder(view);
   return tasks.filter((task) => {
     const service = view.service(task.serviceId);
-    return service && mayLinger(view, task) && finder.slotOf(service, task).some(acceptsTraffic);
+    const isProxied = discoveryMs(view, task) > 0 && isReady(view.node(task.nodeId));
+    return (
+      service && (isProxied || mayLinger(view, task)) && finder.slotOf(service, task).some(acceptsTraffic)
+    );
   });
 }
 
@@ -103,17 +112,18 @@ export class DrainingTasks {
 
   /** Adds tasks that are missing from the current endpoint tables. `nodes`: how many are connected. */
   add(tasks: TaskRecord[], view: StoreView, endpoints: Tables, nodes: number): void {
-    this.#addReplaced(replacedOf(view, tasks), endpoints);
+    this.#addReplaced(replacedOf(view, tasks), view, endpoints);
     const others = tasks.filter((task) => !this.keepsRunning(task));
     const redundant = new Set(redundantOf(view, others));
     const urgent = others.filter((task) => !redundant.has(task));
-    this.#addGroup([...redundant], endpoints, REDUNDANT_DELAY_MS, REDUNDANT_LIMIT_MS);
+    for (const [minDelay, group] of Map.groupBy(redundant, (task) => discoveryMs(view, task)))
+      this.#addGroup(group, endpoints, REDUNDANT_DELAY_MS, REDUNDANT_LIMIT_MS, minDelay);
     this.#addGroup(urgent, endpoints, maxDelayMs(nodes));
   }
 
   /** Goes on holding the replaced tasks that the leader before this one may have held. */
   resume(view: StoreView, endpoints: Tables): void {
-    this.#addReplaced(replacedOf(view, [...view.records()].filter(isLeaving)), endpoints);
+    this.#addReplaced(replacedOf(view, [...view.records()].filter(isLeaving)), view, endpoints);
   }
 
   /** Whether the task goes on even if its node begins a new session, and so gets all its tasks anew. */
@@ -121,12 +131,13 @@ export class DrainingTasks {
     return this.#replaced.get(id)?.desiredState === desiredState;
   }
 
-  #addReplaced(tasks: TaskRecord[], endpoints: Tables): void {
+  #addReplaced(tasks: TaskRecord[], view: StoreView, endpoints: Tables): void {
     for (const task of tasks) this.#replaced.set(task.id, task);
-    this.#addGroup(tasks, endpoints, REPLACED_DELAY_MS, REPLACED_LIMIT_MS);
+    for (const [minDelay, group] of Map.groupBy(tasks, (task) => discoveryMs(view, task)))
+      this.#addGroup(group, endpoints, REPLACED_DELAY_MS, REPLACED_LIMIT_MS, minDelay);
   }
 
-  #addGroup(tasks: TaskRecord[], endpoints: Tables, delay: Millis, maxDelay?: Millis): void {
+  #addGroup(tasks: TaskRecord[], endpoints: Tables, delay: Millis, maxDelay?: Millis, minDelay = 0): void {
     if (tasks.length === 0) return;
     const versions = new Map<string, number>();
     for (const { taskNetworks } of tasks) {
@@ -138,12 +149,13 @@ export class DrainingTasks {
     const group: Group = {
       tasks,
       versions,
+      notBefore: now + minDelay,
       until: now + delay,
       limit: maxDelay && now + maxDelay,
       isReplaced,
     };
     this.#groups.push(group);
-    this.#checkAfter(delay, group);
+    this.#checkAfter(minDelay || delay, group);
   }
 
   #checkAfter(delay: Millis, group: Group): void {
@@ -195,7 +207,9 @@ export class DrainingTasks {
       return [...versions].some(([id, version]) => !session.tracker.hasApplied(id, version));
     };
     const released = this.#groups.filter(
-      (group) => !nodes.some((node) => lacks(node, group) && now < deadlineOf(group, sessions.get(node.id))),
+      (group) =>
+        now >= group.notBefore &&
+        !nodes.some((node) => lacks(node, group) && now < deadlineOf(group, sessions.get(node.id))),
     );
     const late = nodes.filter((node) => released.some((group) => lacks(node, group)));
     if (late.length > 0) onLate?.(late.map(({ id }) => id));

@@ -13,7 +13,7 @@ import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
 import { defaultHostname, specWithHostname } from "../loops/identity/host-names.ts";
-import { affectedLostTasks, backendTasks, dependentServices, isAbandoned } from "../loops/lost-tasks.ts";
+import { affectedLostTasks, candidateTasks, dependentServices, isAbandoned } from "../loops/lost-tasks.ts";
 import { heldUntil } from "../loops/replacement.ts";
 import { SlotFinder } from "../loops/slots.ts";
 import {
@@ -23,6 +23,7 @@ import {
   hasMemberCheck,
   hasMembers,
   isDown,
+  preferListening,
   replannedServices,
   type StoreView,
   type TaskRecord,
@@ -192,6 +193,7 @@ export class Endpoints {
       if (
         task &&
         (differs(acceptsTraffic) ||
+          before?.listeners !== after?.listeners ||
           this.#holds.has(task.serviceId) ||
           hasMembers(view.service(task.serviceId)) ||
           (differs(isStarting) && policyOf(view.service(task.serviceId)?.spec).resolvesStartingTasks))
@@ -284,7 +286,10 @@ export class Endpoints {
     this.#holds.delete(service.id);
     const networks = networksOf(service);
     if (networks.size === 0) return;
-    const serving = backendTasks(view, service);
+    const candidates = candidateTasks(view, service);
+    const serving = preferListening(service, candidates);
+    // a task that does not listen keeps its names, which it or its peers may need in order to start
+    const silent = new Set(candidates).difference(new Set(serving));
     // a starting member may ask its service's address whether there are others
     const until = serving.length === 0 && !hasMembers(service) ? heldUntil(view, service) : undefined;
     const hold = until !== undefined && now < until;
@@ -294,10 +299,15 @@ export class Endpoints {
       hasMemberCheck(service),
     ];
     const further =
-      withStarting || withHealthy
+      withStarting || withHealthy || silent.size > 0
         ? view
             .recordsOfService(service.id)
-            .filter((task) => (withStarting && isStarting(task)) || (withHealthy && acceptsTraffic(task)))
+            .filter(
+              (task) =>
+                silent.has(task) ||
+                (withStarting && isStarting(task)) ||
+                (withHealthy && acceptsTraffic(task)),
+            )
         : undefined;
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);

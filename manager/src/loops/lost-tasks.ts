@@ -21,6 +21,7 @@ import {
   isWanted,
   mayStillServe,
   occupiesNode,
+  preferListening,
   type StoreView,
   servingTasks,
   type TaskRecord,
@@ -31,6 +32,11 @@ import { byAge, SlotFinder } from "./slots.ts";
 
 /** The tasks that load balancers and proxies send a service's traffic to. */
 export function backendTasks(view: StoreView, service: Service): TaskRecord[] {
+  return preferListening(service, candidateTasks(view, service));
+}
+
+/** The tasks that get traffic if they listen. */
+export function candidateTasks(view: StoreView, service: Service): TaskRecord[] {
   if (isJob(service) || hasMembers(service) || view.nodes().every(isReady))
     return addressedTasks(view, service);
   const connected = reachingDependencies(view, service);

@@ -34,6 +34,9 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
       advised.add(own);
     }
     if (!own) health.state = code === "errors" ? "degraded" : "down";
+    // one alert tells of both
+    const silent = health.findings.find(({ Kind }) => Kind === "not-listening");
+    if (silent && code === "unreachable") silent.CausedBy ??= `site/${route.id}`;
     const name = service.spec?.name ?? service.id;
     return [
       {

@@ -13,9 +13,12 @@ import {
   acceptsTraffic,
   type ChangeSet,
   changesOf,
+  conditionText,
   isAwake,
+  mayServePort,
   type StoreView,
   sleepChanges,
+  type TaskRecord,
 } from "../store/mod.ts";
 import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
 import { ErrorStreak } from "./error-streak.ts";
@@ -124,19 +127,24 @@ function resumed(version: string, record: SiteFailure | undefined, now: Millis):
 
 function failureOf(
   view: StoreView,
-  { service }: Claim,
+  { service, route: { port } }: Claim,
   watched: Watched,
   unreachable: Map<string, string>,
   now: Millis,
 ): Failure | undefined {
   const tasks = view.recordsOfService(service.id).filter(acceptsTraffic);
   const [task] = tasks;
-  const isUnreachable = task !== undefined && tasks.every(({ id }) => unreachable.has(id));
+  // the route may lead to another port of an older version
+  const obstacleOf = (each: TaskRecord): string | undefined =>
+    each.specVersion !== service.specVersion || mayServePort(each, port)
+      ? unreachable.get(each.id)
+      : conditionText({ task: each, port });
+  const isUnreachable = task !== undefined && tasks.every(obstacleOf);
   const since = isUnreachable ? (watched.unreachableSince ?? now) : undefined;
   watched.unreachableSince = since;
   // at the second look: a task that ends is unreachable a moment before the managers know of it
   if (task && since !== undefined && since < now) {
-    const detail = `${taskName(view, task)}: ${unreachable.get(task.id)}`;
+    const detail = `${taskName(view, task)}: ${obstacleOf(task)}`;
     return { since, fault: SiteFault.SITE_FAULT_UNREACHABLE, detail };
   }
   const { errors } = watched;

@@ -10,7 +10,6 @@ import { removeDnsDomain, setDnsDomain } from "./dns-domains.ts";
 import { siteFindings } from "./failing.ts";
 import { FailureWatch } from "./failure-watch.ts";
 import { setMaintenance } from "./maintenance.ts";
-import { portTrials } from "./port-trials.ts";
 import { RouteQueries } from "./queries.ts";
 import { renewCertificate } from "./renew.ts";
 import { routeFindings } from "./status.ts";
@@ -33,7 +32,6 @@ export const sites = {
     "cluster certificates": clusterCertificates(),
     "site failures": new FailureWatch(peers),
     "closed ports": closedPortsWatch(peers),
-    "port trials": portTrials(peers),
     acme: new AcmeController(web, orderByDns),
   }),
   findings: ({ view, now }, services) => [

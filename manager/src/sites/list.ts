@@ -6,6 +6,7 @@ import {
   acceptsTraffic,
   expectedReplicas,
   isWanted,
+  mayServePort,
   type StoreView,
   sleepsSoundly,
   stackOf,
@@ -50,6 +51,8 @@ const slotOf = ({ slot, nodeId }: TaskRecord) => slot || nodeId;
 
 function toRoute(view: StoreView, { route, service }: Claim, error: string): HttpRoute {
   const tasks = view.recordsOfService(service.id);
+  const isServing = (task: TaskRecord): boolean =>
+    acceptsTraffic(task) && (task.specVersion !== service.specVersion || mayServePort(task, route.port));
   const mode = service.spec?.mode;
   const fault = currentFailure(view, { route, service })?.fault;
   const maintenance = maintenanceOf(view, { route, service });
@@ -69,7 +72,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
       Serving:
         fault === SiteFault.SITE_FAULT_UNREACHABLE || lacksAddress(view, service)
           ? 0
-          : new Set(tasks.filter(acceptsTraffic).map(slotOf)).size,
+          : new Set(tasks.filter(isServing).map(slotOf)).size,
       Desired:
         mode?.$case === "replicated"
           ? expectedReplicas(view, service)

@@ -1,4 +1,4 @@
-import type { WhyCause } from "@creel/shared";
+import { minOf, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Risk } from "@creel/shared/api/status";
@@ -6,14 +6,18 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type CauseSource, causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
 import { lackingImage } from "../causes/lacking-image.ts";
+import { currentPortFaults } from "../causes/ports.ts";
 import type { Replicas } from "../causes/replicas.ts";
+import { START_MS } from "../causes/shortfall.ts";
 import { type Verdict, verdictOf } from "../causes/verdict.ts";
 import { unfitOf } from "../scheduler/mod.ts";
 import {
+  acceptsTraffic,
   errorCodeOf,
   hasFailed,
   isUpdating,
   lacksImage,
+  type PortFault,
   type StoreView,
   sleepsSoundly,
   stackOf,
@@ -30,6 +34,7 @@ export const ALERT_DELAY_MS = 30_000;
 export interface ServiceHealth {
   service: Service;
   replicas: Replicas;
+  portFaults: PortFault[];
   findings: Finding[];
   state: ServiceState;
   /** Its tasks may be stopped on purpose. */
@@ -67,9 +72,12 @@ export function serviceHealth(facts: StatusFacts, service: Service, holdReason?:
   const verdict = verdictOf(facts.view, service, facts.now);
   const { replicas } = verdict;
   const [judged] = facts.sources.flatMap((source) => source.judge?.(facts, service, verdict) ?? []);
+  const portFaults = currentPortFaults(facts.view, service);
   const own = judged
     ? judged.finding
-    : (unfitFinding(facts, service) ?? replicaFinding(facts, service, verdict));
+    : (unfitFinding(facts, service) ??
+      replicaFinding(facts, service, verdict) ??
+      portFinding(facts, service, portFaults));
   if (isOnHold && own?.Kind === "replicas-missing") {
     own.Severity = "pending";
     own.Summary += ` while ${holdReason}`;
@@ -81,11 +89,11 @@ export function serviceHealth(facts: StatusFacts, service: Service, holdReason?:
     !judged && sleepsSoundly(facts.view, service)
       ? "asleep"
       : (judged?.state ?? stateOf)(service, replicas, own);
-  return { service, replicas, findings, state, isOnHold };
+  return { service, replicas, portFaults, findings, state, isOnHold };
 }
 
 function stateOf(service: Service, { running }: Replicas, own?: Finding): ServiceState {
-  if (own && own.Severity !== "pending") return running === 0 ? "down" : "degraded";
+  if (own && own.Severity !== "pending") return own.Severity === "critical" ? "down" : "degraded";
   if (isUpdating(service)) return "updating";
   if (own) return "starting";
   return running === 0 ? "stopped" : "running";
@@ -160,6 +168,27 @@ function replicaFinding(
     Summary: `${Subject.Name}: ${count}`,
     alertDelay: ALERT_DELAY_MS,
     ...(lostNodeId !== "" && { CausedBy: nodeDownId(lostNodeId) }),
+  };
+}
+
+/** Tasks that run, but do not serve a port. */
+function portFinding(facts: Facts, service: Service, faults: PortFault[]): Finding | undefined {
+  if (faults.length === 0) return undefined;
+  const Subject = serviceSubject(service);
+  const running = facts.view.recordsOfService(service.id).filter(acceptsTraffic).length;
+  const isStarting = faults.every(
+    ({ task, mayBeStarting }) => mayBeStarting && facts.now - task.runningSince < START_MS,
+  );
+  const severity = faults.length === running ? "critical" : "warning";
+  return {
+    ID: `service/${service.id}`,
+    Kind: "not-listening",
+    Severity: isStarting ? "pending" : severity,
+    Subject,
+    Summary: `${Subject.Name}: ${running - faults.length} of ${plural(running, "running task")} serving`,
+    since: minOf(faults.map(({ task }) => task.updatedAt)),
+    alertDelay: ALERT_DELAY_MS,
+    causes: () => causeLines(whyService(facts, service), ({ code }) => code === "not-listening"),
   };
 }
 

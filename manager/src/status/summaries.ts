@@ -4,6 +4,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { failureText, taskName } from "../causes/format.ts";
 import { restartsBefore } from "../loops/restart-policy.ts";
 import {
+  conditionText,
   isDown,
   isFinished,
   isJob,
@@ -38,7 +39,7 @@ export function summariesOf({ view, raft, services }: Health): Summaries {
   return {
     nodes: byId(view.nodes().map((node) => nodeSummary(view, node, raft.leaderId))),
     services: byId(services.map(serviceSummary)),
-    tasks: byId(services.flatMap(({ replicas }) => replicas.tasks.map((task) => taskSummary(view, task)))),
+    tasks: byId(services.flatMap((health) => taskSummaries(view, health))),
   };
 }
 
@@ -78,6 +79,16 @@ function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSum
     CanRollBack: service.previousSpec !== undefined,
     UpdatedAt: new Date(meta?.updatedAt ?? 0).toISOString(),
   };
+}
+
+function taskSummaries(view: StoreView, { replicas, portFaults, state }: ServiceHealth): TaskSummary[] {
+  const faults = new Map(portFaults.map((fault) => [fault.task, fault]));
+  return replicas.tasks.map((task) => {
+    const [summary, fault] = [taskSummary(view, task), faults.get(task)];
+    if (!fault) return summary;
+    const isStarting = fault.mayBeStarting && (state === "starting" || state === "updating");
+    return { ...summary, State: isStarting ? "starting" : "unhealthy", Error: conditionText(fault) };
+  });
 }
 
 /** Records never change, so most summaries are those of the last time, and compare by identity. */

@@ -2,6 +2,7 @@ import { type Clock, type Millis, sleep } from "@creel/shared";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
+import { portCauses } from "../causes/ports.ts";
 import { type Expectation, verdictOf } from "../causes/verdict.ts";
 import { missingText, rosterOf } from "../loops/member-turns.ts";
 import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
@@ -75,12 +76,14 @@ function serviceVerdict(
   const Rollback = updateStatus?.state.startsWith("rollback") ?? false;
   const atMost = (count: number) => Math.min(count, progress.wanted);
   const roster = hasMembers(service) ? rosterOf(view, service) : undefined;
+  const [unserved] = state === "converged" ? portCauses(view, service) : [];
   return {
     ID: id,
     Name: spec?.name ?? id,
     Kind: hasSchedule(spec) ? "scheduled" : isJob(service) ? "job" : "service",
     State: state,
     Cause: cause && { Code: cause.code, Text: cause.text, TaskID: cause.task?.id },
+    ...(unserved && { Warning: `${unserved.tasks[0]} ${unserved.text}` }),
     Desired: progress.wanted,
     Ready: atMost(replicas.running),
     Completed: atMost(progress.completed),

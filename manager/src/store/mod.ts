@@ -42,6 +42,7 @@ export {
 } from "./service-state.ts";
 export {
   conditionText,
+  mayServePort,
   type PortCondition,
   type PortFault,
   portCondition,

@@ -36,6 +36,11 @@ export function portCondition(task: TaskRecord, port: number): PortCondition {
   return listeners.stopped.includes(number) ? "stopped" : "closed";
 }
 
+/** Whether the task serves the port, or is not known not to. */
+export function mayServePort(task: TaskRecord, port: number): boolean {
+  return task.listeners === undefined || serves(task, port);
+}
+
 /** Describes a port that is not served, and where the program listens instead. It follows the task's name. */
 export function conditionText({ task, port }: Pick<PortFault, "task" | "port">): string {
   const { open = [], loopback = [], exposed = [] } = task.listeners ?? {};

@@ -7,8 +7,9 @@ import { restartConditionOf } from "@creel/shared/stack";
 import type { Facts } from "../causes/finding.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
 import { lackingImage } from "../causes/lacking-image.ts";
+import { currentPortFaults, portCauses } from "../causes/ports.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
-import { movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
+import { crashLogOf, movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
 import { unfitOf } from "../scheduler/mod.ts";
 import {
@@ -43,6 +44,7 @@ export function whyService({ view, now, sources }: Facts, service: Service): Why
     ),
   );
   causes.push(
+    ...mergeCauses(portCauses(view, service)),
     ...(hasSchedule(service.spec) || isResting(service) ? [] : emptySlots(view, service, tasks)),
     ...updateCauses(view, service),
     ...sources.flatMap((source) => source.serviceCauses?.(view, service) ?? []),
@@ -110,6 +112,7 @@ function emptySlots(view: StoreView, service: Service, tasks: TaskRecord[]): Why
         "failed",
         task.statusAt,
         `failed on ${nodeName(view, task.nodeId)}: ${failureText(task.err)}; its restart policy (${condition}) prevents a restart`,
+        crashLogOf(task),
       ),
       tasks: [taskName(view, task)],
     })),
@@ -149,7 +152,9 @@ function updateCauses(view: StoreView, service: Service): WhyCause[] {
   const earlier = status.failure ? `; the update had failed: ${failureText(status.failure)}` : "";
   const cause = failed?.err ? `: ${taskName(view, failed)}: ${failureText(failed.err)}` : earlier;
   const code = status.state.endsWith("paused") ? "update-paused" : "update";
-  return [newCause(code, status.completedAt || status.startedAt, `${status.message}${cause}`)];
+  return [
+    newCause(code, status.completedAt || status.startedAt, `${status.message}${cause}`, crashLogOf(failed)),
+  ];
 }
 
 function summary(view: StoreView, service: Service, { replicas }: Verdict): string {
@@ -157,7 +162,8 @@ function summary(view: StoreView, service: Service, { replicas }: Verdict): stri
   const { desired: wanted, running, completed } = replicas;
   if (isJob(service)) return `${name}: ${plural(completed, "task")} completed, ${running} running`;
   if (sleepsSoundly(view, service)) return `${name}: asleep`;
-  const text = `${name}: ${running} of ${plural(wanted, "task")} running`;
+  const faulty = currentPortFaults(view, service).length;
+  const text = `${name}: ${running} of ${plural(wanted, "task")} running${faulty > 0 ? `, ${faulty} not serving` : ""}`;
   return view.service(service.id) ? text : `${text}; it was removed`;
 }
 

@@ -25,9 +25,9 @@ describe("dispatcher/draining", () => {
     applyingSince: undefined as number | undefined,
     tracker: { hasApplied: (_: string, version: number) => applied >= version },
   });
-  const viewOf = (tasks: TaskRecord[]) =>
+  const viewOf = (tasks: TaskRecord[], labels = {}) =>
     ({
-      service: () => ({ spec: {} }),
+      service: () => ({ spec: { labels } }),
       node: () => node(0),
       records: () => tasks,
       recordsOfService: () => tasks,
@@ -57,6 +57,20 @@ describe("dispatcher/draining", () => {
     assert.deepEqual(release(draining, [node(7), node(0, false, NodeState.NODE_STATE_DOWN)]), [task]);
     assert.ok(!draining.keepsRunning(task));
   });
+
+  for (const [what, others, labels, seconds] of [
+    ["a replaced task", [replacement], {}, 18],
+    ["one of two replicas", [{ ...replacement, slot: 2 } as TaskRecord], {}, 18],
+    ["the only task", [], {}, 0],
+    ["a task behind its virtual IP", [replacement], { "traefik.swarm.lbswarm": "true" }, 0],
+  ] as const)
+    it(`${what} waits ${seconds} s for Traefik's next poll`, () => {
+      const clock = new HandClock();
+      const draining = new DrainingTasks(clock, () => {});
+      draining.add([task], viewOf([task, ...others], { "traefik.enable": "true", ...labels }), endpoints, 2);
+      while (release(draining, [node(7)]).length === 0 && clock.now() < 600_000) clock.advance(1000);
+      assert.equal(clock.now() / 1000, seconds);
+    });
 
   for (const [what, others, downFor, seconds] of [
     ["a replaced task", [replacement], 0, 120],

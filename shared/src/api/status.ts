@@ -14,6 +14,7 @@ export type ProblemKind =
   | "unencrypted-traffic"
   | "replicas-missing"
   | "crash-loop"
+  | "not-listening"
   | "out-of-memory"
   | "image-damaged"
   | "member-waits"

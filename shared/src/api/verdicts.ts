@@ -10,6 +10,8 @@ export interface ServiceVerdict {
   State: VerdictState;
   /** Why it has not converged. A deployer gets it only for their own services. */
   Cause?: { Code: VerdictCode; Text: string; TaskID?: string | undefined } | undefined;
+  /** It has converged, but a task does not listen on one of its ports. */
+  Warning?: string | undefined;
   /** The number of replicas; of a job: completions. */
   Desired: number;
   /** The replicas that have a task which is ready, whatever its spec; of a job: those that run. At most `Desired`. */

@@ -63,7 +63,12 @@ export function moveOrder({ singleton }: Copies, { volumes, written }: DataPolic
 
 /** The order of an update that keeps the service's mounts and ports. Only a stack's deployments choose start-first themselves. */
 export function updateOrder(
-  { copies, data, servesVisitors }: { copies: Copies; data: DataPolicy; servesVisitors: boolean },
+  {
+    copies,
+    data,
+    servesVisitors,
+    discoveryMs,
+  }: { copies: Copies; data: DataPolicy; servesVisitors: boolean; discoveryMs: number },
   { task, update }: PolicySpec,
   stack: StackContext | undefined,
 ): Order {
@@ -73,7 +78,8 @@ export function updateOrder(
   const unshared = data.written.find(({ source }) => !copies.shareNode || isTemplate(source));
   if (unshared) return stopFirst(`writes to ${mountText(unshared)}`);
   if (!stack) return stopFirst("the default of service update");
-  if (!servesVisitors) return stopFirst("has no port or route to keep serving");
+  const isProxied = discoveryMs > 0 && data.written.length === 0;
+  if (!servesVisitors && !isProxied) return stopFirst("has no port or route to keep serving");
   return startFirst(
     data.written.length > 0
       ? "its replicas already share their data; only if it responds to HTTP"

@@ -11,7 +11,7 @@ import { type DataPolicy, type RecoveryPolicy, resolveData, resolveRecovery } fr
 import { type RuntimeDependency, resolveDependencies } from "./dependencies.ts";
 import { type Identity, resolveIdentity } from "./identity.ts";
 import { resolveMembers } from "./members.ts";
-import { type Role, resolveRole } from "./role.ts";
+import { type Role, resolveDiscoveryMs, resolveRole } from "./role.ts";
 import { type LabelledRoute, resolveRoutes } from "./routes.ts";
 import { applicableRule, resolveRule, resolveSleep, type ScalingRule, type SleepPolicy } from "./scaling.ts";
 import { resolveSchedule, type Schedule } from "./schedule.ts";
@@ -35,6 +35,8 @@ interface SpecPolicy extends RecoveryPolicy {
   wantsRoutes: boolean;
   /** A published port or a route leads to its tasks. */
   servesVisitors: boolean;
+  /** How long a proxy that polls the API takes to notice a change of its tasks; 0 if it has none. */
+  discoveryMs: number;
   checks: Check[];
   /** The path that the user has chosen for checks. Empty: they only open a connection. */
   checkPath: string | undefined;
@@ -142,6 +144,7 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
     routes,
     wantsRoutes: settings.uses("routes"),
     servesVisitors: ports.length > 0 || routes.some(({ redirect }) => redirect === ""),
+    discoveryMs: resolveDiscoveryMs(settings),
     checks: checksOf({ checkPath }, routes, ports),
     checkPath,
     resolvesStartingTasks: settings.get("creel.dns.starting") ?? false,

@@ -6,6 +6,8 @@ import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
 export const ONE_OFF_MS = 60_000;
 /** Nothing waits for a guessed worker, so it may be a long import. */
 const LONG_ONE_OFF_MS = 3_600_000;
+/** By default, Traefik lists the tasks every 15 s, and applies a change within 2 s. */
+const TRAEFIK_POLL_MS = 18_000;
 
 /** What a service is for. */
 export interface Role {
@@ -52,6 +54,13 @@ export function resolveRole(settings: Settings, spec: PolicySpec, stack: StackCo
   if (awaitedAs.includes("healthy"))
     return certain("server", "another service waits for it to be healthy", "services");
   return guessRole(settings, spec, awaitedAs.length > 0, looksOneOff);
+}
+
+/** How long the user's own proxy may go on using the address of a task that is no longer wanted. */
+export function resolveDiscoveryMs({ labels }: Settings): number {
+  const names = Object.keys(labels).filter((name) => name.startsWith("traefik."));
+  const usesVirtualIp = names.some((name) => /\.lbswarm$/i.test(name) && labels[name] === "true");
+  return names.length === 0 || labels["traefik.enable"] === "false" || usesVirtualIp ? 0 : TRAEFIK_POLL_MS;
 }
 
 function guessRole(settings: Settings, spec: PolicySpec, hasDependents: boolean, looksOneOff: boolean): Role {

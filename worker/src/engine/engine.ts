@@ -145,8 +145,8 @@ export function workerEngine(
       }
       throw new CreelError("engine_unavailable", { socket: client.socket });
     },
-    listeners: async (id) => ({ open: (await containers.listening({ id })).ports, loopback: [] }),
-    watchListeners() {},
+    listeners: (id) => containers.listeners({ id }),
+    watchListeners: (onChange, signal) => void watchListeners(client, onChange, signal, clock, logger),
     clientActivity: (id) => containers.listening({ id }),
     exec: (id, hook, signal) => exec(client, id, hook, signal),
     volumeCreatedAt: (name) => findVolume(name).then((volume) => volume && createdAt(volume)),
@@ -254,6 +254,24 @@ async function watch(
         logger.debug({ error: messageOf(error) }, "the stream of engine events ended; reconnecting");
     }
     await sleep(clock, RETRY_MS, signal);
+  }
+}
+
+async function watchListeners(
+  client: EngineClient,
+  onChange: (id: string) => void,
+  signal: AbortSignal,
+  clock: Clock,
+  logger: Logger,
+): Promise<void> {
+  for (; !signal.aborted; await sleep(clock, RETRY_MS, signal)) {
+    try {
+      for await (const { id } of client.containers.watchListeners({ label: TASK_LABEL }, { signal }))
+        onChange(id);
+    } catch (error) {
+      if (!signal.aborted)
+        logger.debug({ error: messageOf(error) }, "the stream of listeners ended; reconnecting");
+    }
   }
 }
 

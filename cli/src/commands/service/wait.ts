@@ -79,7 +79,10 @@ async function followServices(context: Context, ids: string[], o: Waiting): Prom
       else if (isFailure(verdict.State)) {
         finish(progressRow(verdict, isNamed).text);
         causes.push(await explained(context, verdict));
-      } else if (!o.isUndo) finish(convergedText(verdict));
+      } else if (!o.isUndo) {
+        finish(convergedText(verdict));
+        if (verdict.Warning) context.warn(`Warning: ${verdict.Warning}`);
+      }
     }
     const waiting = Services.filter(({ ID }) => open.has(ID));
     if (progress) progress.waiting(waiting.map(serviceWait));
@@ -95,8 +98,9 @@ async function followServices(context: Context, ids: string[], o: Waiting): Prom
 async function explained({ client }: Context, verdict: ServiceVerdict): Promise<string> {
   if (verdict.UpdateFailure && verdict.Cause?.TaskID) return failureText(verdict);
   // the failure is worth telling also if the service is gone by now
-  const why = await client
-    .call("GET /creel/why", { query: { service: verdict.ID } })
-    .then(whyLines, () => []);
+  const why = await client.call("GET /creel/why", { query: { service: verdict.ID } }).then(
+    (all) => whyLines({ ...all, Causes: all.Causes.filter(({ Code }) => Code !== "risk") }),
+    () => [],
+  );
   return [failureText(verdict), ...why.slice(0, MAX_CAUSES)].join("\n");
 }

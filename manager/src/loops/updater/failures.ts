@@ -3,10 +3,12 @@ import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
+  conditionText,
   errorCodeOf,
   hasMembers,
   isLive,
   isMisdirected,
+  type PortFault,
   readyTasks,
   type StoreView,
   type TaskRecord,
@@ -22,6 +24,16 @@ export interface Failure {
   task: Pick<TaskRecord, "id" | "err">;
   /** What is wrong, to follow the task's name; absent if it has ended. */
   text?: string | undefined;
+  /** Why it does not serve a port, if that is the failure. */
+  obstacle?: string;
+  /** It was running before the update. */
+  isKept?: boolean;
+}
+
+/** The failure of a task that does not serve a port. */
+export function portFailure(fault: Pick<PortFault, "task" | "port">): Failure {
+  const obstacle = `it ${conditionText(fault)}`;
+  return { task: fault.task, text: `cannot be reached: ${obstacle}`, obstacle };
 }
 
 /** When an update gives up on a new task that the proxy cannot reach; infinite for any other. */

@@ -1,4 +1,4 @@
-// A change of labels replaces no task, so nothing else would notice a route that leads to a port on which the tasks do not listen.
+// Pointing a route or published port elsewhere replaces no task, so the update is judged by the tasks that it keeps.
 
 import type { Millis } from "@creel/shared";
 import {
@@ -8,19 +8,10 @@ import {
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { acceptsTraffic, canAskTasks, isUpdating, type StoreView, type TaskRecord } from "../../store/mod.ts";
-import type { Failure } from "./failures.ts";
+import { acceptsTraffic, mayServePort, portCondition, type StoreView, targetPorts } from "../../store/mod.ts";
+import { type Failure, portFailure } from "./failures.ts";
 
-/** An update waits no longer for nodes that do not say whether their tasks can be reached. */
-const TRIAL_TIMEOUT_MS = 30_000;
-
-const routesToTasks = (spec: ServiceSpec | undefined) =>
-  policyOf(spec).routes.filter(({ redirect }) => redirect === "");
-
-const askableTasks = (view: StoreView, { id }: Service): TaskRecord[] =>
-  view.recordsOfService(id).filter((task) => acceptsTraffic(task) && canAskTasks(view.node(task.nodeId)));
-
-/** The status with which an update to `next` begins: `status`, with a trial if routes get a new way to running tasks. */
+/** The status with which an update to `next` begins: `status`, with the ports that the running tasks must now serve. */
 export function withPortTrial(
   view: StoreView,
   service: Service,
@@ -28,15 +19,19 @@ export function withPortTrial(
   now: Millis,
   status: UpdateStatus | undefined,
 ): UpdateStatus | undefined {
-  const known = routesToTasks(service.spec);
+  const tasks = view.recordsOfService(service.id).filter((task) => acceptsTraffic(task) && task.listeners);
   // what has not passed is tried again by any further update
   const open = service.updateStatus?.portTrial?.ports ?? [];
-  const ports = routesToTasks(next)
-    .filter(
-      ({ port, h2c }) => open.includes(port) || !known.some((each) => each.port === port && each.h2c === h2c),
-    )
-    .map(({ port }) => port);
-  if (ports.length === 0 || askableTasks(view, service).length === 0) return status;
+  const known = routePorts(service.spec);
+  const ports = routePorts(next).filter((port) => open.includes(port) || !known.includes(port));
+  // unlike a route, a published port may be unused, so it only has to work if it did
+  const targets = targetPorts(next);
+  for (const [key, before] of next.update?.failureAction === "continue" ? [] : targetPorts(service.spec)) {
+    const port = targets.get(key);
+    const hasMoved = port !== before && tasks.some((task) => portCondition(task, before) === "serving");
+    if (port !== undefined && (hasMoved || open.includes(before))) ports.push(port);
+  }
+  if (ports.length === 0 || tasks.length === 0) return status;
   return {
     ...(status ??
       UpdateStatus.fromPartial({ state: "updating", message: "update in progress", startedAt: now })),
@@ -44,27 +39,22 @@ export function withPortTrial(
   };
 }
 
-/** The tasks that the service's trial still has to ask: those that the update keeps. New ones are asked before they count as running. */
-export function tasksOnTrial(view: StoreView, service: Service): TaskRecord[] {
-  const { portTrial: trial, startedAt = 0 } = service.updateStatus ?? {};
-  if (!isUpdating(service) || !trial?.ports.length || trial.taskId !== "") return [];
-  return askableTasks(view, service).filter(
-    (task) => task.specVersion === service.specVersion && task.runningSince <= startedAt,
-  );
-}
+const routePorts = (spec: ServiceSpec): number[] =>
+  policyOf(spec).routes.flatMap(({ redirect, port }) => (redirect === "" ? port : []));
 
-/** Until when the update waits for its trial; 0 if it does not. */
-export function trialUntil(view: StoreView, service: Service): Millis {
-  return tasksOnTrial(view, service).length > 0
-    ? (service.updateStatus?.startedAt ?? 0) + TRIAL_TIMEOUT_MS
-    : 0;
-}
-
-/** What the trial has found. */
-export function failureOfTrial(view: StoreView, { updateStatus }: Service): Failure | undefined {
-  const trial = updateStatus?.portTrial;
-  const task = trial?.ports.length ? view.record(trial.taskId) : undefined;
-  return task && { task, text: `cannot be reached: ${trial?.obstacle}` };
+/** A port of the trial that none of the kept tasks serves. */
+export function failureOfTrial(view: StoreView, service: Service): Failure | undefined {
+  const { portTrial, startedAt = 0 } = service.updateStatus ?? {};
+  if (!portTrial) return undefined;
+  const kept = view
+    .recordsOfService(service.id)
+    .filter(
+      (task) =>
+        acceptsTraffic(task) && task.specVersion === service.specVersion && task.runningSince <= startedAt,
+    );
+  const [task] = kept;
+  const port = portTrial.ports.find((each) => !kept.some((other) => mayServePort(other, each)));
+  return task && port !== undefined ? { ...portFailure({ task, port }), isKept: true } : undefined;
 }
 
 /** For an update that is over, or goes back: nothing is left to try. */

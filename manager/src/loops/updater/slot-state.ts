@@ -12,6 +12,7 @@ import {
 import { endedByItself, endedWithin, isRecycled } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
 import { unreachableAt } from "./failures.ts";
+import type { AwaitedPort } from "./port-guard.ts";
 import type { UpdateSettings } from "./settings.ts";
 
 /** The update goes on with other slots after a new task has had no suitable node for so long. */
@@ -26,11 +27,13 @@ export interface SlotState {
   replacement: TaskRecord | undefined;
   /** Whether that runs, and has passed the comparison with the old version if there is one. */
   isReplaced: boolean;
+  /** A port that it has yet to serve. */
+  awaited: AwaitedPort | undefined;
   /** The first task created since the start of the update that ended without being stopped; a recycled worker comes last. */
   ended: TaskRecord | undefined;
   /** Until when the update waits for a new task that no node can run; infinite unless that is the case. */
   unplacedUntil: Millis;
-  /** The same for one that the proxy cannot reach. A supervisor has its own timeout. */
+  /** The same for one that cannot be reached. A supervisor has its own timeout. */
   unreachableUntil: Millis;
 }
 
@@ -39,6 +42,7 @@ export interface Update {
   service: Service;
   since: Millis;
   settings: UpdateSettings;
+  awaitedPorts: ReadonlyMap<TaskRecord, AwaitedPort>;
   /** In a supervised update: the new tasks that are ready and cleared. */
   cleared: ReadonlySet<TaskRecord> | undefined;
 }
@@ -46,7 +50,7 @@ export interface Update {
 /** Evaluates a slot's tasks (oldest first); undefined if none is wanted. */
 export function readSlot(
   view: StoreView,
-  { service, since, settings, cleared }: Update,
+  { service, since, settings, cleared, awaitedPorts }: Update,
   key: SlotKey,
   tasks: TaskRecord[],
 ): SlotState | undefined {
@@ -54,14 +58,18 @@ export function readSlot(
   const current = tasks.filter((t) => t.specVersion === service.specVersion);
   const replacement = current.findLast((t) => isWanted(t));
   const ends = current.filter((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since);
+  const awaited = replacement && awaitedPorts.get(replacement);
   return {
     key,
     old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
     replacement,
-    isReplaced: replacement?.state === TaskState.TASK_STATE_RUNNING && (cleared?.has(replacement) ?? true),
+    isReplaced:
+      replacement?.state === TaskState.TASK_STATE_RUNNING && (cleared?.has(replacement) ?? true) && !awaited,
+    awaited,
     ended: ends.find((t) => !isRecycled(service, t)) ?? ends[0],
     unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
-    unreachableUntil: unreachableAt(service, cleared ? undefined : replacement, settings.monitor),
+    unreachableUntil:
+      awaited?.until ?? unreachableAt(service, cleared ? undefined : replacement, settings.monitor),
   };
 }
 

@@ -25,8 +25,9 @@ import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { memberWait, rosterOf } from "../member-turns.ts";
 import { slotsOf } from "../slots.ts";
-import { exceedsFailureRatio, type Failure, withdraw } from "./failures.ts";
-import { failureOfTrial, trialUntil, withoutOpenPorts } from "./port-trial.ts";
+import { exceedsFailureRatio, type Failure, portFailure, withdraw } from "./failures.ts";
+import { awaitedPorts, mustRestore } from "./port-guard.ts";
+import { failureOfTrial, withoutOpenPorts } from "./port-trial.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "./settings.ts";
 import {
   busyUntil,
@@ -81,7 +82,8 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const plan = updatePlanOf(view, service);
   const settings = updateSettings(service, plan);
   const cleared = plan.isSupervised ? new Set(readyTasks(view, service, plan).fresh) : undefined;
-  const update = { service, since, settings, cleared };
+  const awaited = new Map(awaitedPorts(view, service).map((each) => [each.task, each]));
+  const update = { service, since, settings, cleared, awaitedPorts: awaited };
   // A paused node keeps its task of a global service: it would get no other.
   const mustWait = (slot: SlotState) =>
     typeof slot.key === "string" && isPaused(view.node(slot.key)) && needsUpdate(slot);
@@ -113,7 +115,11 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const failure =
     failureOfTrial(view, service) ??
     (isMonitored ? failureOfSlots(service, settings, slots, context.now) : undefined);
-  if (failure) return { actions: pauseOrRollBack(service, settings, failure) };
+  if (failure) {
+    const failureAction =
+      failure.obstacle && mustRestore(view, service) ? "rollback" : settings.failureAction;
+    return { actions: pauseOrRollBack(service, { ...settings, failureAction }, failure) };
+  }
   if (slots.some(({ old }) => old.length > 0))
     return updateSlots(view, service, settings, slots, slots.filter(needsUpdate), context);
   return plan.staysOpen
@@ -129,11 +135,12 @@ function failureOfSlots(
   now: Millis,
 ): Failure | undefined {
   const failures = slots.flatMap((slot): Failure[] => {
-    const { ended, replacement } = slot;
+    const { ended, replacement, awaited } = slot;
     if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
-    return replacement && now >= slot.unreachableUntil
-      ? [{ task: replacement, text: `cannot be reached: ${replacement.err}` }]
-      : [];
+    if (!replacement || now < slot.unreachableUntil) return [];
+    return [
+      awaited ? portFailure(awaited) : { task: replacement, text: `cannot be reached: ${replacement.err}` },
+    ];
   });
   return exceedsFailureRatio(service, failures.length, slots.length) ? failures[0] : undefined;
 }
@@ -201,10 +208,7 @@ function finish(
   const failed = view.record(service.updateStatus?.taskId ?? "");
   const until = maxOf(
     slots.map((s) => busyUntil(s, watch)),
-    Math.max(
-      failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + visibleFor(service) : 0,
-      trialUntil(view, service),
-    ),
+    failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + visibleFor(service) : 0,
   );
   const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
   if (until > now) return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
@@ -233,13 +237,13 @@ function visibleFor({ spec }: Service): Millis {
 function pauseOrRollBack(
   service: Service,
   settings: UpdateSettings,
-  { task: failed, text }: Failure,
+  { task: failed, text, obstacle, isKept }: Failure,
 ): Action[] {
-  const isKept = failed.id === service.updateStatus?.portTrial?.taskId;
   const reason = text
     ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
     : `due to failure or early termination of task ${failed.id}`;
   const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
+  if (obstacle) status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle };
   if (settings.failureAction !== "rollback" || !service.previousSpec || status.restart) {
     const rollback = isRollback(service);
     return [

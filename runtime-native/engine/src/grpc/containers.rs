@@ -143,6 +143,17 @@ impl containers_server::Containers for Service<Containers> {
         Ok(Response::new(self.0.listening(&request.into_inner().id).await?))
     }
 
+    async fn listeners(&self, request: Request<proto::ContainerRef>) -> Reply<proto::ContainerListeners> {
+        Ok(Response::new(self.0.listeners(&request.into_inner().id).await?))
+    }
+
+    type WatchListenersStream = Answers<proto::ContainerRef>;
+
+    async fn watch_listeners(&self, request: Request<proto::WatchListenersRequest>) -> Reply<Self::WatchListenersStream> {
+        let changes = self.0.clone().watch_listeners(request.into_inner().label);
+        Ok(Response::new(ReceiverStream::new(changes)))
+    }
+
     async fn top(&self, request: Request<proto::TopRequest>) -> Reply<proto::TopReply> {
         let request = request.into_inner();
         Ok(Response::new(self.0.top(&request.id, &request.ps_args).await?))

@@ -3,7 +3,7 @@
 mod answer;
 mod forward;
 mod names;
-mod redirect;
+pub(crate) mod redirect;
 mod resolv_conf;
 mod server;
 

@@ -1,21 +1,46 @@
 //! The ports on which programs of a network namespace accept connections.
 
-use crate::kernel::netns::Netns;
-use crate::kernel::sock_diag::{LISTEN, inet_sockets};
+use crate::dns::redirect::ADDRESS as RESOLVER;
+use crate::kernel::netns::{Netns, run_on_thread};
+use crate::kernel::sock_diag::own_tcp_listeners;
 use crate::types::error::Result;
-use crate::types::model::Protocol;
 use std::collections::BTreeSet;
+
+/// The TCP ports of a namespace.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct TcpListeners {
+    /// Those that accept connections from outside.
+    pub open: BTreeSet<u16>,
+    /// The others, without the embedded DNS server's.
+    pub loopback: BTreeSet<u16>,
+}
+
+/// The listeners in the network namespace of each process. One thread visits them all.
+pub fn listeners_of_processes(pids: &[i32]) -> Vec<Result<TcpListeners>> {
+    let read = |pid: &i32| {
+        Netns::open(format!("/proc/{pid}/ns/net").as_ref())?.enter()?;
+        own_listeners()
+    };
+    run_on_thread(|| pids.iter().map(read).collect())
+}
+
+fn own_listeners() -> Result<TcpListeners> {
+    let mut found = TcpListeners::default();
+    own_tcp_listeners(|socket| {
+        if !socket.address.is_loopback() {
+            found.open.insert(socket.port);
+        } else if socket.address != RESOLVER {
+            found.loopback.insert(socket.port);
+        }
+    })?;
+    found.loopback.retain(|port| !found.open.contains(port));
+    Ok(found)
+}
 
 /// The TCP ports of the namespace that accept connections from outside, by IPv4 or IPv6; ports that listen on
 /// loopback addresses are left out. Blocks for less than a millisecond.
 pub fn listening_ports(netns: &Netns) -> Result<BTreeSet<u16>> {
-    let mut ports = BTreeSet::new();
-    inet_sockets(netns, &[(Protocol::Tcp, LISTEN)], |_, socket| {
-        if !socket.address.is_loopback() {
-            ports.insert(socket.port);
-        }
-    })?;
-    Ok(ports)
+    Ok(netns.run(own_listeners)??.open)
 }
 
 #[cfg(test)]
@@ -35,6 +60,9 @@ mod tests {
             "{found:?}"
         );
         assert!(!found.contains(&port(&hidden)), "{found:?}");
+        let all = listeners_of_processes(&[-1, std::process::id() as i32]);
+        assert!(all[0].is_err());
+        assert!(all[1].as_ref().unwrap().loopback.contains(&port(&hidden)));
         let gone = port(&open);
         drop(open);
         assert!(!listening_ports(&netns).unwrap().contains(&gone));

@@ -148,7 +148,7 @@ pub(crate) fn list_bound(folder: &Path) -> Vec<PathBuf> {
     bound
 }
 
-fn run_on_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub(crate) fn run_on_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     thread::scope(|scope| match scope.spawn(work).join() {
         Ok(value) => value,
         Err(panic) => std::panic::resume_unwind(panic),

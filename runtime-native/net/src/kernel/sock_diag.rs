@@ -46,11 +46,25 @@ pub(crate) fn inet_sockets(
     })
 }
 
-fn dump(netns: &Netns, wanted: &[(Protocol, u32)], mut each: impl FnMut(Protocol, &[u8])) -> Result<()> {
+/// Calls `each` for the TCP listeners in the namespace of the calling thread.
+pub(crate) fn own_tcp_listeners(mut each: impl FnMut(InetSocket)) -> Result<()> {
+    dump_with(open()?, &[(Protocol::Tcp, LISTEN)], |_, answer| {
+        if let Some(found) = parse(answer) {
+            each(found);
+        }
+    })
+}
+
+fn open() -> Result<Socket> {
+    Socket::open(libc::NETLINK_SOCK_DIAG).context(|| "list sockets".into())
+}
+
+fn dump(netns: &Netns, wanted: &[(Protocol, u32)], each: impl FnMut(Protocol, &[u8])) -> Result<()> {
+    dump_with(netns.run(open)??, wanted, each)
+}
+
+fn dump_with(mut socket: Socket, wanted: &[(Protocol, u32)], mut each: impl FnMut(Protocol, &[u8])) -> Result<()> {
     let what = || "list sockets".into();
-    let mut socket = netns
-        .run(|| Socket::open(libc::NETLINK_SOCK_DIAG))?
-        .context(what)?;
     for family in [libc::AF_INET, libc::AF_INET6] {
         for &(protocol, states) in wanted {
             let message = request(SOCK_DIAG_BY_FAMILY, family, protocol, states, &[0; ID_LENGTH]);

@@ -14,6 +14,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a change is waiting for a missing [member](../data/clustered-databases.md#updates-and-maintenance); this counts as in progress",
     "never",
   ],
+  "not-listening": [
+    "a running task [does not serve a port](service-lifecycle.md#which-tasks-serve-a-port)",
+    "30 s",
+  ],
   "crash-loop": [
     "a replica has failed three times in ten minutes, and has not run for a minute since",
     "at once",

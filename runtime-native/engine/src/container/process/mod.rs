@@ -5,6 +5,7 @@ pub mod exec;
 pub mod exec_store;
 pub mod forward_log;
 pub mod health;
+mod listeners;
 mod read_log;
 mod stats;
 mod top;

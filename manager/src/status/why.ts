@@ -1,0 +1,24 @@
+import type { Why, WhyCause } from "@creel/shared";
+import type { Subject } from "@creel/shared/api/status";
+import { newCause } from "../causes/format.ts";
+import type { Health } from "./health.ts";
+import { risksOf } from "./risks.ts";
+
+/** Adds what `creel status` says about the object, and its routes, to an explanation that lacks it. */
+export function withStatus(why: Why, { view, sources, findings }: Health): Why {
+  const concerns = ({ Kind, ID }: Subject): boolean =>
+    ID === why.id && (Kind === why.kind || Kind === "route");
+  const problems = findings
+    .filter(({ Subject, Severity }) => concerns(Subject) && Severity !== "pending")
+    .flatMap(({ Summary, causes, since }) =>
+      [Summary, ...causes()].map((text) => newCause("problem", since, text)),
+    );
+  const risks = risksOf(view, sources)
+    .filter(({ Subject }) => concerns(Subject))
+    .map(({ Summary }) => newCause("risk", 0, Summary));
+  const causes: WhyCause[] = [...why.causes];
+  for (const cause of [...problems, ...risks])
+    if (cause.text !== why.summary && !causes.some(({ text }) => cause.text.endsWith(text)))
+      causes.push(cause);
+  return { ...why, causes };
+}
