@@ -37,6 +37,8 @@ export interface BadRelease {
 export interface Application {
   /** Its folder in deploy/examples, and the name of production's stack. */
   name: string;
+  /** It is made of another example with `service create`, is visited at a published port, and has events of its own. */
+  withoutStack?: { example: string; port: number };
   /** The compose files. They take the route's host from `${HOST}`. */
   files: string[];
   /** Other variables of the compose files. Environments do not read `.env`, and must not share a published port. */
@@ -65,9 +67,9 @@ export interface Application {
   read(site: Site): Promise<Record<string, string[]>>;
   /**
    * Opens the site in Chromium before a release. The returned function continues in the same page, without a reload, when the
-   * new version first serves. The suite itself watches for script errors and failed assets.
+   * new version first serves. The suite itself watches for script errors and failed assets. An API has no pages.
    */
-  browse(page: Page, site: Site): Promise<() => Promise<void>>;
+  browse?(page: Page, site: Site): Promise<() => Promise<void>>;
   /** Starts a background job. The returned function tells whether it has finished successfully. */
   startJob?(site: Site, seconds: number): Promise<() => Promise<boolean>>;
 

@@ -11,6 +11,7 @@ import type { World } from "./world.ts";
  */
 export async function withBrowser<T>(world: World, release: () => Promise<T>): Promise<T> {
   const { app, production: site, audience } = world;
+  if (!app.browse) return await release();
   const { network, bridge, prefix } = readState(world.lab.dir) ?? assert.fail("the lab is down");
   const browser = await chromium.launch({
     executablePath: join(import.meta.dirname, "chromium.sh"),

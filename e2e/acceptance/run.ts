@@ -6,6 +6,7 @@ import { FolderRepository } from "../src/database/backups.ts";
 import { StorageServer } from "../src/storage-servers.ts";
 import { startLab } from "../src/temporary-lab.ts";
 import { Webhooks } from "../src/webhooks.ts";
+import { createServices } from "./events/services.ts";
 import { type Event, type Step, stepName } from "./events/table.ts";
 import { GROWTH_SAMPLES } from "./invariants.ts";
 import { judgeStep } from "./judge.ts";
@@ -156,7 +157,8 @@ export const FIRST_DEPLOYMENT: Event = {
   name: "first-deployment",
   async run(world) {
     const { app, lab, production } = world;
-    await world.deploy((await world.checkOut()).version);
+    if (app.withoutStack) await createServices(world);
+    else await world.deploy((await world.checkOut()).version);
     await app.setUp?.(production);
     for (let i = 0; i < Math.max(2, lab.nodes.length); i++)
       world.audience.add(new Visitor(production.origin, () => world.addressFor(i)));

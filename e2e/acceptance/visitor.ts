@@ -1,5 +1,5 @@
-import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
-import { Agent, request } from "node:https";
+import http, { type Agent, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
+import https from "node:https";
 import { buffer } from "node:stream/consumers";
 import { type HTMLElement, parse } from "node-html-parser";
 import { CookieJar } from "tough-cookie";
@@ -26,7 +26,7 @@ export interface RequestOptions {
   accept?: number[];
 }
 
-/** An HTTPS client of one site that keeps cookies and follows redirects. It never retries. */
+/** An HTTP or HTTPS client of one site that keeps cookies and follows redirects. It never retries. */
 export class Visitor {
   readonly origin: string;
   /** Reaches the site by its host name, for WebSocket clients. */
@@ -34,17 +34,20 @@ export class Visitor {
   readonly address: () => string;
   /** When it sent its last request. */
   waitingSince = Infinity;
+  readonly #protocol: typeof http | typeof https;
   readonly #cookies = new CookieJar();
 
   /** `address` stands in for the DNS. */
   constructor(origin: string, address: () => string) {
     this.origin = origin;
     this.address = address;
-    this.agent = new Agent({
+    this.#protocol = origin.startsWith("https:") ? https : http;
+    const options: https.AgentOptions = {
       keepAlive: true,
       rejectUnauthorized: false,
       lookup: (_host, { all }, done) => done(null, all ? [{ address: address(), family: 4 }] : address(), 4),
-    });
+    };
+    this.agent = new this.#protocol.Agent(options);
   }
 
   /** Rejects on an error status, a redirect loop, a redirect to another site, or a timeout. */
@@ -109,7 +112,7 @@ export class Visitor {
       },
     };
     const response = await new Promise<IncomingMessage>((resolve, reject) =>
-      request(url, options, resolve).on("error", reject).end(content),
+      this.#protocol.request(url, options, resolve).on("error", reject).end(content),
     );
     for (const each of response.headers["set-cookie"] ?? [])
       await this.#cookies.setCookie(each, url.href, { ignoreError: true });

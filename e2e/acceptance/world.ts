@@ -145,7 +145,8 @@ export class World {
 
   /** `target` is the flag that selects the environment or preview. */
   site(host: string, target: string): Site {
-    const origin = `https://${host}`;
+    const port = this.app.withoutStack?.port;
+    const origin = port ? `http://${host}:${port}` : `https://${host}`;
     const address = (): string => this.lab.node(this.node()).address;
     return {
       origin,
@@ -207,7 +208,7 @@ export class World {
     const { dir } = this.#project;
     await this.publish((await app.releaseImages?.(version)) ?? []);
     for (const name of readdirSync(dir)) rmSync(join(dir, name), { recursive: true });
-    cpSync(join(root, "deploy/examples", app.name), dir, { recursive: true });
+    cpSync(join(root, "deploy/examples", app.withoutStack?.example ?? app.name), dir, { recursive: true });
     const checkout: Checkout = {
       dir,
       write: (path, content) => void this.#project.write({ [path]: content }),

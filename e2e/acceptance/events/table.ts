@@ -28,6 +28,7 @@ import {
   rollback,
   rotateSecret,
 } from "./releases.ts";
+import { createWithWrongPort, killServer, update, updateToLocalhost } from "./services.ts";
 import { pushTwice } from "./workflows.ts";
 
 export interface Event {
@@ -57,7 +58,25 @@ const NODE_DOWN: Disruption = {
   reason: "requests are lost with a node, and a database waits for its node (docs/cluster/node-failure.md)",
 };
 
+const WITHOUT_STACK: Event[] = [
+  { name: "release", run: update, weight: 2 },
+  { name: "bad-release:localhost", run: updateToLocalhost, breaks: true },
+  { name: "wrong-target-port", run: createWithWrongPort, breaks: true },
+  {
+    name: "server-dies",
+    run: killServer,
+    disruption: {
+      reason: "it gets connections for up to 2 s (docs/reference/service-lifecycle.md)",
+      only: /ECONNREFUSED|ECONNRESET|hang up/,
+    },
+  },
+  { name: "reboot", run: reboot, disruption: NODE_DOWN },
+  { name: "crash", run: crash, disruption: NODE_DOWN },
+  { name: "upgrade", run: upgrade, breaks: true, weight: 0 },
+];
+
 export function eventsFor(app: Application, nodes: number): Event[] {
+  if (app.withoutStack) return WITHOUT_STACK;
   const several = nodes > 1;
   const table: Event[] = [
     { name: "release", run: release, overlap: "foreground", weight: 4 },
@@ -156,7 +175,7 @@ export function* drawSteps(events: Event[], seed: number): Generator<Step> {
     return tickets.splice(random(tickets.length), 1);
   };
   const first = ["upgrade", "upgrade-during-release"][random(4)];
-  if (first) yield* parseSteps(events, first);
+  yield* events.filter(({ name }) => name === first).map((event) => [event]);
   for (;;) {
     const step = draw(events);
     const overlaps = step[0]?.overlap === "foreground" && random(3) === 0;

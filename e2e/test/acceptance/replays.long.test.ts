@@ -1,24 +1,33 @@
 import assert from "node:assert/strict";
 import { APPLICATIONS } from "../../acceptance/apps/all.ts";
+import { guestbook, plain } from "../../acceptance/apps/guestbook.ts";
 import { notes } from "../../acceptance/apps/notes.ts";
 import { eventsFor, parseSteps } from "../../acceptance/events/table.ts";
 import { KNOWN_FAILURES } from "../../acceptance/known-failures.ts";
 import { runAcceptance } from "../../acceptance/run.ts";
 
-/** Events that once showed a bug with `notes`. The fix of a known failure moves its replay here. */
+/** Events that once showed a bug. The fix of a known failure moves its replay here. */
 const FIXED = {
-  "a deployer previews a database with a continuous backup": "ci-preview",
-  "the generated workflows serve each pushed commit": "github-pushes,gitlab-pushes",
-};
+  "a deployer previews a database with a continuous backup": [notes, "ci-preview"],
+  "the generated workflows serve each pushed commit": [notes, "github-pushes,gitlab-pushes"],
+  "tasks that do not listen get no connections": [
+    plain,
+    "server-dies,bad-release:localhost,wrong-target-port",
+  ],
+  "an API behind nginx is judged by its new tasks": [
+    guestbook,
+    "bad-release:wrong-redis-url,bad-release:wrong-target-port",
+  ],
+} as const;
 
 describe("the acceptance suite finds", function () {
   this.timeout(3_600_000);
 
-  for (const [subject, events] of Object.entries(FIXED))
+  for (const [subject, [app, events]] of Object.entries(FIXED))
     it(`that ${subject}`, async () => {
-      const steps = parseSteps(eventsFor(notes, 1), events);
+      const steps = parseSteps(eventsFor(app, 1), events);
       const { failures, known } = await runAcceptance({
-        app: notes,
+        app,
         nodes: 1,
         steps,
         probation: "5s",

@@ -48,6 +48,19 @@ describe("creel why", () => {
   const errors = async (name: string) =>
     (await on().ok("service", "ps", "--no-trunc", "--format", "{{.Error}}", name)).replaceAll('"', "");
 
+  it("names a server that has died in a running container, and shows the log of a crash", async () => {
+    const cli = creel(fixture.lab, "node1");
+    const script =
+      "busybox httpd -f -p 80 & echo $! > /pid; until [ -e /crash ]; do sleep 1; done; echo last words; exit 3";
+    const labels = ["hosts=web.internal", "port=80", "https=off"].map((each) => `--label=creel.http.${each}`);
+    await cli.ok("service", "create", "--name=web", "--init", ...labels, "busybox", "sh", "-c", script);
+    await cli.ok("exec", "web", "sh", "-c", "kill $(cat /pid)");
+    await cause("service", "web", "not-listening", /has stopped listening on port 80/);
+    await cause("service", "web", "problem", /web\.internal is down/);
+    await cli.run(["exec", "web", "sh", "-c", ": > /crash"]);
+    await until("why shows the log", async () => (await cli.ok("why", "web")).includes("| last words"));
+  });
+
   it("takes a stack's name before the start of an id, and leads to a task that is not ready, in which commands run [long]", async () => {
     const name = (await on().ok("info", "--format", "{{.Swarm.NodeID}}")).slice(0, 2);
     const healthcheck = { test: ["CMD", "ls", "/ready"], interval: "1s", retries: 1000 };

@@ -1,0 +1,88 @@
+// Swarm-style services behind a published port, with the default settings and no health check.
+import { setTimeout as delay } from "node:timers/promises";
+import { until } from "../../src/wait.ts";
+import type { World } from "../world.ts";
+
+const WEB = "plain_web";
+const API = ["--network=plain", "--env=REDIS_URL=redis://plain_redis", "--env=RELEASE=1", "guestbook:1"];
+/** Like many entrypoint scripts, it outlives its server. */
+const WRAPPER = "node server.mjs & echo $! > /dev/shm/pid; trap exit TERM; busybox sleep 999999 & wait";
+const REMOVED_WITHIN_MS = 2_000;
+const REQUESTS = 60;
+
+export async function createServices(world: World): Promise<void> {
+  const { version } = await world.checkOut();
+  const redis = [
+    "--mount=src=plain_entries,dst=/data",
+    "redis:7",
+    "--appendonly",
+    "yes",
+    "--appendfsync",
+    "always",
+  ];
+  const web = [`--name=${WEB}`, "--replicas=3", `--publish=${world.app.withoutStack?.port}:8000`];
+  await world.ok(["build", "--tag=guestbook:1", "."]);
+  await world.ok(["network", "create", "--driver=overlay", "plain"]);
+  await world.ok(["service", "create", "--name=plain_redis", "--network=plain", ...redis]);
+  await world.deploy(version, ["service", "create", ...web, ...API, "sh", "-c", WRAPPER]);
+}
+
+export async function update(world: World): Promise<void> {
+  const { version } = await world.checkOut();
+  await world.deploy(version, ["service", "update", `--env-add=RELEASE=${version}`, WEB]);
+}
+
+export async function updateToLocalhost(world: World): Promise<void> {
+  await expectOutput(
+    world,
+    ["service", "update", "--env-add=BIND=127.0.0.1", WEB],
+    1,
+    /paused.*only at localhost/,
+  );
+  await expectAllServed(world);
+  await world.deploy(world.version, ["service", "rollback", WEB]);
+}
+
+/** It converges, as in Swarm, but is not reported as well. */
+export async function createWithWrongPort(world: World): Promise<void> {
+  const create = ["service", "create", "--name=wrong", "--publish=8081:3000", ...API];
+  await expectOutput(world, create, 0, /Warning: wrong\.1 .*port 3000/);
+  await expectExplained(world, "wrong", /listens on port 8000, but not on port 3000/);
+  await world.ok(["service", "rm", "wrong"]);
+}
+
+export async function killServer(world: World): Promise<void> {
+  const cause = /has stopped listening on port 8000/;
+  await world.ok(["exec", `${WEB}.1`, "sh", "-c", "kill -9 $(cat /dev/shm/pid)"]);
+  if (world.settings.busyMachine) await expectExplained(world, WEB, cause);
+  await delay(REMOVED_WITHIN_MS);
+  await expectAllServed(world);
+  await expectExplained(world, WEB, cause);
+  await world.deploy(world.version, ["service", "update", "--force", WEB]);
+}
+
+async function expectOutput(world: World, args: string[], exitCode: number, text: RegExp): Promise<void> {
+  const { code, stdout, stderr } = await world.creel(args);
+  if (code !== exitCode || !text.test(stdout + stderr))
+    world.report("exit codes", [`expected exit code ${exitCode} and ${text}, but got ${code}: ${stderr}`]);
+}
+
+async function expectExplained(world: World, service: string, cause: RegExp): Promise<void> {
+  for (const args of [["status"], ["why", service]]) {
+    const explains = async (): Promise<boolean> =>
+      cause.test((await world.creel(args, { quiet: true })).stdout);
+    await until(`${args[0]} says ${cause}`, explains, world.deadlineMs, 1_000).catch((error: Error) =>
+      world.report("status", [error.message]),
+    );
+  }
+}
+
+/** Enough connections to reach each replica that gets any. */
+async function expectAllServed(world: World): Promise<void> {
+  const visitor = world.production.visitor();
+  const views = await Promise.allSettled(Array.from({ length: REQUESTS }, () => world.app.view(visitor)));
+  visitor.close();
+  const failed = views.filter(({ status }) => status === "rejected").length;
+  if (failed > 0)
+    world.report("visitors", [`${failed} of ${REQUESTS} requests failed, although two replicas listen`]);
+}
