@@ -149,7 +149,10 @@ impl containers_server::Containers for Service<Containers> {
 
     type WatchListenersStream = Answers<proto::ContainerRef>;
 
-    async fn watch_listeners(&self, request: Request<proto::WatchListenersRequest>) -> Reply<Self::WatchListenersStream> {
+    async fn watch_listeners(
+        &self,
+        request: Request<proto::WatchListenersRequest>,
+    ) -> Reply<Self::WatchListenersStream> {
         let changes = self.0.clone().watch_listeners(request.into_inner().label);
         Ok(Response::new(ReceiverStream::new(changes)))
     }

@@ -63,7 +63,11 @@ fn dump(netns: &Netns, wanted: &[(Protocol, u32)], each: impl FnMut(Protocol, &[
     dump_with(netns.run(open)??, wanted, each)
 }
 
-fn dump_with(mut socket: Socket, wanted: &[(Protocol, u32)], mut each: impl FnMut(Protocol, &[u8])) -> Result<()> {
+fn dump_with(
+    mut socket: Socket,
+    wanted: &[(Protocol, u32)],
+    mut each: impl FnMut(Protocol, &[u8]),
+) -> Result<()> {
     let what = || "list sockets".into();
     for family in [libc::AF_INET, libc::AF_INET6] {
         for &(protocol, states) in wanted {

@@ -48,7 +48,9 @@ impl Containers {
         // after an error, the client opens another stream
         while let Ok(sample) = self.sample_listeners(label).await {
             for (id, listeners) in &sample {
-                if known.get(id) != Some(listeners) && sender.send(Ok(ContainerRef { id: id.clone() })).await.is_err() {
+                if known.get(id) != Some(listeners)
+                    && sender.send(Ok(ContainerRef { id: id.clone() })).await.is_err()
+                {
                     return;
                 }
             }
@@ -70,14 +72,23 @@ impl Containers {
             return Ok(HashMap::new());
         }
         let found = blocking(move || Ok(listeners_of_processes(&pids))).await?;
-        Ok(ids.into_iter().zip(found).filter_map(|(id, listeners)| Some((id, listeners.ok()?))).collect())
+        Ok(ids
+            .into_iter()
+            .zip(found)
+            .filter_map(|(id, listeners)| Some((id, listeners.ok()?)))
+            .collect())
     }
 
     /// Other runtimes than runc and crun may have a network stack of their own, as gVisor and Kata do.
     fn observable_pid(&self, container: &Container) -> Result<i32> {
-        let program = self.config.runtimes.program(&container.definition().spec.runtime)?;
+        let program = self
+            .config
+            .runtimes
+            .program(&container.definition().spec.runtime)?;
         if program.is_some_and(|path| !path.ends_with("runc") && !path.ends_with("crun")) {
-            return Err(EngineError::invalid("the container's runtime may hide its sockets"));
+            return Err(EngineError::invalid(
+                "the container's runtime may hide its sockets",
+            ));
         }
         let state = container.state();
         if !state.status.has_process() {
