@@ -42,6 +42,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
       DependsOn: dependencies.get(step.service)?.map(({ service }) => service) ?? [],
       Error: step.error || undefined,
       TaskID: step.taskId || undefined,
+      MayReturn: (step.state === "undone" && step.mayReturn) || undefined,
       Note: step.note || undefined,
     })),
     Error: deployment.error || undefined,

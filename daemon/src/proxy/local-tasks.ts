@@ -15,6 +15,8 @@ export interface LocalTask {
   /** Absent in what the proxy of an earlier release has kept. */
   containerId?: string;
   pid: number;
+  /** It has a health check, and passes it. */
+  isHealthy?: boolean;
   /** The TCP ports that its image exposes. */
   exposed: number[];
   /** The only one of them; 0 otherwise. */
@@ -77,6 +79,7 @@ function toLocalTask(
     hasHostNetwork,
     containerId,
     pid: state.pid,
+    isHealthy: state.health === "healthy",
     exposed,
     port: exposed.length === 1 ? exposed[0]! : 0,
   };

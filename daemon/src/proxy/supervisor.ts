@@ -187,7 +187,7 @@ export class ProxySupervisor implements HttpProxy {
     };
   }
 
-  /** The requests to the tasks of services on probation, by their ids. */
+  /** The requests to the tasks, by their ids. */
   async visits(): Promise<Record<string, Visits>> {
     const tasks: Record<string, Visits> = {};
     // a task is listed once for each of its ports

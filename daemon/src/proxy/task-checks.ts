@@ -96,14 +96,17 @@ export class TaskChecks {
   }
 
   /** A series of requests, one after the other. None if the task cannot be asked. */
-  async ask({ taskId, check, count }: AskRequest): Promise<Answer[]> {
+  async ask({ taskId, check, count, stopsAtError }: AskRequest): Promise<Answer[]> {
     const { clock } = this.#tools;
     const local = await this.#find(taskId);
     if (!local || !check || obstacleOf(local, check.port) !== "") return [];
     const answers: Answer[] = [];
     const end = elapsed(clock) + SERIES_MS;
-    do answers.push(await ask(local.address, { ...check, port: check.port || local.port }, ANSWER_MS.first));
-    while (answers.length < Math.min(count, MAX_SERIES) && elapsed(clock) < end);
+    do {
+      const answer = await ask(local.address, { ...check, port: check.port || local.port }, ANSWER_MS.first);
+      answers.push({ ...answer, isHealthy: local.isHealthy });
+      if (stopsAtError && (answer.status === 0 || answer.status === 429 || answer.status >= 500)) break;
+    } while (answers.length < Math.min(count, MAX_SERIES) && elapsed(clock) < end);
     return answers;
   }
 

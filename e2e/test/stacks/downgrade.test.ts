@@ -4,14 +4,14 @@ import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 
-describe("someone else's image that fails", () => {
+describe("a new image that fails", () => {
   const fixture = useLab({ nodes: 1 });
   before(async () => {
     takeOffline(fixture.lab);
     await loadEverywhere(fixture.lab, [await busyboxImage()]);
   });
 
-  it("is rolled back only if it has not written to its volume", async () => {
+  it("from someone else is rolled back only if it has not written to its volume", async () => {
     const app = new Project(fixture.lab, "app");
     async function release(version: number, command: string): Promise<void> {
       app.write({
@@ -31,6 +31,38 @@ volumes: {data: }`,
     await release(9, "echo 9 > /data/db/format; false");
     assert.match(await app.fails("up", "-q"), /may have converted the data in app_data. You can:/);
     assert.equal(await image(), "db:9");
+    await app.ok("down");
+  });
+
+  it("returns after the rollback if the old one cannot start on its data", async () => {
+    const app = new Project(fixture.lab, "migrated");
+    const release = (command: string): Project =>
+      app.write({
+        Dockerfile: `FROM busybox\nCMD mkdir -p /www && ${command} && httpd -f -p 80 -h /www\n`,
+        "compose.yaml": `services:
+  web: {build: ., ports: ["8093:80"], restart: always, stop_signal: SIGKILL, volumes: ["data:/data"]}
+volumes: {data: }`,
+      });
+    await release("test ! -e /data/v2 && echo 1 > /www/index.html").ok("up", "-q");
+    const output = await release("touch /data/v2 && echo 2 > /www/version").fails("up", "-q");
+    assert.match(output, /with 404[\s\S]*returned to the new version[\s\S]*migrated_web: new version, 1\/1/);
+    const response = await fetch(`http://${fixture.lab.nodes[0]?.address}:8093/version`);
+    assert.equal(await response.text(), "2\n");
+    await app.ok("down");
+  });
+
+  it("only at a guessed path is deployed if it passes its own HEALTHCHECK", async () => {
+    const app = new Project(fixture.lab, "guessed").write({
+      "index.cgi": "#!/bin/sh\nprintf 'HTTP/1.0 500 Error\\r\\n\\r\\n'\n",
+      Dockerfile: `FROM busybox
+COPY --chmod=755 index.cgi /www/cgi-bin/
+HEALTHCHECK --interval=1s CMD pidof httpd
+CMD httpd -f -p 80 -h /www`,
+      "compose.yaml": 'services: {web: {build: ., ports: ["8094:80"], stop_signal: SIGKILL}}',
+    });
+    const { code, stderr } = await app.run(["up", "-q", "--probation", "2s"]);
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /WARNING: .*responds to GET \/ with 500.*creel\.check/);
     await app.ok("down");
   });
 });

@@ -160,7 +160,8 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   return {
     serviceId: service.id,
     tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),
-    probation: counting,
+    // 0 would stop the counting, which the deployments of other services need
+    probation: counting || 1,
     holdSeconds: awaited ? holdSeconds(service) : 0,
     ...backendsInSleep(view, service),
   };

@@ -4,6 +4,7 @@ import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type {
   Dependency,
   Deployment,
+  StackChange,
   StackContent,
   StackService,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -84,6 +85,8 @@ export function dependenciesOf({ services }: StackContent, name: string): Set<st
   return new Set([name, ...needed.values().map(({ spec }) => spec.name)]);
 }
 
-/** Whether the deployment changes a service that existed before. */
-export const isUpdated = ({ changes }: Deployment, service: string): boolean =>
-  changes.some(({ kind, name, action }) => kind === "service" && name === service && action === "update");
+export const actionFor = ({ changes }: Deployment, service: string): StackChange["action"] | undefined =>
+  changes.find(({ kind, name }) => kind === "service" && name === service)?.action;
+
+export const isUpdated = (deployment: Deployment, service: string): boolean =>
+  actionFor(deployment, service) === "update";

@@ -1,90 +1,40 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
-import { type Answer, Check, Outcome, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { type Ask, compare, SERIES, type Trial } from "../../src/stacks/probes/comparison.ts";
+import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { Comparison } from "../../src/stacks/probes/comparison.ts";
 import { compareVisits } from "../../src/stacks/probes/visits.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
-const status = (code: number): Answer => ({ outcome: Outcome.OUTCOME_ANSWERED, status: code });
-const silence = (outcome: Outcome): Answer => ({ outcome, status: 0 });
-const ROUTE = Check.fromPartial({ path: "/", port: 80, isRoute: true });
-const PORT = { ...ROUTE, isRoute: false };
-
-/** A task that gives these answers in turn. */
-function answering(...answers: Answer[]): Ask {
-  let asked = 0;
-  return async (count) => Array.from({ length: count }, () => answers[asked++ % answers.length]!);
-}
 
 describe("the comparison of a new task with an old one", () => {
-  const ok = status(200);
-  const once = () => answering(status(500), ...Array.from({ length: 999 }, () => ok));
-  const rows: [string, Ask, Partial<Trial>, string][] = [
-    ["both answer", answering(ok), {}, "good"],
-    ["a redirect instead of a page", answering(status(302)), {}, "good"],
-    ["one error", once(), {}, "good"],
-    ["a third of errors", answering(ok, ok, status(500)), {}, "worse"],
-    ["a page that is gone", answering(status(404)), {}, "worse"],
-    ["a host that the program refuses", answering(status(400)), {}, "worse"],
-    ["a page that is forbidden", answering(status(403)), {}, "worse"],
-    ["a page that asks for a login", answering(status(401)), {}, "good"],
-    ["a limit of requests", answering(ok, status(429)), {}, "good"],
-    ["a published port that refuses Creel's host", answering(status(400)), { check: PORT }, "good"],
-    [
-      "a page that never was",
-      answering(status(404)),
-      { askOld: answering(status(404)), before: [status(404)] },
-      "good",
-    ],
-    ["no answer", answering(silence(Outcome.OUTCOME_TIMEOUT)), {}, "worse"],
-    ["errors of both", answering(status(500)), { askOld: answering(status(500)) }, "shared"],
-    [
-      "errors that the old one had, and is gone",
-      answering(status(500)),
-      { askOld: undefined, before: [status(500)] },
-      "shared",
-    ],
-    [
-      "errors that the old one did not have, and is gone",
-      answering(status(500)),
-      { askOld: undefined },
-      "worse",
-    ],
-    [
-      "errors of the old one alone",
-      answering(ok),
-      { askOld: answering(status(500)), before: [status(500)] },
-      "better",
-    ],
-    ["503 soon after its start", answering(status(503)), { isYoung: true }, "starting"],
-    ["503 for long", answering(status(503)), {}, "worse"],
-    [
-      "a published port that is not open yet",
-      answering(silence(Outcome.OUTCOME_REFUSED)),
-      { check: PORT },
-      "starting",
-    ],
-    [
-      "a new server that speaks no HTTP",
-      answering(silence(Outcome.OUTCOME_CLOSED)),
-      { check: PORT, askOld: undefined, before: undefined },
-      "good",
-    ],
-    ["a node that does not answer", async () => [], {}, "unasked"],
-  ];
-  for (const [title, askNew, more, kind] of rows) {
-    it(`finds ${title} ${kind}`, async () => {
-      const trial: Trial = {
-        check: ROUTE,
-        askNew,
-        askOld: answering(ok),
-        before: [ok],
-        isYoung: false,
-        ...more,
-      };
-      assert.equal((await compare(trial, SERIES)).kind, kind);
-    });
+  /** Feeds it one pair of requests a second, from the new task's first error on. */
+  function outcome(fails: (second: number) => boolean, oldFails?: () => boolean, graceMs = 0): string {
+    const comparison = new Comparison(graceMs);
+    for (let second = 0; ; second++) {
+      const kind = comparison.add(second === 0 || fails(second), oldFails?.(), second * 1000);
+      if (kind !== "undecided") return `${kind} after ${second} s`;
+    }
   }
+  const [always, never] = [() => true, () => false];
+  const rows: [string, Parameters<typeof outcome>, string][] = [
+    ["one error", [never, never], "good after 10 s"],
+    ["only errors", [always, never], "worse after 2 s"],
+    ["a third of errors", [(second) => second % 3 === 0, never], "worse after 15 s"],
+    ["errors of both", [always, always], "shared after 0 s"],
+    ["errors within the grace period", [(second) => second < 8, undefined, 10_000], "good after 17 s"],
+    ["errors beyond the grace period", [always, undefined, 10_000], "worse after 10 s"],
+  ];
+  for (const [title, input, expected] of rows)
+    it(`finds ${title} ${expected}`, () => assert.equal(outcome(...input), expected));
+
+  it(`rarely blames it for errors that both have (seed ${SEED})`, () => {
+    const random = seededRandom(SEED);
+    for (const share of [0.01, 0.1, 0.3]) {
+      const fails = (): boolean => random.next() < share;
+      const blamed = Array.from({ length: 1000 }).filter(() => outcome(fails, fails).startsWith("worse"));
+      assert.ok(blamed.length < 70, `${blamed.length} at ${share}`);
+    }
+  });
 });
 
 describe("the visits of a new version, with the old one on standby,", () => {

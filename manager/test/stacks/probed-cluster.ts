@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
-import { Answer, type Check, type Content } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Answer, type Check, type Content, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import type { ControllerContext } from "../../src/controllers/controller.ts";
 import { probes } from "../../src/stacks/probes/controller.ts";
 import type { Nodes } from "../../src/stacks/probes/nodes.ts";
-import { servingTasks, type TaskRecord } from "../../src/store/mod.ts";
+import { isLive, servingTasks, type TaskRecord } from "../../src/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Cluster, service } from "./cluster.ts";
 
@@ -25,27 +26,38 @@ export function site(key: string, image: string, { labels, ...more }: Parameters
 export class ProbedCluster extends Cluster {
   respond: (image: string, check: Check, task: TaskRecord) => Response = () => 200;
   whichRun: (ids: string[]) => string[] | undefined = (ids) => ids;
-  ports: (image: string) => number[] = () => [9000];
+  /** Where the tasks of an image listen; undefined if their nodes do not report it. */
+  ports: (image: string) => number[] | undefined = () => undefined;
+  /** Whether a visitor's POST to `web` succeeds; undefined if there is none. Called four times a second. */
+  post: () => boolean | undefined = () => undefined;
+  readonly #visits: Record<string, Visits> = {};
   readonly #clock = new HandClock();
   readonly #nodes: Nodes = {
     ask: async (node, taskId, check, count) => {
       const task = this.view.record(taskId);
       if (!task || this.dead.has(node?.id ?? "")) return [];
-      const response = this.respond(task.spec.container.image, check, task);
-      const { status, ...content } = typeof response === "number" ? { status: response } : response;
-      return Array(count).fill(
-        Answer.fromPartial({ status, content: check.loads && { ms: 10, ...content } }),
-      );
+      const answers: Answer[] = [];
+      // as on a node, an error ends the series
+      while (answers.length < count && answers.every(({ status }) => status > 0 && status < 500)) {
+        const response = this.respond(task.spec.container.image, check, task);
+        const { status, ...content } = typeof response === "number" ? { status: response } : response;
+        const isHealthy = task.spec.container.healthcheck !== undefined;
+        answers.push(
+          Answer.fromPartial({ status, isHealthy, content: check.loads && { ms: 10, ...content } }),
+        );
+      }
+      return answers;
     },
     whichRun: async (_node, ids) => this.whichRun(ids),
-    listeningPorts: async (_node, id) => this.ports(this.view.record(id)?.spec.container.image ?? ""),
-    countVisits: async () => undefined,
+    countVisits: async () => structuredClone(this.#visits),
   };
   readonly #probes = probes(() => this.#nodes);
 
   /** Begins with these services. */
   constructor(services: Parameters<Cluster["up"]>[0]) {
     super();
+    for (const spec of [{ name: "back" }, { name: "ingress", ingress: true }])
+      this.request("createNetwork", { spec: NetworkSpec.fromPartial(spec) });
     if (services) this.up(services, { probation: 0 });
     this.giveProxies();
   }
@@ -67,10 +79,35 @@ export class ProbedCluster extends Cluster {
     } as unknown as ControllerContext;
     for (const end = this.now + 600_000; !isOver(); await turn()) {
       assert.ok(this.now < end, "it is over in time");
+      this.#reportListeners();
       this.run(STEP_MS);
+      this.#visit();
       this.#clock.advance(this.now - this.#clock.now());
       await this.#probes.run(context);
     }
+  }
+
+  #reportListeners(): void {
+    for (const task of this.view.services().flatMap(({ id }) => this.view.recordsOfService(id))) {
+      const open = this.ports(task.spec.container.image);
+      if (!open || !isLive(task) || task.containerId === "" || open.join() === task.listeners?.open.join())
+        continue;
+      const listeners = { open, loopback: [], stopped: [], exposed: [] };
+      const updates = [
+        { taskId: task.id, status: { ...task.toTask().status!, timestamp: task.statusAt + 1, listeners } },
+      ];
+      this.apply({ kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates } } });
+    }
+  }
+
+  #visit(): void {
+    const web = this.view.serviceByName("s_web");
+    const [task] = web ? servingTasks(this.view, web) : [];
+    if (!task) return;
+    const succeeds = this.post();
+    const requests = (this.#visits[task.id]?.requests ?? 0) + Number(succeeds !== undefined);
+    const errors = (this.#visits[task.id]?.errors ?? 0) + Number(succeeds === false);
+    this.#visits[task.id] = { requests, errors, writes: requests, writeErrors: errors };
   }
 
   probeFor(ms: number): Promise<void> {

@@ -14,6 +14,10 @@ const GOOD: Pages = { "/": page("/app-1.js"), "/app-1.js": 200 };
 const RELEASES: [string, Pages, RegExp, Pages?][] = [
   ["has new assets", { "/": page("app-2.js", "//cdn.example/x.js"), "/app-2.js": 200 }, /^completed $/],
   ["returns 500", { "/": 500 }, /^failed .*responds to GET \/ with 500/],
+  ["rejects its host name", { "/": 400 }, /^failed .*with 400/],
+  ["asks for a login", { "/": 401 }, /^completed/],
+  ["limits the rate of requests", { "/": 429 }, /^completed/],
+  ["has no page, as before", {}, /^completed $/, {}],
   ["redirects in a loop", { "/": to("/a"), "/a": to("http://shop.internal/") }, /^failed .*in a loop/],
   [
     "has a broken login",
@@ -37,7 +41,7 @@ const RELEASES: [string, Pages, RegExp, Pages?][] = [
   [
     "lacks a further asset",
     { "/": page("/x.js", "/y.js") },
-    /^failed .*cannot load \/y.js$/,
+    /^failed .*cannot load \/y.js( \(|$)/,
     { "/": page("/x.js") },
   ],
   [
@@ -128,13 +132,21 @@ describe("the sites of a stack", () => {
   });
 
   for (const [title, portsAfter, says, outageMs] of [
-    ["listens on another port", () => [9001], /^failed .*s_php listens on port 9001 instead of 9000/, 5_000],
-    ["never listens", () => [], /^failed .*s_php does not listen on port 9000/, 5_000],
+    [
+      "listens on another port",
+      () => [9001],
+      /^failed .*s_php listens on port 9001, but not on port 9000/,
+      5_000,
+    ],
+    ["never listens", () => [], /^failed .*s_php.* does not listen on port 9000/, 0],
     ["listens late", (ms: number) => (ms > 45_000 ? [9000] : []), /^completed/, 0],
   ] as const)
     it(`fail briefly at most if the service behind them ${title}`, async () => {
       const stack = (version: number) => [
-        service("php", `app:${version}`, { update: { order: "start-first" } }),
+        service("php", `app:${version}`, {
+          update: { order: "start-first" },
+          task: { networks: [{ target: "back" }] },
+        }),
         nginx(1),
       ];
       const sim = new ProbedCluster(stack(1));
@@ -142,7 +154,7 @@ describe("the sites of a stack", () => {
       const failures: number[] = [];
       sim.ports = (image) => (image === "app:2" ? [...portsAfter(sim.now - began)] : [9000]);
       sim.respond = () => {
-        if (sim.ports(sim.serving("php")).includes(9000)) return 200;
+        if (sim.ports(sim.serving("php"))?.includes(9000)) return 200;
         failures.push(sim.now);
         return 502;
       };

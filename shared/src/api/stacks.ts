@@ -177,6 +177,8 @@ export interface DeploymentStep {
   /** The task that has failed. */
   TaskID?: string;
   Note?: string;
+  /** It was rolled back, and returns to the new version if the old one cannot start. */
+  MayReturn?: boolean;
 }
 
 /** A deployment of a stack. Times are RFC 3339. */

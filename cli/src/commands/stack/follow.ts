@@ -12,7 +12,7 @@ import { onSameCluster } from "./report/next-command.ts";
 import type { ReportOptions } from "./report/outcome.ts";
 import { DeploymentPrinter, type Snapshot } from "./report/printer.ts";
 
-const SITE_CHECK = { pauseMs: 200, timeoutMs: 60_000 };
+const ROLLBACK_CHECK = { pauseMs: 200, timeoutMs: 60_000 };
 
 const hasEnded = ({ State }: Deployment) => State === "completed" || State === "failed";
 
@@ -123,14 +123,29 @@ export function causeLines(deployment: Deployment, logs: string[], undoneText: s
 }
 
 /** Says "Rolled back" only once the old version serves. */
-async function waitForUndone(context: Context, deployment: Deployment, o: WaitOptions): Promise<void> {
+async function waitForUndone(context: Context, deployment: Deployment, o: ReportOptions): Promise<void> {
   const { Stack, Steps } = deployment;
   const names = Steps.filter(({ State }) => State === "undone").map(({ Service }) => Service);
   if (names.length === 0 || (o.detach && !o.wait)) return;
   const services = await context.client.call("GET /services", { query: stackFilter(Stack) });
   const ids = services.filter(({ Spec }) => names.includes(Spec.Name)).map(({ ID }) => ID);
-  await waitFor(context, ids, { ...o, rollback: true, isUndo: true, progress: progressOf(context, o) });
-  const sites = await sitesAfterRollback(context, deployment);
+  const waiting = { ...o, rollback: true, isUndo: true, progress: progressOf(context, o) };
+  const failure = await waitFor(context, ids, waiting).catch((error: unknown) => {
+    if (error instanceof Exit) return error;
+    throw error;
+  });
+  const latest = await pollWhile(context, deployment, (each) =>
+    failure ? each.Steps.some(({ MayReturn }) => MayReturn) : each.SitesAfterRollback === "checking",
+  );
+  const returned = latest.Steps.filter(({ Service, State }) => names.includes(Service) && State !== "undone");
+  if (returned.length > 0) {
+    if (o.outcome) o.outcome.deployment = latest;
+    for (const line of notesOf({ ...latest, Steps: returned })) context.warn(line);
+    await waitFor(context, ids, waiting);
+    throw new Exit(1);
+  }
+  if (failure) throw failure;
+  const sites = latest.SitesAfterRollback;
   if (sites === undefined || sites === "restored") return context.warn(`Rolled back: ${names.join(", ")}`);
   const outcome = sites === "failing" ? "still fails" : "could not be checked";
   const reason = `The previous version of ${names.join(", ")} is running again, but the site ${outcome}. A rollback does not undo migrations or other changes to data.`;
@@ -138,16 +153,18 @@ async function waitForUndone(context: Context, deployment: Deployment, o: WaitOp
   throw new Exit(1, reason);
 }
 
-async function sitesAfterRollback(
+/** Reads the deployment again until the managers have checked its rollback. */
+async function pollWhile(
   { client }: Context,
   deployment: Deployment,
-): Promise<Deployment["SitesAfterRollback"]> {
+  isOpen: (deployment: Deployment) => boolean,
+): Promise<Deployment> {
   const params = { name: deployment.Stack, number: String(deployment.Number) };
-  const end = client.clock.now() + SITE_CHECK.timeoutMs;
-  let state = deployment.SitesAfterRollback;
-  while (state === "checking" && client.clock.now() < end) {
-    await sleep(client.clock, SITE_CHECK.pauseMs);
-    state = (await client.call("GET /creel/stacks/:name/deployments/:number", { params })).SitesAfterRollback;
+  const end = client.clock.now() + ROLLBACK_CHECK.timeoutMs;
+  let latest = deployment;
+  while (isOpen(latest) && client.clock.now() < end) {
+    await sleep(client.clock, ROLLBACK_CHECK.pauseMs);
+    latest = await client.call("GET /creel/stacks/:name/deployments/:number", { params });
   }
-  return state;
+  return latest;
 }

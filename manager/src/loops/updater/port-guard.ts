@@ -25,8 +25,7 @@ export interface AwaitedPort extends PortFault {
 /** The new tasks that run, but cannot replace old ones yet. */
 export function awaitedPorts(view: StoreView, service: Service): AwaitedPort[] {
   const { updateStatus: status, specVersion } = service;
-  if (status?.state !== "updating" || isForced(service) || updatePlanOf(view, service).isSupervised)
-    return [];
+  if (status?.state !== "updating" || isForced(view, service)) return [];
   const tasks = view.recordsOfService(service.id);
   const running = tasks.filter(acceptsTraffic);
   const old = tasks.filter(
@@ -54,10 +53,12 @@ export function mustRestore(view: StoreView, service: Service): boolean {
     .every((task) => faulty.has(task));
 }
 
-/** By `--force`, or by the failure action `continue`. */
-function isForced(service: Service): boolean {
+/** By `--force`, by a deployment that has skipped or passed its probation, or by the failure action `continue`. */
+function isForced(view: StoreView, service: Service): boolean {
   const { spec, previousSpec = spec, updateStatus } = service;
   if (updateSettings(service).failureAction === "continue") return true;
+  const { isSupervised, staysOpen } = updatePlanOf(view, service);
+  if (isSupervised) return !staysOpen;
   return !updateStatus?.restart && spec.task.forceUpdate > previousSpec.task.forceUpdate;
 }
 

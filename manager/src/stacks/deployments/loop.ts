@@ -10,9 +10,8 @@ import { forgetManualChanges } from "../manual-changes.ts";
 import { removeEndedRollouts } from "../rollout/end.ts";
 import { removeEndedWatches } from "../rollout/sites.ts";
 import { type Round, requestContext } from "../round.ts";
-import { cancel, refuse, STEPS } from "./phases.ts";
+import { cancel, refuse, stepsOf } from "./phases.ts";
 import { removeKilledJobs } from "./queue.ts";
-import { restoreDisplaced } from "./removals.ts";
 
 const MAX_WARNINGS = 100;
 
@@ -26,30 +25,32 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
     const open = view
       .of(DEPLOYMENTS)
       .list()
-      .filter((each) => !hasEnded(each))
+      .filter(
+        (each) =>
+          !hasEnded(each) || each.displaced.length > 0 || each.steps.some(({ mayReturn }) => mayReturn),
+      )
       .sort((a, b) => a.number - b.number);
     const queues = Map.groupBy(open, ({ stack }) => stack);
     return open.map((stored) => {
-      const [first, ...later] = queues.get(stored.stack) ?? [];
+      const queue = queues.get(stored.stack)?.filter((each) => !hasEnded(each)) ?? [];
       return {
         ...common,
         deployment: structuredClone(stored),
         content: contentOf(view, stored.content),
-        isBehind: stored !== first,
-        isAwaited: later.some(({ cancellation }) => !cancellation),
+        isBehind: stored !== queue[0],
+        isAwaited: queue.some(({ number, cancellation }) => number > stored.number && !cancellation),
         actions: [],
         warnings: [],
         wakeAt: Infinity,
       };
     });
   };
-  const run = workflowLoop({ turns, stepsOf: () => STEPS, cancel, onError: refuse, record }, checks);
+  const run = workflowLoop({ turns, stepsOf, cancel, onError: refuse, record }, checks);
   return (view, changed, context) => {
     const ended = removeEndedRollouts(view, context.now);
     const leftovers = [
       ...ended.actions,
       ...removeEndedWatches(view),
-      ...restoreDisplaced(requestContext(view, context, checks)),
       ...removeKilledJobs(view),
       ...forgetManualChanges(view),
     ];

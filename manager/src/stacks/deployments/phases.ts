@@ -3,7 +3,7 @@
 import { append, type CreelError, maxOf, messageOf } from "@creel/shared";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { contentValue, deploymentsOf, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { PROGRESS_TIMEOUT_MS } from "../../causes/deadline.ts";
 import type { Step, StepProgress } from "../../runner/workflow.ts";
 import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
@@ -12,16 +12,21 @@ import { watchSites } from "../rollout/sites.ts";
 import type { Round } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
 import { ongoingCrash } from "../unrelated-failures.ts";
+import { watchRollbacks } from "./failed-rollbacks.ts";
 import { carryOut, decisionFor, end } from "./outcome.ts";
 import { prepare, readValue } from "./prepare.ts";
 import { goesFirst, waitOf } from "./queue.ts";
+import { restoreDisplaced } from "./removals.ts";
 import { interrupt, rollOut } from "./steps.ts";
 import { awaitWakes } from "./wakes.ts";
 
 /** A deployment's record does not name its step: each round begins with the first, and each returns whether it is over. */
-export const STEPS: Step<Round>[] = [awaitTurn, prepare, awaitWakes, watchSites, rollOut].map((isOver) => ({
-  advance: (round) => (isOver(round) ? {} : { waiting: "" }),
-}));
+export function stepsOf({ deployment }: Round): Step<Round>[] {
+  const steps = hasEnded(deployment)
+    ? [restoreDisplaced, watchRollbacks]
+    : [awaitTurn, prepare, awaitWakes, watchSites, rollOut];
+  return steps.map((isOver) => ({ advance: (round) => (isOver(round) ? {} : { waiting: "" }) }));
+}
 
 /** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
 export function workOf(
@@ -47,7 +52,7 @@ function awaitTurn(round: Round): boolean {
 /** Ends a deployment if it is cancelled. */
 export function cancel(round: Round): StepProgress | undefined {
   const { cancellation, state } = round.deployment;
-  if (!cancellation) return undefined;
+  if (!cancellation || hasEnded(round.deployment)) return undefined;
   if (state === "queued") end(round, cancellation);
   else {
     interrupt(round);

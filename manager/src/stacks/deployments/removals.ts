@@ -2,19 +2,15 @@
 // and comes back if the deployment fails.
 
 import { CreelError, maxOf, messageOf } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { write } from "@creel/shared/kind";
-import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import type { DeploymentStep, DisplacedService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { deploymentsOf } from "@creel/shared/kinds/deployment";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import type { RequestContext } from "../../control/proposal.ts";
-import { createService } from "../../control/services.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
 import { isDown, isJob, occupiesNode, stackOf, withRequestedPorts } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
-import { type Round, request, serviceIn } from "../round.ts";
+import { actionFor, type Round, request, serviceIn } from "../round.ts";
 import { targetOf } from "../target.ts";
 import { convertedData } from "./converted-data.ts";
 
@@ -126,46 +122,36 @@ function reserves(task: TaskSpec | undefined): boolean {
   return [nanoCpus, memoryBytes, ...Object.values(generic)].some((amount) => amount !== 0);
 }
 
-/** Brings back the services that a failed deployment has removed, one step in a round. */
-export function restoreDisplaced(requests: RequestContext): Action[] {
-  return requests.view
-    .of(DEPLOYMENTS)
-    .list()
-    .filter((each) => each.displaced.length > 0 && hasEnded(each))
-    .flatMap((deployment) => restoreNext(deployment, requests));
+/** Brings back the next of the services that a failed deployment has removed. Returns true if none is left. */
+export function restoreDisplaced(round: Round): boolean {
+  const [first] = round.deployment.displaced;
+  if (first && restore(round, first)) round.deployment.displaced.shift();
+  return !first;
 }
 
-function restoreNext(deployment: Deployment, requests: RequestContext): Action[] {
-  const { view } = requests;
-  const [first, ...displaced] = deployment.displaced;
-  const { spec, by = "" } = first ?? {};
-  const finish = (warning?: string): Action[] => {
-    const warnings = warning ? [...deployment.warnings, warning] : deployment.warnings;
-    return [write([DEPLOYMENTS.put({ ...deployment, displaced, warnings }, deployment.meta?.version)])];
-  };
+/** Returns false if it takes another round. */
+function restore(round: Round, { spec, by }: DisplacedService): boolean {
+  const { view, deployment, warnings } = round;
   const hasSucceeded =
     !deployment.undone && deployment.steps.some((s) => s.service === by && s.state === "done");
-  const isLast =
-    deploymentsOf(view, deployment.stack).findLast((each) => each.startedAt > 0 || !each.cancellation)?.id ===
-    deployment.id;
-  if (!spec || hasSucceeded || !isLast || view.serviceByName(spec.name)) return finish();
+  const last = deploymentsOf(view, deployment.stack).findLast(
+    (each) => each.startedAt > 0 || !each.cancellation,
+  );
+  if (!spec || hasSucceeded || last?.id !== deployment.id || view.serviceByName(spec.name)) return true;
 
   const successor = view.serviceByName(by);
-  const isNew = deployment.changes.some(
-    ({ kind, name, action }) => kind === "service" && name === by && action === "create",
-  );
+  const isNew = actionFor(deployment, by) === "create";
   const hasItsRoom = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
   const kept = successor?.spec && (contested(spec, successor.spec) ?? (hasItsRoom ? "room" : undefined));
-  if (successor && kept) {
-    if (isNew && !convertedData(view, deployment, successor, spec))
-      return [{ kind: { $case: "removeService", value: successor.id } }];
-    return finish(`service ${spec.name} was not restored: ${by} keeps its ${kept}`);
-  }
   try {
-    // the next round finds the service, and finishes
-    return createService(targetOf(view, withRequestedPorts(spec), undefined).spec, requests).actions;
+    if (!successor || !kept)
+      request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });
+    else if (isNew && !convertedData(view, deployment, successor, spec))
+      round.actions.push({ kind: { $case: "removeService", value: successor.id } });
+    else warnings.push(`service ${spec.name} was not restored: ${by} keeps its ${kept}`);
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
-    return finish(`service ${spec.name} cannot be restored: ${messageOf(error)}`);
+    warnings.push(`service ${spec.name} cannot be restored: ${messageOf(error)}`);
   }
+  return round.actions.length === 0;
 }

@@ -4,6 +4,7 @@ import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { hasEnded, isStepOver } from "@creel/shared/kinds/deployment";
 import { toAllocate } from "@creel/shared/overlay-addresses";
+import { policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
 import { currentTasks } from "../../causes/progress.ts";
@@ -119,6 +120,10 @@ function dependencyState(round: Round, step: DeploymentStep, all: Observations):
 function recordFindings(observed: Observation, next: Transition, { duration }: Probation): void {
   const { round, step, service, rollout, phase, verdict } = observed;
   if (failsAsBefore(observed, next.cause)) step.failsAsBefore = true;
+  // an abort stops the new tasks, so the last round before it counts
+  if (rollout?.earlier.length && phase !== "aborting" && !service.updateStatus?.state.startsWith("rollback"))
+    step.mayReturn =
+      (observed.ready.fresh.length > 0 && policyOf(service.spec).data.written.length > 0) || undefined;
   if (fixesSite(round, step, rollout)) round.deployment.fixesSite = true;
   step.note = [
     !round.planning && noteOf(observed, next, duration),
@@ -149,7 +154,7 @@ export function interrupt(round: Round): void {
   }
 }
 
-function targetFor(round: Round, step: DeploymentStep): Target {
+export function targetFor(round: Round, step: DeploymentStep): Target {
   const current = round.view.serviceByName(step.service);
   const forceUpdate = Math.max(step.forceUpdate, current?.spec?.task?.forceUpdate ?? 0);
   return targetOf(round.view, withForceUpdate(serviceIn(round, step.service).spec, forceUpdate), current);

@@ -1,21 +1,32 @@
 // Records how the old version responds, before any of its tasks is stopped.
 
-import { append, type Clock, sleep } from "@creel/shared";
+import { sleep } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Baseline, type Check, Overlap, type Page } from "@creel/shared/gen/cluster/v1/probation.ts";
+import {
+  type Baseline,
+  type Check,
+  Outcome,
+  Overlap,
+  type Page,
+} from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
-import { acceptsTraffic, canAskTasks, type StoreView, type TaskRecord } from "../../store/mod.ts";
-import { SERIES } from "./comparison.ts";
-import { NO_VISITS, sum } from "./judgement.ts";
-import type { Nodes } from "./nodes.ts";
-import { loadPage, type Site } from "./page.ts";
+import {
+  acceptsTraffic,
+  canAskTasks,
+  mayServePort,
+  type StoreView,
+  type TaskRecord,
+} from "../../store/mod.ts";
+import type { PageLoader, Site } from "./page.ts";
+import type { ProbeContext } from "./probe.ts";
 import { checkFor, siteOf } from "./site-map.ts";
+import { NO_VISITS, sum } from "./statistics.ts";
 import { visitsOf } from "./visits.ts";
 
 /** How long the visitors of tasks are counted that will be gone when their replacements start. */
 const COUNT_MS = 1_000;
-const PAGE_ATTEMPTS = 5;
+const PAGE_ATTEMPTS = 3;
 
 /** The old tasks, until they have been probed. */
 export function baselineTasks(view: StoreView, service: Pick<Service, "id">, rollout: Rollout): TaskRecord[] {
@@ -27,28 +38,25 @@ export function baselineTasks(view: StoreView, service: Pick<Service, "id">, rol
 }
 
 export async function takeBaseline(
+  { nodes, clock, pages }: ProbeContext,
   view: StoreView,
-  nodes: Nodes,
-  clock: Clock,
   service: Service,
   rollout: Rollout,
 ): Promise<Baseline> {
   const tasks = baselineTasks(view, service, rollout);
   const { checks } = policyOf(service.spec);
   const baseline: Baseline = { answers: {}, pages: {}, visits: NO_VISITS };
-  const takeAnswers = async (check: Check): Promise<void> => {
+  const takePage = async (check: Check): Promise<void> => {
     for (const task of tasks.slice(0, 2)) {
       // also for a task that the update keeps
       const earlier = checkFor({ ...service, specVersion: -1 }, task, check);
-      const ask = (count: number) => nodes.ask(view.node(task.nodeId), task.id, earlier, count);
-      const answers = await ask(1);
-      if (answers.some(({ status }) => status >= 500)) append(answers, await ask(SERIES / 2));
-      if (answers.length === 0) continue;
-      baseline.answers[check.name] = { answers };
-      const page = answers[0]?.status
-        ? await baselinePage(siteOf(view, nodes, service, task, earlier))
-        : undefined;
-      if (page) baseline.pages[check.name] = page;
+      if (!check.isRoute && !mayServePort(task, earlier.port)) continue;
+      const page = await baselinePage(pages, siteOf(view, nodes, service, task, earlier));
+      if (!page) continue;
+      const outcome =
+        page.status > 0 || check.path === "" ? Outcome.OUTCOME_ANSWERED : Outcome.OUTCOME_CLOSED;
+      baseline.answers[check.name] = { answers: [{ outcome, status: page.status }] };
+      baseline.pages[check.name] = page;
       return;
     }
   };
@@ -57,14 +65,14 @@ export async function takeBaseline(
     await sleep(clock, COUNT_MS);
     baseline.visits = [...(await visitsOf(view, nodes, tasks)).values()].reduce(sum, NO_VISITS);
   };
-  await Promise.all([...checks.map(takeAnswers), takeVisits()]);
+  await Promise.all([...checks.map(takePage), takeVisits()]);
   return baseline;
 }
 
 /** One error does not make a page broken, which would excuse all later errors. */
-export async function baselinePage(site: Site): Promise<Page | undefined> {
+export async function baselinePage(pages: PageLoader, site: Site): Promise<Page | undefined> {
   for (let attempt = 1; ; attempt++) {
-    const page = await loadPage(site);
+    const page = await pages.load(site);
     if (!page || page.status < 500 || attempt === PAGE_ATTEMPTS) return page;
   }
 }

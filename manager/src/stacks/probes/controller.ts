@@ -1,54 +1,74 @@
+// The one loop that probes all deployments.
 import { messageOf } from "@creel/shared";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { changesOf } from "../../store/mod.ts";
 import type { Nodes } from "./nodes.ts";
-import type { Probe } from "./probe.ts";
+import { PageLoader } from "./page.ts";
+import { type ProbeContext, TICK_MS } from "./probe.ts";
 import { SiteProbe, watchedDeployment } from "./site-probe.ts";
 import { probedRollout, TaskProbe } from "./task-probe.ts";
 
-/** After a probe has failed. */
 const RETRY_MS = 1_000;
 
-/** Runs a probe for each rollout that has not passed, and one for the sites of each stack that is being deployed. */
+/** What the leader remembers of a deployment. A new leader starts over. */
+interface Probes {
+  context: ProbeContext;
+  tasks: Map<string, TaskProbe>;
+  sites?: SiteProbe;
+}
+
+/** Starts a check of each rollout's tasks and visitors, and of each stack's sites. One that is still running delays no other. */
 export function probes(connect: (context: ControllerContext) => Nodes): Controller {
-  /** By the id of a service, or of a deployment. */
-  const running = new Map<string, Probe>();
-  const start = (context: ControllerContext, id: string, create: (nodes: Nodes) => Probe): void => {
-    if (running.has(id)) return;
-    const { clock, logger, signal } = context;
-    const nodes = connect(context);
-    const probe = create(nodes);
-    running.set(id, probe);
-    const end = (pause: number): void => {
-      running.delete(id);
-      // the next deployment may have begun meanwhile
-      if (!signal.aborted) clock.after(pause, () => context.wake());
-    };
-    probe.run().then(
-      () => end(0),
-      (error: unknown) => {
-        if (!signal.aborted)
-          logger.warn({ id, error: messageOf(error) }, "could not probe a deployment; retrying");
-        end(RETRY_MS);
-      },
-    );
-  };
+  let deployments = new Map<string, Probes>();
+  const busy = new Set<string>();
+  let tickAt = 0;
   return {
     concerns: (changes) =>
       changesOf(ROLLOUTS, changes).length + changesOf(SITE_WATCHES, changes).length + changes.services.size >
         0 ||
-      (running.size > 0 && changes.tasks.values().some(({ after }) => after && running.has(after.serviceId))),
+      (deployments.size > 0 && changes.tasks.size + changes.objects.size > 0),
     async run(context) {
+      const { clock, logger, signal } = context;
       const view = context.view();
-      for (const probe of running.values()) probe.wake?.();
-      for (const rollout of view.of(ROLLOUTS).list())
-        if (probedRollout(view, rollout.id))
-          start(context, rollout.id, (nodes) => new TaskProbe(rollout, context, nodes));
-      for (const watch of view.of(SITE_WATCHES).list())
-        if (watchedDeployment(view, watch))
-          start(context, watch.deployment, (nodes) => new SiteProbe(watch, context, nodes));
-      return undefined;
+      const start = (probe: string, check: () => Promise<unknown>): void => {
+        if (busy.has(probe)) return;
+        busy.add(probe);
+        const release = (): boolean => busy.delete(probe);
+        check().then(release, (error: unknown) => {
+          if (signal.aborted) return;
+          logger.warn({ probe, error: messageOf(error) }, "could not probe a deployment; retrying");
+          clock.after(RETRY_MS, release);
+        });
+      };
+      const known = deployments;
+      deployments = new Map();
+      const create = (): Probes => ({
+        context: { ...context, nodes: connect(context), pages: new PageLoader(clock) },
+        tasks: new Map(),
+      });
+      const probesOf = (id: string): Probes =>
+        deployments.getOrInsertComputed(id, () => known.get(id) ?? create());
+
+      const isTick = clock.now() >= tickAt;
+      if (isTick) tickAt = clock.now() + TICK_MS;
+      for (const { id, deployment } of view.of(ROLLOUTS).list()) {
+        const state = probedRollout(view, id);
+        if (!state) continue;
+        const own = probesOf(deployment);
+        const probe = own.tasks.getOrInsertComputed(id, () => new TaskProbe(own.context));
+        start(`${deployment} tasks of ${id}`, () => probe.checkTasks(state));
+        if (isTick) start(`${deployment} visitors of ${id}`, () => probe.checkVisitors(state, "early"));
+      }
+      for (const watch of view.of(SITE_WATCHES).list()) {
+        const deployment = watchedDeployment(view, watch);
+        if (!deployment) continue;
+        const own = probesOf(deployment.id);
+        own.sites ??= new SiteProbe(own.context);
+        const { sites } = own;
+        start(`${deployment.id} sites`, () => sites.check(watch, deployment));
+      }
+      return deployments.size > 0 ? tickAt : undefined;
     },
   };
 }

@@ -15,14 +15,12 @@ import { canAskTasks, isDown } from "../../store/mod.ts";
 
 /** A series takes a second, and its last request may time out by each of two protocols. */
 const ASK_TIMEOUT_MS = 15_000;
-const PORTS_TIMEOUT_MS = 3_000;
 
 /** What a probation asks nodes. One that does not answer has nothing to say. */
 export interface Nodes {
   ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
   whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
-  listeningPorts(node: Node | undefined, taskId: string): Promise<number[] | undefined>;
 }
 
 /** Asks the nodes over gRPC. */
@@ -34,7 +32,8 @@ export class RemoteNodes implements Nodes {
   }
 
   async ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]> {
-    return (await this.#call(node, (calls) => calls.ask({ taskId, check, count })))?.answers ?? [];
+    const request = { taskId, check, count, stopsAtError: true };
+    return (await this.#call(node, (calls) => calls.ask(request)))?.answers ?? [];
   }
 
   async countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined> {
@@ -43,12 +42,6 @@ export class RemoteNodes implements Nodes {
 
   async whichRun(node: Node | undefined, ids: string[]): Promise<string[] | undefined> {
     return (await this.#call(node, (calls) => calls.whichRun({ ids })))?.ids;
-  }
-
-  async listeningPorts(node: Node | undefined, taskId: string): Promise<number[] | undefined> {
-    return (
-      await this.#call(node, (calls) => calls.listeningPorts({ taskId }, { timeoutMs: PORTS_TIMEOUT_MS }))
-    )?.ports;
   }
 
   async #call<T>(

@@ -1,6 +1,13 @@
 // What has become worse about a page. Texts follow the name of a task or service.
-import { type Answer, type Check, Outcome, type Page } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { isError } from "./judgement.ts";
+
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Check, Page } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { policyOf } from "@creel/shared/policy";
+import type { PageLoader, Site } from "./page.ts";
+
+export const CHECK_HINT = ". If that response is expected, set another path in the label creel.check";
+/** A page is slow only if it is so this often in a row. */
+const ATTEMPTS = 3;
 
 /** Smaller differences are noise. */
 const SLOWER = { times: 10, ms: 250 };
@@ -8,15 +15,19 @@ const SLOWER = { times: 10, ms: 250 };
 /** A node of 0.4.0 reports only the status. */
 const wasRead = ({ ms }: Page): boolean => ms > 0;
 
-const answerOf = ({ status }: Page): Answer => ({
-  outcome: status > 0 ? Outcome.OUTCOME_ANSWERED : Outcome.OUTCOME_CLOSED,
-  status,
-});
+function isError({ isRoute }: Check, { status }: Page, before: Page | undefined): boolean {
+  // An unknown server on a published port need not speak HTTP, and a proxy there may have no site for this request.
+  if (!isRoute && !before) return status === 500;
+  // Asking for a login or for fewer requests is no error. On a published port, a server may well reject the probe's host name.
+  const isRejected = isRoute ? status >= 400 && status !== 401 && status !== 429 : status === 404;
+  const wasFound = before !== undefined && before.status > 0 && before.status < 400;
+  return status === 0 || status >= 500 || (wasFound && isRejected);
+}
 
 /** Why a visitor gets no page at all. A status such as 404 counts only if there was a page `before`. */
 export function pageError(check: Check, page: Page, before?: Page): string | undefined {
   if (page.loops) return `redirects GET ${check.path} in a loop`;
-  if (!isError(answerOf(page), check, before && [answerOf(before)])) return undefined;
+  if (!isError(check, page, before)) return undefined;
   if (page.location !== "")
     return `redirects GET ${check.path} to ${page.location}, which ${page.status > 0 ? `returns ${page.status}` : "does not respond"}`;
   return page.status > 0
@@ -52,7 +63,7 @@ function missingText({ path }: Check, { missing }: Page, before: Page | undefine
   return `serves ${path} without its scripts or styles: cannot load ${paths.slice(0, 3).join(", ")}`;
 }
 
-export function isMuchSlower({ ms }: Page, before: Page | undefined): boolean {
+function isMuchSlower({ ms }: Page, before: Page | undefined): boolean {
   return (
     before?.status === 200 &&
     wasRead(before) &&
@@ -60,18 +71,29 @@ export function isMuchSlower({ ms }: Page, before: Page | undefined): boolean {
   );
 }
 
-/** What may be intended, but is often a mistake. `isChosen`: the path is from the label creel.check. */
-export function pageWarnings(
-  check: Check,
-  page: Page,
-  before: Page | undefined,
-  isChosen: boolean,
-): string[] {
+export interface LoadedPage {
+  service: Service;
+  check: Check;
+  /** Absent if no task can be probed. */
+  site: Site | undefined;
+  page: Page;
+  before: Page | undefined;
+}
+
+/** What may be intended, but is often a mistake. For the end of the probation, when caches are warm. */
+export async function pageWarnings(
+  { service, check, site, page, before }: LoadedPage,
+  pages: PageLoader,
+): Promise<string[]> {
+  for (let attempt = 1; site && attempt < ATTEMPTS && isMuchSlower(page, before); attempt++)
+    page = (await pages.load(site)) ?? page;
+  const error = before ? undefined : pageError(check, page);
   const { path } = check;
   const hasMoved =
     before && wasRead(before) && !isBroken(check, before) && ![before.location, ""].includes(page.location);
   return [
-    isChosen &&
+    error && error + CHECK_HINT,
+    policyOf(service.spec).checkPath !== undefined &&
       page.status === 404 &&
       `responds to GET ${path} with 404, so the check proves nothing: correct the label creel.check`,
     page.status === 404 &&
@@ -87,5 +109,5 @@ export function pageWarnings(
       page.assets === 0 &&
       (before?.assets ?? 0) > 0 &&
       `now serves ${path} without any script or style: it may be an error page`,
-  ].flatMap((text) => text || []);
+  ].flatMap((text) => (text ? `WARNING: service ${service.spec.name} ${text}` : []));
 }

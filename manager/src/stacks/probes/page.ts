@@ -1,5 +1,5 @@
 // Loads a page as a browser would: follows redirects within the site, and fetches the page's own scripts and styles.
-import { Semaphore } from "@creel/shared";
+import { type Clock, type Millis, sleep } from "@creel/shared";
 import { type Answer, Page } from "@creel/shared/gen/cluster/v1/probation.ts";
 
 /** As in browsers. */
@@ -7,7 +7,9 @@ const MAX_REDIRECTS = 20;
 const MAX_ASSETS = 20;
 const MAX_COOKIES = 20;
 const MAX_PATH = 200;
-const AT_ONCE = 4;
+/** The pause between two loads of a page from one task, and the pause if it has a rate limit. */
+export const INTERVAL_MS = 1_000;
+const LIMITED_MS = 10_000;
 const REDIRECTS = [301, 302, 303, 307, 308];
 
 /** Resolves with undefined if the task cannot be probed. */
@@ -15,14 +17,46 @@ export type Send = (request: { loads: "page" | "asset"; cookie: string }) => Pro
 
 /** Where a page is, and how its requests reach tasks. */
 export interface Site {
+  /** Names the page and its task. */
+  key: string;
   url: URL;
   send: Send;
   /** Undefined for a URL outside the site, which is never requested. */
   senderFor(url: URL): Send | undefined;
 }
 
-/** Undefined if a task could not be probed. */
-export async function loadPage(site: Site, withAssets = true): Promise<Page | undefined> {
+/** All probes of a deployment load pages through this, so that together they overload no task. */
+export class PageLoader {
+  readonly #clock: Clock;
+  readonly #queues = new Map<string, { free?: Promise<void>; pause: Millis; hasWorked?: boolean }>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Undefined if a task could not be probed. */
+  async load(site: Site, withAssets = true): Promise<Page | undefined> {
+    const queue = this.#queues.getOrInsert(site.key, { pause: INTERVAL_MS });
+    const [previous, own] = [queue.free, Promise.withResolvers<void>()];
+    queue.free = own.promise;
+    await previous;
+    try {
+      let page = await loadPage(site, withAssets);
+      // nginx's rate limit responds with 503, which a pause tells from an outage
+      if (page?.status === 503 && queue.hasWorked) {
+        await sleep(this.#clock, LIMITED_MS);
+        page = await loadPage(site, withAssets);
+        queue.pause = page?.status === 503 ? INTERVAL_MS : LIMITED_MS;
+      }
+      queue.hasWorked = page && page.status > 0 && page.status < 500;
+      return page;
+    } finally {
+      this.#clock.after(queue.pause, own.resolve);
+    }
+  }
+}
+
+async function loadPage(site: Site, withAssets: boolean): Promise<Page | undefined> {
   const cookies = new Map<string, string>();
   const cookie = (): string => [...cookies.values()].slice(-MAX_COOKIES).join("; ");
   const shown = ({ host, origin, pathname }: URL): string =>
@@ -57,6 +91,7 @@ export async function loadPage(site: Site, withAssets = true): Promise<Page | un
       missing: missing.map(shown),
       assets: assets.length,
       ms,
+      isHealthy: answer.isHealthy,
     });
   }
 }
@@ -66,11 +101,14 @@ async function missingOf(site: Site, assets: URL[], cookie: string): Promise<URL
   const own = assets
     .filter((url) => site.senderFor(url) && !url.pathname.startsWith("/cdn-cgi/"))
     .slice(0, MAX_ASSETS);
-  const turns = new Semaphore(AT_ONCE);
-  const answers = await Promise.all(
-    own.map((url) => turns.run(async () => site.senderFor(url)?.({ loads: "asset", cookie }))),
-  );
-  return own.filter((_, i) => isMissing(answers[i]));
+  const missing: URL[] = [];
+  for (const url of own) {
+    const answer = await site.senderFor(url)?.({ loads: "asset", cookie });
+    // the server hangs, or limits the rate of requests
+    if (answer && [0, 429, 503].includes(answer.status)) break;
+    if (isMissing(answer)) missing.push(url);
+  }
+  return missing;
 }
 
 /** The server of a single-page application responds to any unknown path with its index.html. */

@@ -1,29 +1,24 @@
 import type { Millis } from "@creel/shared";
 import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { nodeName } from "../../causes/format.ts";
-import type { ControllerContext } from "../../controllers/controller.ts";
 import { GRACE_PERIODS, heartbeatPeriodOf } from "../../dispatcher/liveness.ts";
 import { canAskTasks, isReady, type TaskRecord } from "../../store/mod.ts";
-import type { Nodes } from "./nodes.ts";
+import type { ProbeContext } from "./probe.ts";
 
 const TIMEOUT_MS = 60_000;
-
-type Context = Pick<ControllerContext, "view" | "clock">;
 
 /**
  * Has the nodes confirm, when a probation is over, that its new tasks still run. That no end was reported shows nothing: the node
  * may just have been lost, or its engine may hang.
  */
 export class RollCall {
-  readonly #context: Context;
-  readonly #nodes: Nodes;
+  readonly #context: ProbeContext;
   readonly #began: Millis;
   readonly #confirmed = new Set<string>();
   readonly #reachedNodes = new Set<string>();
 
-  constructor(context: Context, nodes: Nodes) {
+  constructor(context: ProbeContext) {
     this.#context = context;
-    this.#nodes = nodes;
     this.#began = context.clock.now();
   }
 
@@ -43,7 +38,7 @@ export class RollCall {
   async #ask(nodeId: string, tasks: TaskRecord[]): Promise<void> {
     const node = () => this.#context.view().node(nodeId);
     const ids = tasks.map(({ id }) => id);
-    const running = canAskTasks(node()) ? await this.#nodes.whichRun(node(), ids) : ids;
+    const running = canAskTasks(node()) ? await this.#context.nodes.whichRun(node(), ids) : ids;
     if (running) this.#reachedNodes.add(nodeId);
     // a node that the leader cannot call, as behind a firewall, is trusted if its heartbeats go on
     const isTrusted =

@@ -6,9 +6,9 @@ import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { ANY_HOST, checksOf, type LabelledRoute, policyOf } from "@creel/shared/policy";
 import { type Claim, claimsOf } from "../../sites/claims.ts";
 import { addressedTasks, canAskTasks, type StoreView, stackOf, type TaskRecord } from "../../store/mod.ts";
-import { isSettled } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
 import type { Send, Site } from "./page.ts";
+import { isSettled } from "./probe.ts";
 
 /** The page of a check, as served by this task and by the other services of its stack. */
 export function siteOf(
@@ -52,7 +52,12 @@ export function siteOf(
       ? sender(owner, to, { ...ofRoute, host: url.hostname, path, https })
       : undefined;
   };
-  return { url: start, send: sender(service, task, check), senderFor: check.isRoute ? byRoute : byPort };
+  return {
+    key: `${task.id} ${check.name}`,
+    url: start,
+    send: sender(service, task, check),
+    senderFor: check.isRoute ? byRoute : byPort,
+  };
 }
 
 /** The same request for any task: the route of an earlier version may lead to another port. */

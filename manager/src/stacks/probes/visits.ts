@@ -1,24 +1,24 @@
 // Judges a new version by its visitors' requests, which the proxies count.
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { StoreView, TaskRecord } from "../../store/mod.ts";
-import { BAD_SHARE, CHANCE, errorShare, isClearlyWorse, NO_VISITS, sum } from "./judgement.ts";
 import type { Nodes } from "./nodes.ts";
+import { BAD_SHARE, CHANCE, countsText, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
 
 /** One of the many checks during a probation, or its last. */
 export type Look = "early" | "last";
 
 /** Fewer errors are never blamed on the version. */
-const MIN_ERRORS = { early: 5, last: 3 };
+export const MIN_ERRORS = { early: 5, last: 3 };
 /** With fewer requests, the old version is no measure. */
 const MIN_REFERENCE = 10;
 /** The old version must have had this many requests since the switch, to rule out an outage of both. */
 const MIN_CONTROLS = 3;
 
-const writesOf = ({ writes = 0, writeErrors = 0 }: Visits): Visits => ({
+export const writesOf = ({ writes = 0, writeErrors = 0 }: Visits): Visits => ({
   requests: writes,
   errors: writeErrors,
 });
-const readsOf = ({ requests, errors, writes = 0, writeErrors = 0 }: Visits): Visits => ({
+export const readsOf = ({ requests, errors, writes = 0, writeErrors = 0 }: Visits): Visits => ({
   requests: requests - writes,
   errors: errors - writeErrors,
 });
@@ -75,7 +75,5 @@ export function compareWithBefore(
     : undefined;
 }
 
-function errorsText(mine: Visits, old: Visits): string {
-  const theirs = old.requests > 0 ? `; the old version: ${old.errors} of ${old.requests}` : "";
-  return `returns errors to visitors (${mine.errors} of ${mine.requests} requests failed${theirs})`;
-}
+export const errorsText = (fresh: Visits, old: Visits): string =>
+  `returns errors to visitors (${countsText(fresh, old)})`;

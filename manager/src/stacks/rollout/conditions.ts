@@ -34,7 +34,7 @@ export function conditionsOf(observed: Observation): Conditions {
     ...faults,
     wait: waitOf(observed, faults.stuck?.code),
     needsBaseline: rollout !== undefined && needsBaseline(observed, rollout),
-    isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting,
+    isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting && observed.awaited.length === 0,
     hasConverged: hasConverged && !isLost,
     hasNothingToProve: hasNothingToProve(observed),
     canAbort:

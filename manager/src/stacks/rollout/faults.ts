@@ -12,6 +12,7 @@ import { STARTED_MS } from "../../causes/progress.ts";
 import { endedByItself, endedWithin, isRecycled } from "../../loops/restart-policy.ts";
 import { exceedsFailureRatio, unreachableAt } from "../../loops/updater/failures.ts";
 import {
+  conditionText,
   couldNotStart,
   errorCodeOf,
   hasFailed,
@@ -139,31 +140,36 @@ function updateFailure({ round: { view }, step, service, verdict: { state, cause
 }
 
 /**
- * A new task that its route cannot reach, or that listens elsewhere while no old task is left to serve. It has as long as in a
- * `service update`, unless the deployment has its own timeout.
+ * A new task that does not serve a port. It has as long as in a `service update`, unless the deployment has its own timeout. One that
+ * is still starting has that timeout while old tasks serve.
  */
-function unreachable({ round, service, ready, verdict }: Observation, { earlier }: Rollout): Fault {
-  if (round.deployment.timeout !== 0) return undefined;
+function unreachable({ round, service, ready, verdict, awaited }: Observation, { earlier }: Rollout): Fault {
   const isSiteDown = earlier.length > 0 && ready.old.length + ready.fresh.length === 0;
-  const task = verdict.progress.tasks.find(
-    (each) =>
-      (each.errCode === TaskError.TASK_ERROR_UNROUTABLE || (isMisdirected(each) && isSiteDown)) &&
-      round.now >= unreachableAt(service, each, service.spec.update?.monitor ?? 0),
-  );
-  return headed(
-    earlier.length > 0 ? "could not be updated" : "cannot converge",
-    task && {
-      code: "unreachable",
-      text: `${taskName(round.view, task)} cannot be reached: ${task.err}`,
-      task,
-    },
-  );
+  const hasTimeout = round.deployment.timeout !== 0;
+  const port = awaited.find(({ until }) => round.now >= (hasTimeout ? verdict.deadline : until));
+  const task =
+    port?.task ??
+    verdict.progress.tasks.find(
+      (each) =>
+        !hasTimeout &&
+        (each.errCode === TaskError.TASK_ERROR_UNROUTABLE || (isMisdirected(each) && isSiteDown)) &&
+        round.now >= unreachableAt(service, each, service.spec.update?.monitor ?? 0),
+    );
+  if (!task) return undefined;
+  const reason = port ? `it ${conditionText(port)}. To deploy it anyway: creel up --now` : task.err;
+  const text = `${taskName(round.view, task)} cannot be reached: ${reason}`;
+  return headed(earlier.length > 0 ? "could not be updated" : "cannot converge", {
+    code: "unreachable",
+    text,
+    task,
+  });
 }
 
 /** Waiting is probably of no use, and the next deployment may be the fix. */
-function superseded({ round, step, verdict }: Observation, { waiting }: Rollout): Fault {
+function superseded({ round, step, verdict, awaited }: Observation, { waiting }: Rollout): Fault {
   const tasks = verdict.progress.tasks.filter((task) => isLive(task) && errorCodeOf(task) === "unreachable");
-  const isLate = (tasks.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
+  const isLate =
+    (tasks.length + awaited.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
   if (!round.isAwaited || !(isLate || tasks.some(isMisdirected))) return undefined;
   return headed(SUPERSEDED, waiting ? objectionCause(round.view, waiting) : verdict.cause);
 }

@@ -6,10 +6,21 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
+import { taskName } from "../../causes/format.ts";
+import { currentPortFaults } from "../../causes/ports.ts";
 import type { Progress } from "../../causes/progress.ts";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
-import { hasLeft, isDown, isDrained, isPaused, isPerNode, type StoreView } from "../../store/mod.ts";
+import {
+  conditionText,
+  hasLeft,
+  isDown,
+  isDrained,
+  isPaused,
+  isPerNode,
+  type StoreView,
+} from "../../store/mod.ts";
+import { CHECK_HINT } from "../probes/page-comparison.ts";
 import { hasNoReplicas } from "./begin.ts";
 import { keepsRunning } from "./conditions.ts";
 import { objectionCause } from "./faults.ts";
@@ -78,23 +89,20 @@ function unprovenNote(
     return untried ?? "the new version is untested because it has no replicas";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = policyOf(service.spec).checks.some(({ isRoute }) => isRoute);
+  const [fault] = currentPortFaults(view, service);
   return [
-    ...(untried ? [untried] : []),
-    ...(slots.tasks.some((task) => isRecycled(service, task))
-      ? ["a new task has exited and was restarted, which is normal only for a queue worker"]
-      : []),
-    ...(wasAsked && visits === 0
-      ? [
-          `checked only by Creel's probes, because ${hasRoute ? "it had no traffic during probation" : "traffic on published ports is not monitored"}`,
-        ]
-      : []),
-    ...(shared
-      ? [
-          `WARNING: ${objectionCause(view, shared).text}, like the previous version (earlier releases: creel stack history)`,
-        ]
-      : []),
-    ...(names.length > 0
-      ? [`its tasks on ${names.join(", ")} could not be probed, so their responses were not compared`]
-      : []),
-  ].join("; ");
+    untried,
+    fault && `WARNING: ${taskName(view, fault.task)} ${conditionText(fault)}`,
+    slots.tasks.some((task) => isRecycled(service, task)) &&
+      "a new task has exited and was restarted, which is normal only for a queue worker",
+    wasAsked &&
+      visits === 0 &&
+      `checked only by Creel's probes, because ${hasRoute ? "it had no traffic during probation" : "traffic on published ports is not monitored"}`,
+    shared &&
+      `WARNING: ${objectionCause(view, shared).text}, like the previous version (earlier releases: creel stack history)${CHECK_HINT}`,
+    names.length > 0 &&
+      `its tasks on ${names.join(", ")} could not be probed, so their responses were not compared`,
+  ]
+    .filter(Boolean)
+    .join("; ");
 }

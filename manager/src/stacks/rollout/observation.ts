@@ -2,6 +2,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { type Verdict, verdictOf } from "../../causes/verdict.ts";
+import { type AwaitedPort, awaitedPorts } from "../../loops/updater/port-guard.ts";
 import {
   acceptsTraffic,
   canAskTasks,
@@ -31,6 +32,8 @@ export interface Observation {
   verdict: Verdict;
   /** The ids of the new tasks that have passed their checks or need none, while that matters. */
   cleared: string[];
+  /** The new tasks that do not serve a port that the old version served. */
+  awaited: AwaitedPort[];
   ready: ReadyTasks;
   room: Room;
   /** New tasks that get a node only after the probation. */
@@ -53,12 +56,14 @@ export function observe(round: Round, step: DeploymentStep, service: Service, ro
   });
   const { tasks, outdated } = verdict.progress;
   const passed = new Set([...(rollout?.earlier ?? []), ...(rollout?.admitted ?? [])]);
+  const awaited = awaitedPorts(view, service);
   const cleared = (rollout?.plan.needsClearance && outdated.length > 0 ? tasks : [])
     .filter((task) => acceptsTraffic(task) && (passed.has(task.id) || !canAskTasks(view.node(task.nodeId))))
+    .filter((task) => !awaited.some((each) => each.task === task))
     .map(({ id }) => id);
   const ready = readyTasks(view, service, rollout && { ...rollout.plan, cleared });
   const deferred = room.deferred.filter(({ serviceId }) => serviceId === service.id);
-  return { round, step, service, rollout, phase, verdict, cleared, ready, room, deferred };
+  return { round, step, service, rollout, phase, verdict, cleared, awaited, ready, room, deferred };
 }
 
 /** In a plan, no service has a probation. */

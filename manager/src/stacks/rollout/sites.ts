@@ -10,7 +10,7 @@ import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { HTTP_PORT } from "../../sites/claims.ts";
 import { canAskTasks, isJob, type StoreView, servingTasks, stackOf } from "../../store/mod.ts";
-import { isExposed, pageKey } from "../probes/site-probe.ts";
+import { brokenBefore, isExposed, pageKey } from "../probes/site-probe.ts";
 import { dependenciesOf, type Round } from "../round.ts";
 
 const MAX_PAGES = 32;
@@ -54,7 +54,6 @@ function newWatch(round: Round): SiteWatch {
           ({ isRoute, port }) =>
             isRoute || port === HTTP_PORT || dependenciesOf(round.content, spec.name).size > 1,
         )
-        .filter(({ path }) => path !== "")
         .map((check) => ({ service: spec.name, check: pageKey(check) })),
     );
   return SiteWatch.fromPartial({
@@ -84,7 +83,7 @@ export function fixesSite(round: Round, step: DeploymentStep, rollout: Rollout |
   const followsChange = round.deployment.steps.some(
     (other) => other !== step && other.wasOnProbation && needed.has(other.service),
   );
-  return !followsChange || brokenBefore(round).includes(step.service);
+  return !followsChange || brokenBefore(watch).includes(step.service);
 }
 
 /** Whether the deployment may yet fix a broken site, although this step has failed. */
@@ -95,15 +94,8 @@ export function mayFixWithout(round: Round, step: DeploymentStep): boolean {
   return (
     isOpen &&
     !isChecked &&
-    brokenBefore(round).some((site) => !dependenciesOf(round.content, site).has(step.service))
+    brokenBefore(siteWatchOf(round)).some((site) => !dependenciesOf(round.content, site).has(step.service))
   );
-}
-
-/** The services whose sites failed before the deployment. */
-function brokenBefore(round: Round): string[] {
-  return (siteWatchOf(round)?.pages ?? [])
-    .filter(({ before }) => before && (before.loops || before.status === 0 || before.status >= 500))
-    .map(({ service }) => service);
 }
 
 /** The watch of a failed deployment stays: it tells whether the rollback has brought the sites back. */

@@ -1,19 +1,13 @@
 // When a new version is worse than the old one.
 
-import { type Answer, type Check, Outcome, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
-import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { isStepOver } from "@creel/shared/kinds/deployment";
+import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 
-/** How unlikely a difference must be by chance: at one of the many looks of a probation, and at its last. */
+/** How unlikely a difference must be by chance: at one of the many checks of a probation, and at its last. */
 export const CHANCE = { early: 0.002, last: 0.01 };
 /** Without an old version to compare with, this share of errors is too much. */
 export const BAD_SHARE = 0.2;
 
 export const NO_VISITS: Visits = { requests: 0, errors: 0 };
-
-/** Whether the step's service serves the version that it is to get. */
-export const isSettled = (step: DeploymentStep): boolean =>
-  !step.changes || step.servingSince > 0 || isStepOver(step);
 
 export const sum = (a: Visits, b: Visits): Visits => ({
   requests: a.requests + b.requests,
@@ -48,18 +42,7 @@ function logFactorial(n: number): number {
   return n < 2 ? 0 : n * Math.log(n) - n + Math.log(2 * Math.PI * n) / 2 + 1 / (12 * n);
 }
 
-/** Whether an answer to a check is an error. `before`: how the earlier version has answered it, if there was one. */
-export function isError({ outcome, status }: Answer, check: Check, before: Answer[] | undefined): boolean {
-  // An unknown server on a published port need not speak HTTP, and a proxy there may have no site for this request.
-  if (!check.isRoute && !before) return status === 500;
-  const wasFound = before?.some((each) => each.status > 0 && each.status < 400) ?? false;
-  return outcome !== Outcome.OUTCOME_ANSWERED || status >= 500 || (wasFound && isRefusal(status, check));
-}
-
-/**
- * Whether a status keeps visitors from a page, such as the 400 or 403 of a program that does not know its host. One that asks for a login
- * or for fewer requests does not. On a published port the host is not known, so a server may well refuse Creel's.
- */
-function isRefusal(status: number, { isRoute }: Check): boolean {
-  return isRoute ? status >= 400 && status !== 401 && status !== 429 : status === 404;
+export function countsText(fresh: Visits, old: Visits): string {
+  const before = old.requests > 0 ? `; the old version: ${old.errors} of ${old.requests}` : "";
+  return `${fresh.errors} of ${fresh.requests} requests failed${before}`;
 }

@@ -1,0 +1,65 @@
+// Judges a release by the visitors of a route that leads to it only indirectly, such as through an unchanged nginx.
+import type { Millis } from "@creel/shared";
+import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { CHANCE, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
+import { compareWithBefore, errorsText, MIN_ERRORS } from "./visits.ts";
+
+/** Errors have ended once this many further ones should have occurred. */
+const MISSED_ERRORS = 5;
+
+/** `before`: no new version serves yet. `changing`: errors are to be expected. */
+export type Period = "before" | "changing" | "after";
+
+/** The reads or the writes of one service's routes. */
+export class SiteVisits {
+  /** The proxies' last counts, by task. */
+  readonly #counted = new Map<string, Visits>();
+  /** Before the deployment, and from then until the first change. */
+  #history = NO_VISITS;
+  #recent = NO_VISITS;
+  #errors: { visits: Visits; first: Millis; last: Millis; successesSince: number } | undefined;
+
+  add(counts: [taskId: string, Visits][], period: Period, now: Millis): void {
+    let added = NO_VISITS;
+    for (const [id, count] of counts) {
+      const last = this.#counted.get(id);
+      this.#counted.set(id, count);
+      if (!last) this.#history = sum(this.#history, count);
+      // otherwise the proxy has started to count from 0
+      else if (count.requests >= last.requests && count.errors >= last.errors)
+        added = sum(added, { requests: count.requests - last.requests, errors: count.errors - last.errors });
+    }
+    if (period === "before") this.#recent = sum(this.#recent, added);
+    const { visits = NO_VISITS, first = now, successesSince = 0 } = this.#errors ?? {};
+    const successes = successesSince + added.requests;
+    if (period === "after" && added.errors > 0)
+      this.#errors = {
+        visits: sum(visits, { ...added, requests: successes }),
+        first,
+        last: now,
+        successesSince: 0,
+      };
+    else if (period !== "after" || successes * errorShare(visits) >= MISSED_ERRORS) this.#errors = undefined;
+    else if (this.#errors) this.#errors.successesSince = successes;
+  }
+
+  /** `unclear`: some requests have succeeded since the last error, but too few to tell that the errors have ended. */
+  finding(
+    now: Millis,
+    graceMs: Millis,
+    wasBroken: boolean,
+  ): { text: string; kind: "final" | "ongoing" | "unclear" } | undefined {
+    if (!this.#errors) return undefined;
+    const { visits, first, last, successesSince } = this.#errors;
+    if (errorShare(visits) <= 2 * errorShare(this.#recent)) return undefined;
+    if (wasBroken && this.#recent.requests === 0) return undefined;
+    // the history may hold an earlier outage
+    const text = isClearlyWorse(visits, this.#recent, CHANCE.early)
+      ? errorsText(visits, this.#recent)
+      : compareWithBefore([visits], sum(this.#history, this.#recent), "last")?.text;
+    if (!text || visits.errors < MIN_ERRORS.early) return undefined;
+    const isOngoing = successesSince === 0;
+    const hasLasted = (isOngoing ? now : last) >= first + graceMs;
+    return { text, kind: hasLasted ? "final" : isOngoing ? "ongoing" : "unclear" };
+  }
+}
