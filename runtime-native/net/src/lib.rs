@@ -16,6 +16,7 @@ mod tunnel;
 mod types;
 
 pub use controller::gateway::gateway_order;
+pub use dns::ResolvFile;
 pub use host::Host;
 pub use ingress::node_probe::NodePath;
 pub use inspect::client_activity::{ClientActivity, client_activity};

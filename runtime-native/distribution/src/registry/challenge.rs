@@ -2,8 +2,11 @@
 
 use std::collections::HashMap;
 
-use http_auth::ChallengeParser;
+use http_auth::{ChallengeRef, parse_challenges};
 use reqwest::header::{HeaderMap, WWW_AUTHENTICATE};
+
+/// A malformed header is only cut at this many separators, since each attempt parses it again.
+const MAX_CUTS: usize = 128;
 
 /// The authentication scheme of a registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,8 +57,8 @@ impl Challenge {
 fn challenges(headers: &HeaderMap) -> Vec<(String, HashMap<String, String>)> {
     let mut found = Vec::new();
     for header in headers.get_all(WWW_AUTHENTICATE) {
-        let Ok(text) = header.to_str() else { continue };
-        for challenge in ChallengeParser::new(text).map_while(|challenge| challenge.ok()) {
+        let text = normalized(header.as_bytes());
+        for challenge in valid_prefix(&text) {
             let parameters = challenge.params.iter();
             let parameters =
                 parameters.map(|(name, value)| (name.to_ascii_lowercase(), value.to_unescaped()));
@@ -63,6 +66,26 @@ fn challenges(headers: &HeaderMap) -> Vec<(String, HashMap<String, String>)> {
         }
     }
     found
+}
+
+/// The parser accepts only ASCII, and exactly one space after the scheme.
+fn normalized(header: &[u8]) -> String {
+    let text = String::from_utf8_lossy(header).replace(|c: char| !c.is_ascii(), "?");
+    match text.split_once([' ', '\t']) {
+        Some((scheme, rest)) => format!("{scheme} {}", rest.trim_start()),
+        None => text,
+    }
+}
+
+/// Like Docker, keeps what precedes a syntax error, such as a scope without quotes.
+fn valid_prefix(text: &str) -> Vec<ChallengeRef<'_>> {
+    let separators = text.match_indices([',', ';', ' ', '\t']).take(MAX_CUTS);
+    let ends: Vec<_> = separators.map(|(at, _)| at).chain([text.len()]).collect();
+    let longest = ends
+        .into_iter()
+        .rev()
+        .find_map(|end| parse_challenges(&text[..end]).ok());
+    longest.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -91,6 +114,7 @@ mod tests {
             (BEARER, Some(bearer.clone())),
             (&format!("Negotiate, Basic realm=\"x\", {BEARER}"), Some(bearer)),
             ("basic realm=\"x\"", Some(Challenge::Basic)),
+            ("Basic  realm=\"Zugang für Gäste\";", Some(Challenge::Basic)),
             ("Negotiate", None),
             ("", None),
             ("=\"", None),
@@ -113,6 +137,51 @@ mod tests {
                 assert!(realm.len() + service.len() <= text.len());
             }
             Challenge::error_in(&headers);
+        });
+    }
+}
+
+#[cfg(test)]
+mod reference_tests {
+    use creel_fuzz::Rng;
+    use creel_fuzz::reference::{compare, json};
+
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Go"]
+    fn challenges_are_read_like_in_docker() {
+        let parts: [&[&str]; 7] = [
+            &["Bearer", "bearer", "BASIC"],
+            &[" ", " ", "  ", "\t"],
+            &[
+                r#"realm="https://a.test/t?a=b,c""#,
+                r#"Realm="a \"b\" \\""#,
+                "realm=a",
+            ],
+            &[",", ", ", " ,\t"],
+            &[
+                r#"service="a b""#,
+                "SERVICE=a.test",
+                r#"service="""#,
+                "charset=UTF-8",
+            ],
+            &[
+                "",
+                r#",scope="repository:a/b:pull,push""#,
+                ",scope=repository:a/b:pull",
+                r#" scope="a""#,
+                r#",error_description="accès refusé""#,
+            ],
+            &["", "", ",", ";", " ", ",error=", r#",error="a"#],
+        ];
+        let generate = |rng: &mut Rng| parts.map(|choices| *rng.pick(choices)).concat();
+        compare("challenge", generate, |text| {
+            let headers = HeaderMap::from_iter([(WWW_AUTHENTICATE, text.parse().ok()?)]);
+            Some(match Challenge::read(&headers)? {
+                Challenge::Basic => json!(["basic"]),
+                Challenge::Bearer { realm, service } => json!(["bearer", realm, service]),
+            })
         });
     }
 }

@@ -8,4 +8,5 @@ mod resolv_conf;
 mod server;
 
 pub(crate) use names::{Names, SandboxView, Upstream, VisibleNetwork};
+pub use resolv_conf::ResolvFile;
 pub(crate) use server::{Dns, DnsSockets};

@@ -1,7 +1,7 @@
 //! Which servers are asked for external names, and how: resolv.conf(5).
 
 use super::redirect::ADDRESS;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -62,14 +62,46 @@ impl ResolvConf {
     }
 }
 
+/// The entries of a resolv.conf, read as Docker reads them.
+#[derive(Debug, Default)]
+pub struct ResolvFile {
+    /// IP addresses. One of IPv6 may have a zone, as in `fe80::1%eth0`.
+    pub servers: Vec<String>,
+    /// The domains of the last `search` or `domain` line.
+    pub search: Vec<String>,
+    /// The words of all `options` lines.
+    pub options: Vec<String>,
+}
+
+impl ResolvFile {
+    /// Ignores the lines that it does not understand.
+    pub fn parse(text: &str) -> Self {
+        let mut file = Self::default();
+        for line in text.lines() {
+            let mut words = line.split_whitespace();
+            let keyword = words.next();
+            let values: Vec<String> = words.map(str::to_owned).collect();
+            match (keyword, values.first()) {
+                (Some("nameserver"), Some(server)) if is_address(server) => file.servers.push(server.clone()),
+                (Some("search" | "domain"), Some(_)) => file.search = values,
+                (Some("options"), _) => file.options.extend(values),
+                _ => {}
+            }
+        }
+        file
+    }
+}
+
+fn is_address(text: &str) -> bool {
+    match text.split_once('%') {
+        Some((address, zone)) => !zone.is_empty() && address.parse::<Ipv6Addr>().is_ok(),
+        None => text.parse::<IpAddr>().is_ok(),
+    }
+}
+
 fn parse(text: &str) -> ResolvConf {
-    let values = |keyword: &'static str| {
-        text.lines().filter_map(move |line| {
-            let rest = line.strip_prefix(keyword)?;
-            rest.starts_with([' ', '\t']).then(|| rest.split_whitespace())
-        })
-    };
-    let mut servers = usable(values("nameserver").filter_map(|mut words| words.next()?.parse().ok()));
+    let file = ResolvFile::parse(text);
+    let mut servers = usable(file.servers.iter().filter_map(|server| server.parse().ok()));
     if servers.is_empty() {
         servers.push(Ipv4Addr::LOCALHOST.into());
     }
@@ -79,7 +111,7 @@ fn parse(text: &str) -> ResolvConf {
         attempts: 0,
         rotate: false,
     };
-    conf.set_options(values("options").flatten());
+    conf.set_options(file.options.iter().map(String::as_str));
     conf
 }
 
@@ -125,5 +157,52 @@ mod tests {
             let conf = parse(&String::from_utf8_lossy(&text));
             assert!(!conf.servers.is_empty() && conf.attempts > 0 && !conf.timeout.is_zero());
         });
+    }
+}
+
+#[cfg(test)]
+mod reference_tests {
+    use creel_fuzz::Rng;
+    use creel_fuzz::reference::{compare, joined, json};
+
+    use super::ResolvFile;
+
+    #[test]
+    #[ignore = "needs Go"]
+    fn files_are_read_like_in_docker() {
+        let keywords = [
+            "nameserver",
+            "nameserver",
+            "nameservers",
+            "search",
+            "domain",
+            "options",
+        ];
+        let values = [
+            "192.0.2.1",
+            "192.0.2.01",
+            "2001:db8::1",
+            "fe80::1%eth0",
+            "a.test",
+            "ndots:2",
+            "# note",
+            ".",
+            "",
+        ];
+        let line = |rng: &mut Rng| {
+            let start = *rng.pick(&["", "", "", " ", "\t", "#", "; "]);
+            let keyword = *rng.pick(&keywords);
+            let blank = *rng.pick(&[" ", "\t", "  "]);
+            let end = *rng.pick(&["\n", " \n", "\r\n"]);
+            format!("{start}{keyword}{blank}{}{end}", joined(rng, &values, blank, 3))
+        };
+        compare(
+            "resolv.conf",
+            |rng| (0..5).map(|_| line(rng)).collect(),
+            |text| {
+                let file = ResolvFile::parse(text);
+                Some(json!([file.servers, file.search, file.options]))
+            },
+        );
     }
 }

@@ -4,6 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use creel_net::ResolvFile;
+
 use crate::container::record::ContainerDir;
 use crate::error::{EngineError, Result};
 use crate::network::{HOST_RESOLV_CONF, visible};
@@ -97,21 +99,22 @@ impl EtcFiles<'_> {
         if self.resolver == Resolver::HostFile && dns == Dns::default() {
             return host.to_owned();
         }
+        let file = ResolvFile::parse(host);
         let or = |own: Vec<String>, host: Vec<String>| if own.is_empty() { host } else { own };
         let servers = match self.resolver {
             Resolver::Embedded => vec![EMBEDDED.to_owned()],
-            Resolver::HostFile => or(dns.servers, words(host, "nameserver")),
+            Resolver::HostFile => or(dns.servers, file.servers),
             Resolver::Host => or(or(dns.servers, remote_servers(host)), vec![EMBEDDED.to_owned()]),
         };
         let mut text = String::from("# Written by Creel for this container.\n");
         for server in servers {
             text += &format!("nameserver {server}\n");
         }
-        let search = or(dns.search, words(host, "search"));
+        let search = or(dns.search, file.search);
         if !search.is_empty() && search != ["."] {
             text += &format!("search {}\n", search.join(" "));
         }
-        let mut options = or(dns.options, words(host, "options"));
+        let mut options = or(dns.options, file.options);
         if self.resolver == Resolver::Embedded && !options.iter().any(|o| o.starts_with("ndots:")) {
             options.push("ndots:0".into());
         }
@@ -134,18 +137,9 @@ pub fn host_servers_are_local() -> bool {
 
 /// The host's servers that are not on its loopback interface, which is not the container's.
 fn remote_servers(host: &str) -> Vec<String> {
-    let mut servers = words(host, "nameserver");
+    let mut servers = ResolvFile::parse(host).servers;
     servers.retain(|server| !(server.starts_with("127.") || server == "::1"));
     servers
-}
-
-/// The values of a keyword in a resolv.conf.
-fn words(text: &str, keyword: &str) -> Vec<String> {
-    text.lines()
-        .filter_map(|line| line.trim().strip_prefix(keyword))
-        .filter(|rest| rest.starts_with([' ', '\t']))
-        .flat_map(|rest| rest.split_whitespace().map(str::to_owned))
-        .collect()
 }
 
 fn put(path: &Path, text: &str) -> Result<()> {
@@ -192,6 +186,16 @@ mod tests {
             files(None, Resolver::Host)
                 .resolv_conf("nameserver 127.0.0.53\noptions trust-ad\n")
                 .contains("nameserver 127.0.0.11\noptions trust-ad\n")
+        );
+    }
+
+    #[test]
+    fn comments_are_no_servers_and_the_last_search_list_counts() {
+        let host = "nameserver 127.0.0.53 # stub\nsearch old\ndomain corp\n";
+        let text = files(None, Resolver::Host).resolv_conf(host);
+        assert!(
+            text.ends_with(".\nnameserver 127.0.0.11\nsearch corp\n"),
+            "{text}"
         );
     }
 
