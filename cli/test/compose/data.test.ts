@@ -134,6 +134,30 @@ describe("the paths of a stack, from one deployment to the next", () => {
     assert.deepEqual(deploy(dir, "./app:/a")["./app"]!.notices, []);
   });
 
+  it("lose the old name of a renamed directory without git, except for files that were not sent again", () => {
+    deploy(folder("p", { "app/old/a": "1", "app/old/sub/b": "2" }), "./app:/a");
+    const files = { "app/new/a": "1", "app/new/sub/b": "2", "app/new/c": "3" };
+    const renamed = deploy(folder("q", files), "./app:/a")["./app"]!;
+    assert.deepEqual(
+      [renamed.tree!.remove.sort(), renamed.notices],
+      [["old", "old/a", "old/sub", "old/sub/b"], []],
+    );
+    const partly = deploy(folder("r", { "app/x/y/a": "1", "app/x/y/sub/b": "2" }), "./app:/a")["./app"]!;
+    assert.deepEqual(partly.tree!.left, ["new/c"]);
+  });
+
+  it("keep a directory that only resembles a new one, or is a copy of an existing one", () => {
+    const onlyHere = { "app/lib/LICENSE": "MIT", "app/lib/a": "1", "app/empty/init": "", "app/copy/a": "3" };
+    deploy(folder("p", { ...onlyHere, "app/src/a": "3" }), "./app:/a");
+    const other = folder("q", {
+      "app/new/LICENSE": "MIT",
+      "app/new/a": "2",
+      "app/new/init": "",
+      "app/src/a": "3",
+    });
+    assert.deepEqual(deploy(other, "./app:/a")["./app"]!.tree!.remove, []);
+  });
+
   it("keep their data when the compose file moves, on one machine or within a repository", () => {
     const dir = folder("p");
     const { Volume } = deploy(dir, "./data:/d")["./data"]!.record;

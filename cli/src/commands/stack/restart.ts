@@ -6,6 +6,7 @@ import { clusterName } from "../../compose/convert/names.ts";
 import type { Context } from "../../context.ts";
 import { restartServices } from "../service/restart.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
+import { warnOfChangedFiles } from "./changed-files.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { findServices } from "./objects.ts";
 import { filesInUse } from "./run-spec.ts";
@@ -32,6 +33,7 @@ export async function restartStack(
   const services = names.length > 0 ? found : found.filter((each) => !isJob(each));
   if (services.length === 0) throw invalid(`stack ${stack} has only jobs: use creel job run`);
   const dependents = o.deps && names.length > 0 ? await restartedWith(context, names, o) : [];
+  await warnOfChangedFiles(context, stack, services, o);
   await restartServices(context, services, o);
   const others = (await findServices(context.client, stack, [])).filter((each) => !isJob(each));
   for (const key of dependents) {

@@ -12,6 +12,7 @@ import type { Decision } from "./decide.ts";
 import { ignoredFiles, trackedFiles } from "./git.ts";
 import type { ClusterPaths } from "./known.ts";
 import { type Budget, findData, pathWithin, readTree } from "./local.ts";
+import { renamedFiles } from "./renames.ts";
 
 const MAX_NAMED = 5;
 
@@ -186,16 +187,18 @@ class Sender {
   }
 
   /**
-   * Which of the files that this machine lacks go: those that git had. Of others nobody knows whether they were deleted, or were never
-   * in this checkout, so they are left. `entries`: what is sent.
+   * Which of the files that this machine lacks go: those that git had, and those of renamed directories. Of others nobody knows whether
+   * they were deleted, or were never in this checkout, so they are left. `entries`: what is sent.
    */
   #removals(
     gone: SentEntry[],
     entries: TreeEntry[],
   ): { remove: string[]; left: string[]; notices: DataNotice[] } {
+    const renamed = renamedFiles(this.#listing?.Entries ?? [], entries);
     const unsure = gone
       .filter(({ Path, Digest, Tracked }) => Digest !== "folder" && !Tracked && !isPlaceholder(Path))
-      .map(({ Path }) => Path);
+      .map(({ Path }) => Path)
+      .filter((path) => !renamed.has(path));
     const left = this.#overwrites ? [] : unsure;
     const isNeeded = (path: string) => left.some((each) => isWithin(path, each));
     const inTheWay = entries.find(({ path, type }) => type !== "folder" && isNeeded(path));
