@@ -43,7 +43,7 @@ export async function resolveImage(
   const isBuild = same.some(({ tagged, pulled }) => tagged && !pulled);
   const lookUp = (name: string, withConfig: boolean) =>
     context.engine.images.resolve(
-      { ref: name, auth, registry: context.registry(), withConfig },
+      { ref: name, auth, registry: context.registry(), withConfig, architectures: [] },
       { timeoutMs: best && isTrusted(best) ? NODE_IMAGE_TIMEOUT_MS : REMOTE_IMAGE_TIMEOUT_MS },
     );
   const fromNode = (chosen: NodeImage, ...warnings: string[]): ResolvedImage => ({
@@ -118,7 +118,7 @@ export async function resolveImage(
 }
 
 /** The digests that services run under this tag. A manager has chosen them, whichever node has them. */
-async function deployedDigests({ cluster }: ImageContext, ref: string): Promise<Set<string>> {
+export async function deployedDigests({ cluster }: ImageContext, ref: string): Promise<Set<string>> {
   const services = cluster.local().isManager ? (await cluster.view()).services() : [];
   const images = [...new Set(services.map(({ spec }) => spec?.task?.container?.image ?? ""))];
   const tag = fullName(withoutDigest(ref));

@@ -6,6 +6,7 @@ import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, integer, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth, toRegistryAuth } from "../http/registry-auth.ts";
 import type { RestTable } from "../http/rest-table.ts";
+import { identicalDigests } from "../identical-images.ts";
 import { resolveImage } from "../image-digest.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 
@@ -63,6 +64,7 @@ export function registryHandlers(rest: RestTable, context: ApiContext, lookups: 
         Warnings: warnings,
         Volumes: found.volumes,
         TaggedAt: taggedAt,
+        Identical: await identicalDigests(context, name, found, auth),
       }),
       Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.size },
       Platforms: found.platforms.map(({ architecture, os, osVersion, variant }) => ({

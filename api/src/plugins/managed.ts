@@ -50,6 +50,7 @@ export class ManagedPlugins {
       auth,
       registry: this.#registry(),
       withConfig: true,
+      architectures: [],
     });
     return { reference, digest, auth, config: readConfig(reference, config) };
   }

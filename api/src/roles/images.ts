@@ -140,7 +140,7 @@ async function whoHas(
   const isInRegistry = (name: string) =>
     engine.images
       .resolve(
-        { ref: name, auth: undefined, registry: registry(), withConfig: false },
+        { ref: name, auth: undefined, registry: registry(), withConfig: false, architectures: [] },
         { timeoutMs: REGISTRY_TIMEOUT_MS },
       )
       .then(

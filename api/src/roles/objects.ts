@@ -65,6 +65,7 @@ async function checkImage(scope: Scope, images: ImageContext, spec: ServiceSpec)
     auth,
     registry: images.registry(),
     withConfig: false,
+    architectures: [],
   };
   await images.engine.images.resolve(request, { timeoutMs: REGISTRY_TIMEOUT_MS }).catch((error: unknown) => {
     if (!isCreelError(error)) throw error;

@@ -251,9 +251,54 @@ volumes:
     await stack.write({ ".env": "" }).ok("up", "-q");
     assert.equal(await stack.sh("web", "cat /version /assets/version"), "toolassets");
     await publish("new");
-    assert.match(await stack.ok("up", "-q", "web"), /Nothing to change/);
+    assert.match(await stack.ok("up", "-q"), /Nothing to change/);
     await stack.ok("up", "-q", "--pull", "always");
     assert.equal(await stack.sh("db", "cat /version"), "new");
+    await stack.ok("down");
+  });
+
+  it("restarts no database for a named service, or for the same image in an index", async () => {
+    const { address } = await TestRegistry.start(fixture.lab, { port: 5001 });
+    const image = `${address}/db:1`;
+    const publish = async (version: string) => {
+      await load(image, version);
+      await cli().ok("push", image);
+      await cli().ok("rmi", image);
+    };
+    const lookUp = () =>
+      fixture.lab
+        .rest("node1")
+        .get<{ Descriptor: { digest: string }; Platforms: object[] }>(`/distribution/${image}/json`);
+    await publish("15");
+    const stack = project("moved", {
+      "compose.yaml": `services:
+  db: {image: "${image}", ${SLEEP}, ${on("node2")}}
+  web: {${IDLE}, depends_on: [db]}`,
+    });
+    await stack.ok("up", "-q");
+    const before = await running("moved_db");
+
+    const { Descriptor, Platforms } = await lookUp();
+    const mediaType = "application/vnd.oci.image.index.v1+json";
+    const index = { schemaVersion: 2, mediaType, manifests: [{ ...Descriptor, platform: Platforms[0] }] };
+    const upload = ["-XPUT", "-H", `Content-Type: ${mediaType}`, "-d", JSON.stringify(index)];
+    const put = fixture.lab.exec("node1", [
+      "curl",
+      "-fsS",
+      "--noproxy",
+      "*",
+      ...upload,
+      `http://${address}/v2/db/manifests/1`,
+    ]);
+    assert.equal(put.code, 0, put.stderr);
+    assert.notEqual((await lookUp()).Descriptor.digest, Descriptor.digest);
+    assert.match(await stack.ok("up", "-q"), /Nothing to change/);
+
+    await publish("17");
+    await stack.ok("up", "-q", "web");
+    assert.deepEqual(await running("moved_db"), before);
+    await stack.ok("up", "-q", "db");
+    assert.equal(await stack.sh("db", "cat /version"), "17");
     await stack.ok("down");
   });
 

@@ -73,6 +73,8 @@ export interface ResolvedImage {
   Volumes?: string[];
   /** With `details`: when it got the tag on a node, in seconds since the epoch. */
   TaggedAt?: number;
+  /** With `details`: other digests under which services run the same image with this tag. */
+  Identical?: string[];
 }
 
 /** A line of the progress of a pull, push, load, import or build. */

@@ -101,7 +101,7 @@ export class ImageFetcher {
     const pulledAs = repoDigests.filter((name) => repositoryOf(name) === repositoryOf(ref));
     if (pulledAs.length === 0 && !hasRegistry(ref)) return false;
     try {
-      const request = { ref, auth, registry: registry(), withConfig: false };
+      const request = { ref, auth, registry: registry(), withConfig: false, architectures: [] };
       const { digest } = await client.images.resolve(request, { timeoutMs: RESOLVE_TIMEOUT_MS });
       return !pulledAs.some((name) => digestOf(name) === digest);
     } catch (error) {

@@ -36,6 +36,7 @@ async function findImage(images: Images, ref: string): Promise<FoundImage | unde
       mediaType: manifest?.mediaType,
       size: manifest?.document.length,
       platforms: isSingle ? [{ os, architecture, variant }] : [],
+      imageIds: [image.id],
       createdNanos,
       volumes: config?.volumes,
     }),

@@ -37,9 +37,9 @@ export interface ImageOptions {
   promotion?: Promotion | undefined;
 }
 
-/** What a tag means now. `taggedAt`: when it got the tag on a node, in seconds; 0 if it has none there. */
+/** What a tag means now. `taggedAt`: when it got the tag on a node, in seconds; 0 if it has none there. `identical`: other digests of the image. */
 export type Resolved =
-  | { pinned: string; source: string | undefined; volumes: string[]; taggedAt: number }
+  | { pinned: string; source: string | undefined; volumes: string[]; taggedAt: number; identical: string[] }
   | { error: string };
 
 /** Looks up what tags mean, each once. */
@@ -74,6 +74,13 @@ export class ImageLookups {
     return this.isDeployed(service, image) && current?.includes("@") === true;
   }
 
+  /** The image that the service runs, with its digest, if that is from this tag. */
+  deployedImage(service: string, tag: string): string | undefined {
+    const image =
+      this.#current.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec.Image ?? "";
+    return digestOf(image) && withDefaultTag(withoutDigest(image)) === tag ? image : undefined;
+  }
+
   /** The image of a service with its digest; without it if it is not to be resolved, or cannot be. */
   async pin(service: string, image: string, pullPolicy?: string): Promise<string> {
     const { resolveImage = "always" } = this.#o;
@@ -94,7 +101,7 @@ export class ImageLookups {
     const found = await this.resolve(tag, pullPolicy);
     if ("error" in found && policy === "never")
       throw invalid(`${service}: ${found.error}: load or pull it on a node, or use --pull missing`);
-    if ("pinned" in found) return found.pinned;
+    if ("pinned" in found) return unlessIdentical(found, this.deployedImage(service, tag));
     if (!tag.includes("@") && !this.#sources.has(tag))
       this.#warn(
         `image ${tag} could not be resolved, so existing services keep their version and each node resolves it for new ones: ${found.error}`,
@@ -145,11 +152,11 @@ export class ImageLookups {
   /** The image that the service runs under this tag, unless somebody has given the tag to another one since its last update. */
   async #keptImage(service: string, tag: string): Promise<string | undefined> {
     const current = this.#current.find(({ Spec }) => Spec.Name === service);
-    const image = current?.Spec.TaskTemplate.ContainerSpec.Image ?? "";
-    if (!digestOf(image) || withDefaultTag(withoutDigest(image)) !== tag) return undefined;
+    const image = this.deployedImage(service, tag);
+    if (!image) return undefined;
     const found = await this.#ask(tag, "never");
     const updatedAt = Math.floor(Date.parse(current?.UpdatedAt ?? "") / 1000);
-    return "pinned" in found && found.taggedAt >= updatedAt ? found.pinned : image;
+    return "pinned" in found && found.taggedAt >= updatedAt ? unlessIdentical(found, image) : image;
   }
 
   /** Nodes fetch images from each other by name and digest, so an image that is named by its id gets a tag of the service. */
@@ -198,13 +205,28 @@ export class ImageLookups {
       const pinned = name.includes("@") ? name : `${name}@${found.Descriptor.digest}`;
       for (const warning of found.Warnings ?? []) this.#warn(warning);
       this.#volumes.set(pinned, found.Volumes ?? []);
+      for (const digest of found.Identical ?? []) this.#volumes.set(`${name}@${digest}`, found.Volumes ?? []);
       this.#sources.set(pinned, found.Source ?? "");
-      return { pinned, source: found.Source, volumes: found.Volumes ?? [], taggedAt: found.TaggedAt ?? 0 };
+      return {
+        pinned,
+        source: found.Source,
+        volumes: found.Volumes ?? [],
+        taggedAt: found.TaggedAt ?? 0,
+        identical: found.Identical ?? [],
+      };
     } catch (error) {
       if (!(error instanceof DaemonError)) throw error;
       return { error: error.message };
     }
   }
+}
+
+/** The image that was found, or the deployed one if only its digest differs. */
+function unlessIdentical(
+  found: { pinned: string; identical: string[] },
+  deployed: string | undefined,
+): string {
+  return deployed && found.identical.includes(digestOf(deployed) ?? "") ? deployed : found.pinned;
 }
 
 /** The image with this name or id; undefined if the manager does not have it. */

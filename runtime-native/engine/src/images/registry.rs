@@ -114,26 +114,29 @@ impl Images {
             .manifest(name.unwrap_or_default())
             .await
             .map_err(registry_error)?;
-        let (platforms, config) = match manifest.read().map_err(registry_error)? {
+        let (platforms, config, image_ids) = match manifest.read().map_err(registry_error)? {
             Document::Index(entries) => {
                 let is_linux = |entry: &&IndexEntry| entry.platform.as_ref().is_some_and(|p| p.os == "linux");
                 let config = match entries.iter().find(is_linux).filter(|_| request.with_config) {
                     Some(entry) => config_of_entry(&repository, entry).await?,
                     None => None,
                 };
+                let ids = image_ids(&repository, &entries, &request.architectures).await?;
                 let platforms = entries.into_iter().filter_map(|entry| entry.platform);
-                (platforms.collect(), config)
+                (platforms.collect(), config, ids)
             }
             Document::Image(image) => {
                 let config = repository.read_blob(&image.config, MAX_CONFIG).await;
                 let config = parse_config(&config.map_err(registry_error)?)?;
-                (vec![platform_of(&config)], Some(config))
+                let id = image.config.digest.to_string();
+                (vec![platform_of(&config)], Some(config), vec![id])
             }
         };
         let created = config.as_ref().and_then(|config| config.created.as_deref());
         Ok(proto::ResolveReply {
             created_nanos: created.and_then(parse_rfc3339).unwrap_or(0),
             volumes: config.map_or_else(Vec::new, |config| config.config.volumes.into_keys().collect()),
+            image_ids,
             media_type: manifest.descriptor.media_type,
             digest: manifest.descriptor.digest.to_string(),
             size: manifest.descriptor.size as i64,
@@ -202,6 +205,26 @@ async fn config_of_entry(repository: &Repository, entry: &IndexEntry) -> Result<
     };
     let config = repository.read_blob(&image.config, MAX_CONFIG).await;
     parse_config(&config.map_err(registry_error)?).map(Some)
+}
+
+/// The ids of an index's images for Linux on these architectures.
+async fn image_ids(
+    repository: &Repository,
+    entries: &[IndexEntry],
+    architectures: &[String],
+) -> Result<Vec<String>> {
+    let mut ids = Vec::new();
+    for entry in entries {
+        let platform = entry.platform.as_ref();
+        if !platform.is_some_and(|p| p.os == "linux" && architectures.contains(&p.architecture)) {
+            continue;
+        }
+        let manifest = repository.manifest(entry.descriptor.digest.as_str()).await;
+        if let Document::Image(image) = manifest.and_then(|found| found.read()).map_err(registry_error)? {
+            ids.push(image.config.digest.to_string());
+        }
+    }
+    Ok(ids)
 }
 
 fn parse_config(config: &[u8]) -> Result<ImageConfig> {

@@ -125,6 +125,7 @@ async fn an_image_goes_to_a_registry_and_comes_back() {
     let resolved = images.resolve(resolve).await.unwrap().into_inner();
     assert_eq!((&resolved.digest, resolved.size), (&pushed.digest, pushed.size));
     assert_eq!(resolved.platforms[0].os, "linux");
+    assert_eq!(resolved.image_ids, [id.as_str()]);
 
     for name in [&name, &NAME.to_owned()] {
         let remove = proto::RemoveImageRequest {

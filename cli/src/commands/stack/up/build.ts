@@ -6,7 +6,8 @@ import { ImageLookups } from "../images.ts";
 import { commitOf } from "./commit.ts";
 import { type BuildOptions, type Built, buildImages } from "./compose-builds.ts";
 import type { Inspection } from "./inspect.ts";
-import type { Selection } from "./load.ts";
+import { servicesKeepingImages } from "./kept-images.ts";
+import type { Project, Selection } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 import { promote } from "./promote.ts";
 
@@ -25,7 +26,7 @@ export type Release = Images & { commit: Commit | undefined };
 /** Builds the images, takes them from another environment, or looks them up. */
 export async function build(
   context: Context,
-  project: Selection,
+  project: Project,
   cluster: Inspection,
   o: UpOptions,
 ): Promise<Release> {
@@ -34,17 +35,18 @@ export async function build(
     o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from });
   const [commit, images] = await Promise.all([
     promotion?.built.size ? promotion.commit : (promotion?.commit ?? commitOf(stack.folder)),
-    resolveImages(context, project, cluster, { ...o, promotion }),
+    resolveImages(context, project, cluster, { ...o, promotion }, servicesKeepingImages(project, o)),
   ]);
   return { ...images, commit };
 }
 
-/** Finds an image for each selected service. */
+/** Finds an image for each selected service. Those in `keeping` keep the one that they run, unless it is built or their tag is new. */
 export async function resolveImages(
   context: Context,
   { name, stack, keys }: Selection,
   { objects, takeover }: Inspection,
   o: BuildOptions,
+  keeping: string[] = [],
 ): Promise<Images> {
   const { services } = stack.model;
   const lookups = new ImageLookups(context, objects.services, o);
@@ -66,7 +68,11 @@ export async function resolveImages(
       const own =
         o.promotion || buildable.includes(repositoryOf(imageOf(key))) ? (await building).get(key) : undefined;
       if (own) return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(own.id) });
-      const image = await lookups.pin(clusterName(name, key), imageOf(key), services[key]?.pull_policy);
+      const kept = keeping.includes(key) ? lookups.deployedImage(clusterName(name, key), tag) : undefined;
+      // for its volumes
+      if (kept) await lookups.resolve(kept, "never");
+      const image =
+        kept ?? (await lookups.pin(clusterName(name, key), imageOf(key), services[key]?.pull_policy));
       return ofServices.set(key, { image, volumes: lookups.volumesOf(image) });
     }),
   );

@@ -1,0 +1,24 @@
+import { withDefaultTag } from "@creel/shared/image-reference";
+import { roleOf } from "../../../compose/convert/jobs.ts";
+import { imageName } from "../../../compose/convert/names.ts";
+import type { ImageOptions } from "../images.ts";
+import type { Project } from "./load.ts";
+
+/**
+ * The services that are only deployed as dependencies of the `named` ones, and whose tags are therefore not resolved again.
+ * Jobs, such as migrations, and services with the image of a named one belong to its release.
+ */
+export function servicesKeepingImages(
+  { name, stack: { model }, keys, named }: Project,
+  o: ImageOptions,
+): string[] {
+  if (named.length === 0 || o.pull === "always" || o.resolveImage === "always") return [];
+  const tagOf = (key: string): string => withDefaultTag(imageName(name, key, model.services[key]?.image));
+  const released = new Set(named.map(tagOf));
+  return keys.filter(
+    (key) =>
+      !released.has(tagOf(key)) &&
+      roleOf(key, model).kind !== "job" &&
+      model.services[key]?.pull_policy !== "always",
+  );
+}
