@@ -4,6 +4,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Node } from "@creel/shared/api/nodes";
 import { requireUpgradePath } from "../src/commands/cluster/upgrade.ts";
+import { planRemoval } from "../src/commands/stack/remove.ts";
 import { askForPaths } from "../src/commands/stack/up/inspect.ts";
 import type { Context } from "../src/context.ts";
 import { Client } from "../src/rest/client.ts";
@@ -32,6 +33,26 @@ describe("the client of an old cluster", () => {
 
   it("names an old node beside a supported manager", () =>
     assert.rejects(deploy("0.4.0", { Memory: { OutdatedNodes: ["old"] } }), WAY_UP));
+
+  it("takes undeclared volumes out of the removal that 0.5.0 plans", async () => {
+    const volumes = ["shop_pg15", "shop_pg17"].map((Name) => ({ Name, Services: [] }));
+    const responses: Record<string, object> = {
+      plan: { Volumes: volumes, Warnings: [] },
+      paths: { Memory: { Paths: [] } },
+      services: [],
+      volumes,
+    };
+    server = createServer(({ url = "" }, response) =>
+      response.end(JSON.stringify(responses[url.replace(/\?.*/, "").replace(/.*\//, "")])),
+    );
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const client = new Client({ host: "127.0.0.1", port: (server.address() as AddressInfo).port });
+    const plan = await planRemoval({ client } as Context, "shop", {
+      Volumes: true,
+      DeclaredVolumes: ["shop_pg17"],
+    });
+    assert.deepEqual([plan.Volumes, plan.Orphans], [[volumes[1]], ["shop_pg15"]]);
+  });
 
   for (const version of ["0.4.0", "0.10.0", "28.3.0"])
     it(`does not call ${version} too old`, () => assert.rejects(deploy(version), /page not found/));

@@ -71,3 +71,8 @@ export function validStackName(name: string): string {
     `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
   );
 }
+
+/** Says why `down -v` keeps a volume. */
+export function orphanWarning(volume: string): string {
+  return `volume ${volume} stays: the stack no longer declares it; to remove it, use creel down --all-volumes or creel volume rm`;
+}

@@ -6,10 +6,10 @@ import {
   type ContainerListeners,
   type ContainerSpec,
 } from "@creel/shared/gen/engine/v1/container.ts";
-import type { SetLeaseRequest } from "@creel/shared/gen/engine/v1/engine.ts";
+import { type SetLeaseRequest, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Balancer, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import type { LeasePorts } from "@creel/worker";
-import { type Engine, TASK_LABEL } from "@creel/worker";
+import { type Engine, TASK_LABEL, volumeFacts } from "@creel/worker";
 import type { Process, VirtualTime } from "./time.ts";
 import type { Trace } from "./trace.ts";
 
@@ -27,6 +27,7 @@ export class SimulatedEngine {
   readonly balancers = new Map<string, Map<string, Balancer>>();
   /** When each volume was created; they outlive their containers. */
   readonly volumes = new Map<string, number>();
+  readonly #volumeLabels = new Map<string, Record<string, string>>();
   /** Restarts that are under way, by container. As in the engine, a stop waits for them. */
   readonly #restarts = new Map<string, Promise<void>>();
   /** As the shims have them. */
@@ -114,8 +115,10 @@ export class SimulatedEngine {
   }
 
   /** Creates a volume, unless it exists. */
-  createVolume(name: string): void {
-    if (!this.volumes.has(name)) this.volumes.set(name, Math.ceil(this.#time.now / 1000) + 1);
+  createVolume(name: string, labels: Record<string, string> = {}): void {
+    if (this.volumes.has(name)) return;
+    this.#volumeLabels.set(name, labels);
+    this.volumes.set(name, Math.ceil(this.#time.now / 1000) + 1);
   }
 
   /** Ends all processes. */
@@ -150,6 +153,11 @@ export class SimulatedEngine {
             port: 2377,
             volumes: [...this.volumes.keys()],
             volumesCreatedAt: [...this.volumes.values()],
+            volumeFacts: volumeFacts(
+              [...this.volumes.keys()].map((name) =>
+                Volume.fromPartial({ name, driver: "local", labels: this.#volumeLabels.get(name) }),
+              ),
+            ),
             engineId: this.#machine,
             proxyKey: this.#machine,
             featureLevel: FEATURE_LEVEL,
@@ -258,7 +266,8 @@ export class SimulatedEngine {
         throw new CreelError("name_in_use", { name, id: other.id });
     const id = isReused ? reuse : `${this.#machine}-${++this.#created}`;
     this.#leases.delete(id);
-    for (const { type, source } of spec.mounts) if (type === "volume") this.createVolume(source);
+    for (const { type, source, volumeLabels } of spec.mounts)
+      if (type === "volume") this.createVolume(source, volumeLabels);
     this.containers.set(
       id,
       Container.fromPartial({ id, name, spec, mergedExposedPorts: ["80/tcp"], state: { status: "created" } }),

@@ -208,6 +208,13 @@ export class Machine {
       managers: this.#managers,
       connect: (addr) => connect(this.#followed(addr)),
       engine: this.#watched(this.engine.clientFor(process)),
+      // simulated containers have no file system
+      files: {
+        copy: async () => [],
+        fillVolumes: async () => {},
+        remove: async () => {},
+        tasks: async () => [],
+      },
       dataPathAddr: this.#env.network.dataPathOf(this.name),
       clock: process.clock,
       random: seededRandom(this.#random.next() * 2 ** 32),

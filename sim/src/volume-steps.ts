@@ -104,6 +104,9 @@ export class VolumeSteps {
       case "tidy":
         for (const volume of kind.value.uninstall) if (this.#installed.has(scratch(volume))) remove(volume);
         return {};
+      case "removeVolume":
+        remove(kind.value);
+        return {};
       case "release":
         for (const volume of kind.value.volumes) remove(volume.name);
         return {};

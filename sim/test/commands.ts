@@ -5,7 +5,7 @@ import { duplexPair } from "node:stream";
 import type { Manager } from "@creel/manager";
 import type { Clock } from "@creel/shared";
 import { Command } from "commander";
-import { createApi } from "../../api/src/mod.ts";
+import { type ClusterBackend, createApi, type EngineBackend } from "../../api/src/mod.ts";
 import { apiContext, noCluster } from "../../api/test/support.ts";
 import type { DefineCommand } from "../../cli/src/command.ts";
 import type { Context } from "../../cli/src/context.ts";
@@ -18,17 +18,25 @@ import type { World } from "../src/world.ts";
 /** So soon a connection to a daemon that was killed is closed. */
 const RESET_MS = 100;
 
+/** What the simulated machines lack. */
+export interface Surroundings {
+  engine?: EngineBackend;
+  findImages?: ClusterBackend["findImages"];
+}
+
 /** A client of the daemon on one machine. */
 class SimulatedClient extends Client {
   override readonly clock: Clock;
   readonly #machine: Machine;
 
-  constructor(machine: Machine, clock: Clock) {
+  constructor(machine: Machine, clock: Clock, surroundings: Surroundings) {
     const servers = new WeakMap<Manager, Promise<Server>>();
     super({ socketPath: machine.name }, {}, async () => {
       const { manager } = machine;
       if (!manager) throw new Error("no manager runs there");
-      const server = await servers.getOrInsertComputed(manager, () => serve(machine, manager, clock));
+      const server = await servers.getOrInsertComputed(manager, () =>
+        serve(machine, manager, clock, surroundings),
+      );
       const [near, far] = duplexPair();
       const watch = (): unknown =>
         machine.manager === manager ? near.destroyed || clock.after(RESET_MS, watch) : near.destroy();
@@ -46,9 +54,15 @@ class SimulatedClient extends Client {
   }
 }
 
-async function serve({ id }: Machine, manager: Manager, clock: Clock): Promise<Server> {
-  const context = apiContext(undefined, {
+async function serve(
+  { id }: Machine,
+  manager: Manager,
+  clock: Clock,
+  { engine, ...cluster }: Surroundings,
+): Promise<Server> {
+  const context = apiContext(engine, {
     ...noCluster,
+    ...cluster,
     local: () => ({ ...noCluster.local(), state: "active", id, isManager: true }),
     requireManager: async () => manager,
     view: async (options) => (options?.linearizable ? manager.linearizableView() : manager.view()),
@@ -63,6 +77,7 @@ export async function runCommand(
   machine: Machine,
   define: DefineCommand,
   args: string[],
+  surroundings: Surroundings = {},
 ): Promise<string[]> {
   const lines: string[] = [];
   const print = (line: string): void => {
@@ -70,7 +85,7 @@ export async function runCommand(
     world.trace.log("creel", line);
   };
   const program = new Command("creel").exitOverride();
-  const client = new SimulatedClient(machine, new Process("client", world.time, () => 0).clock);
+  const client = new SimulatedClient(machine, new Process("client", world.time, () => 0).clock, surroundings);
   const context: Context = { client, globalOptions: { context: "default" }, program, print, warn: print };
   define(
     program,

@@ -12,6 +12,7 @@ export { doDockerStep } from "./docker/steps.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
 export { nodeStreams } from "./engine/streams.ts";
+export { volumeFacts } from "./engine/volume-facts.ts";
 export type { LeasePorts } from "./failover/lease-keeper.ts";
 export { leaseRenewal } from "./failover/renewal.ts";
 export { FastNodeImagesService } from "./images/content-codec.ts";

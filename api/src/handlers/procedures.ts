@@ -13,7 +13,7 @@ import type { WithMeta } from "@creel/shared/kind";
 import { PROCEDURES, procedureNumber, RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
 import { hostnameOf } from "@creel/shared/node-name";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
-import { validStackName } from "@creel/shared/stack";
+import { orphanWarning, validStackName } from "@creel/shared/stack";
 import { callerOf } from "../access.ts";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
@@ -21,6 +21,7 @@ import type { RestTable } from "../http/rest-table.ts";
 import { fromMillis } from "../http/time.ts";
 import { findNode } from "../map/find.ts";
 import { fromTarget } from "../map/stack-record.ts";
+import { orphanedVolumes } from "../orphaned-volumes.ts";
 import { limitRemoval } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
@@ -57,8 +58,11 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
   }
 
   rest.add("POST /creel/stacks/:name/remove", "deploy:stack", async ({ params, body }) => {
-    const value = fromRemoval(params.name, readRemoval(body ?? {}));
-    await viewIfSupported();
+    const request = readRemoval(body ?? {});
+    const value = fromRemoval(params.name, request);
+    const orphans = orphansOf(await viewIfSupported(), value, request);
+    // as a list of names, which a leader of the previous release understands too
+    if (value.volumes) value.volumes.kept = [...value.volumes.kept, ...orphans];
     return await start({ $case: "removeStack", value });
   });
 
@@ -66,15 +70,20 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
     "POST /creel/stacks/:name/remove/plan",
     { access: "deploy:stack", changes: false },
     async (request) => {
-      const removal = fromRemoval(request.params.name, readRemoval(request.body ?? {}));
+      const body = readRemoval(request.body ?? {});
+      const removal = fromRemoval(request.params.name, body);
       const [view, caller] = [await viewIfSupported(), callerOf(request)];
       if (caller.role !== "admin") limitRemoval(new Scope(caller, view), removal);
-      if (!removal.volumes) return { Volumes: [], Warnings: [] };
+      if (!removal.volumes) return { Volumes: [], Orphans: [], Warnings: [] };
       const selection = withStoredDeclarations(view, removal.stack, removal.volumes);
       const { volumes, warnings } = removableVolumes(view, removal.stack, selection);
+      const orphans = orphansOf(view, removal, body);
       return {
-        Volumes: volumes.map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) })),
-        Warnings: warnings,
+        Volumes: volumes
+          .filter(({ name }) => !orphans.includes(name))
+          .map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) })),
+        Orphans: orphans,
+        Warnings: [...warnings, ...orphans.map(orphanWarning)],
       };
     },
   );
@@ -127,6 +136,18 @@ function fromRemoval(
 ): RemoveStack {
   const volumes = { declared: DeclaredVolumes ?? [], kept: KeptVolumes ?? [], limited: false, allowed: [] };
   return { stack: validStackName(stack), volumes: Volumes ? volumes : undefined, target: fromTarget(Target) };
+}
+
+/** The volumes that stay because the stack no longer declares them. */
+function orphansOf(view: ClusterView, { stack, volumes }: RemoveStack, body: RemoveStackBody): string[] {
+  if (!volumes || body.AllVolumes) return [];
+  const owned = removableVolumes(view, stack, withStoredDeclarations(view, stack, volumes)).volumes;
+  return orphanedVolumes(
+    view,
+    stack,
+    owned.map(({ name }) => name),
+    body.DeclaredVolumes ?? undefined,
+  );
 }
 
 function find(view: ClusterView, id: string): Procedure {

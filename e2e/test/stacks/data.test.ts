@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { creel, docker } from "../../src/cli.ts";
@@ -134,6 +134,24 @@ describe("the data of a stack", function () {
     await project.ok("down", "--volumes", "--yes");
   });
 
+  it("follows a renamed directory with up and not with restart, and keeps what the task wrote there", async () => {
+    const site = project("renames", {
+      "compose.yaml": `services: {app: ${service("volumes: [./src:/src]")}}`,
+      "src/old/changed": "1",
+      "src/old/lib/same": "2",
+    });
+    await site.ok("up", "-q");
+    await site.sh("app", "echo task > /src/old/changed; echo task > /src/old/written");
+    renameSync(join(site.dir, "src/old"), join(site.dir, "src/new"));
+    assert.match(await site.ok("compose", "restart", "app"), /app restarts without your changes to \.\/src/);
+    await site.ok("up", "-q");
+    assert.equal(
+      await site.sh("app", "cd /src; echo old/*; cat old/* new/changed new/lib/same"),
+      "old/changed old/written\ntask\ntask\n12",
+    );
+    await site.ok("down", "-v", "--yes");
+  });
+
   it("in anonymous volumes goes to the next task, also from one that had them without a name", async () => {
     const files = project("anonymous", {
       Dockerfile: "FROM busybox\nRUN mkdir /image; echo image > /image/file\nVOLUME /image\n",
@@ -192,6 +210,6 @@ describe("the data of a stack", function () {
     await until("it is sent", () => notes.sh("web", "cat /app/.env"));
     rmSync(override);
     assert.match(await notes.ok("up", "-q"), /volume notes_src-\w+-sent \(\.\/src\) is left behind/);
-    await notes.ok("down", "-v", "--force");
+    await notes.ok("down", "--all-volumes", "--force");
   });
 });

@@ -208,4 +208,22 @@ volumes: {data: {}, old: {external: true, name: blog_archive-202612}}`,
       kept,
     );
   });
+
+  it("down -v keeps a volume that the file no longer declares, until --all-volumes", async () => {
+    const wiki = new Project(fixture.lab, "wiki");
+    for (const name of ["pg15", "pg17"]) {
+      wiki.write({
+        "compose.yaml": `services:
+  db: {image: busybox, command: sleep 1000, stop_signal: SIGKILL, volumes: ["${name}:/data", /anonymous]}
+volumes: {${name}: {}}`,
+      });
+      await wiki.ok("up", "-q", "--probation", "0s");
+    }
+    const left = async () => (await volumes()).filter((name) => name.startsWith("wiki"));
+    await wiki.ok("down");
+    assert.match(await wiki.ok("down", "-v", "--yes"), /volume wiki_pg15 stays: .*--all-volumes/);
+    assert.deepEqual(await left(), ["wiki_pg15"]);
+    await wiki.ok("down", "--all-volumes", "--yes");
+    assert.deepEqual(await left(), []);
+  });
 });

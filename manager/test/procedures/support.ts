@@ -18,7 +18,10 @@ export function report(cluster: Cluster, nodeId: string, volumes: Record<string,
   cluster.setVolumes(nodeId, Object.keys(volumes));
   const { status, description = assert.fail() } = cluster.view.node(nodeId) ?? {};
   const stacks = Object.fromEntries(Object.entries(volumes).filter(([, stack]) => stack !== ""));
-  cluster.setNode(nodeId, status, { ...description, volumeFacts: { stacks, withDriver: [], drivers: {} } });
+  cluster.setNode(nodeId, status, {
+    ...description,
+    volumeFacts: { stacks, withDriver: [], drivers: {}, anonymous: [] },
+  });
 }
 
 /** Gives the removals' controller one turn, as a new leader would. The nodes remove the volumes that they are asked to. */

@@ -26,9 +26,11 @@ export interface Procedure {
 
 /** The body of POST /creel/stacks/{name}/remove. */
 export const RemoveStackSchema = Type.Object({
-  /** Also removes the volumes that the stack owns, on all nodes. */
+  /** Also removes the volumes that the stack declares or mounts, on all nodes. */
   Volumes: Flag,
-  /** The volumes that the compose file declares as the stack's own. They are removed unless another stack owns or uses them. */
+  /** With `Volumes`: also those that it created earlier, and no longer declares. */
+  AllVolumes: Flag,
+  /** The volumes that the compose file declares as the stack's own. They are removed unless another stack owns or uses them. Default: those of the last deployment. */
   DeclaredVolumes: Names,
   /** Volumes that stay in any case, such as external ones. */
   KeptVolumes: Names,
@@ -40,6 +42,8 @@ export type RemoveStackBody = Static<typeof RemoveStackSchema>;
 /** The volumes that a removal would delete, and a warning for each that stays unexpectedly. */
 export interface RemovalPlan {
   Volumes: { Name: string; NodeID: string; Node: string }[];
+  /** The volumes that only `AllVolumes` would remove. Absent before 0.6.0. */
+  Orphans?: string[];
   Warnings: string[];
 }
 

@@ -19,7 +19,7 @@ export interface Use {
 const OF_NODE = /^\/($|(var\/run|run|dev|proc|sys|etc)(\/|$))/;
 
 /** What a spec uses. It may have its networks by id or by name. */
-function usesOf(view: Pick<OwnersView, "networks">, spec: ServiceSpec): Use[] {
+export function usesOf(view: Pick<OwnersView, "networks">, spec: ServiceSpec): Use[] {
   const { networks, container } = spec.task;
   const networkName = (target: string) =>
     view.networks().find(({ id }) => id === target)?.spec.name ?? target;

@@ -2,6 +2,7 @@ import type { VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { driverDigest, hasDriver } from "@creel/shared/owners";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
+import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
 
 /** What the managers need to tell whose these volumes are. */
 export function volumeFacts(volumes: Volume[]): VolumeFacts {
@@ -9,6 +10,7 @@ export function volumeFacts(volumes: Volume[]): VolumeFacts {
   const withDriver = volumes.filter(({ driver, options }) => hasDriver(driver, options));
   return {
     stacks: Object.fromEntries(stacks.filter(([, stack]) => STACK_NAME.test(stack))),
+    anonymous: volumes.filter(({ labels }) => ANONYMOUS_LABEL in labels).map(({ name }) => name),
     withDriver: withDriver.map(({ name }) => name),
     drivers: Object.fromEntries(
       withDriver.map(({ name, driver, options }) => [name, driverDigest(driver, options)]),

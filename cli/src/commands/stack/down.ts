@@ -32,6 +32,7 @@ type DownOptions = FileOptions &
     toDocker?: boolean;
     detach?: boolean;
     volumes?: boolean;
+    allVolumes?: boolean;
     force?: boolean;
   };
 
@@ -42,6 +43,12 @@ export function down(command: Command, bind: Bind): void {
   )
     .option("-d, --detach", "do not wait for the tasks to stop")
     .option("-v, --volumes", "also remove the stack's volumes on all nodes, with their data")
+    .addOption(
+      new Option(
+        "--all-volumes",
+        "like --volumes, including those that the stack no longer declares",
+      ).implies({ volumes: true }),
+    )
     .option("--force", "do not ask before removing volumes or another project's stack")
     .addOption(new Option("-y, --yes", "same as --force").implies({ force: true }))
     .option("--json", "with --dry-run or --preview: print JSON")
@@ -93,11 +100,16 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
     if (await removeServices(context, name, services, o.detach ?? false)) return;
     throw new Exit(1);
   }
-  const body = { Target: targetOf(context, o), ...(o.volumes && volumeChoice(context, name, files)) };
+  const body: RemoveStackBody = {
+    Target: targetOf(context, o),
+    ...(o.volumes && volumeChoice(context, name, files)),
+    AllVolumes: o.allVolumes,
+  };
   if (o.dryRun)
     return showRemoval(context, await removedWith(context, name, await planRemoval(context, name, body)), o);
   if (o.volumes) {
-    const { Volumes, Warnings } = await planRemoval(context, name, body);
+    const { Volumes, Orphans = [], Warnings } = await planRemoval(context, name, body);
+    body.KeptVolumes = [...(body.KeptVolumes ?? []), ...Orphans];
     for (const warning of Warnings) context.warn(warning);
     const list = Volumes.map(({ Name, Node }) => `${Name} on ${Node}`).join(", ");
     if (list && !o.force && !(await confirm(`This removes stack ${name} and all data in ${list}.`))) return;
@@ -117,9 +129,8 @@ function volumeChoice(context: Context, stack: string, files: LoadedStack | unde
   const volumes = Object.entries(files?.model.volumes ?? {});
   return {
     Volumes: true,
-    DeclaredVolumes: volumes.flatMap(([key, { name, external }]) =>
-      external ? [] : (name ?? `${stack}_${key}`),
-    ),
+    DeclaredVolumes:
+      files && volumes.flatMap(([key, { name, external }]) => (external ? [] : (name ?? `${stack}_${key}`))),
     KeptVolumes: [
       ...volumes.flatMap(([key, { name, external }]) => (external ? (name ?? key) : [])),
       ...volumesOfNeighbours(context).keys(),

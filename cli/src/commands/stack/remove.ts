@@ -1,6 +1,6 @@
 import type { RemovalPlan, RemoveStackBody } from "@creel/shared/api/procedures";
 import { invalid } from "@creel/shared/errors";
-import { validStackName } from "@creel/shared/stack";
+import { orphanWarning, validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -46,7 +46,15 @@ export async function planRemoval(
   const plan = await context.client
     .call("POST /creel/stacks/:name/remove/plan", { params: { name }, body })
     .catch(unlessOlderDaemon);
-  return plan ?? (await planByClient(context, name, body));
+  if (!plan && body.AllVolumes)
+    throw invalid("--all-volumes needs Creel 0.5.0 on the managers: run creel cluster upgrade");
+  if (!plan) return await planByClient(context, name, body);
+  if (plan.Orphans || body.AllVolumes || plan.Volumes.length === 0) return plan;
+  // a daemon of 0.5.0 includes the volumes that are no longer declared
+  const declared = new Set((await planByClient(context, name, body)).Volumes.map(({ Name }) => Name));
+  const Orphans = [...new Set(plan.Volumes.map(({ Name }) => Name))].filter((each) => !declared.has(each));
+  const Volumes = plan.Volumes.filter(({ Name }) => declared.has(Name));
+  return { Volumes, Orphans, Warnings: [...plan.Warnings, ...Orphans.map(orphanWarning)] };
 }
 
 /** Has the leader remove a stack. With `detach`, waits only for its objects. Returns false if a `pre_stop` hook has failed. */

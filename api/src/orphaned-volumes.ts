@@ -1,0 +1,43 @@
+// Which of a stack's volumes `down -v` keeps because the stack no longer declares them.
+//
+// | a volume with the stack's label is                                | orphaned |
+// |-------------------------------------------------------------------|----------|
+// | declared by the files, or mounted by a service, also by template  | no       |
+// | anonymous or for a mounted path, and used by the last deployment  | no       |
+// | used by the last deployment, and the client has no files          | no       |
+// | anything else                                                     | yes      |
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { usesOf } from "@creel/shared/owners";
+import { STACK_LABEL } from "@creel/shared/stack";
+import type { ClusterView } from "./backend.ts";
+import { volumePattern } from "./volume-pattern.ts";
+
+/** Bounds the work for a request. Volumes of further templates count as orphaned, and stay. */
+const MAX_PATTERNS = 200;
+
+/** Those of the stack's `volumes` that are orphaned. `inFiles`: what its compose files declare, if the client has them. */
+export function orphanedVolumes(
+  view: ClusterView,
+  stack: string,
+  volumes: string[],
+  inFiles: string[] | undefined,
+): string[] {
+  const record = view.of(STACK_RECORDS).get(stack);
+  const mounted = view
+    .services()
+    .flatMap(({ spec }) => (spec.labels[STACK_LABEL] === stack ? usesOf(view, spec) : []))
+    .flatMap(({ kind, name }) => (kind === "volume" ? name : []));
+  const generated = new Set([
+    ...(record?.paths ?? []).map(({ volume }) => volume),
+    ...view.nodes().flatMap(({ description }) => description?.volumeFacts?.anonymous ?? []),
+  ]);
+  const lastUsed = (record?.volumes ?? []).filter((name) => !inFiles || generated.has(name));
+  const declared = new Set([...(inFiles ?? []), ...mounted, ...lastUsed]);
+  const patterns = [...declared]
+    .filter((name) => name.includes("{{"))
+    .slice(0, MAX_PATTERNS)
+    .flatMap((name) => volumePattern(view, name) ?? []);
+  return [...new Set(volumes)].filter(
+    (name) => !declared.has(name) && !patterns.some((pattern) => pattern.test(name)),
+  );
+}
