@@ -1,11 +1,14 @@
+import { execFile } from "node:child_process";
 import { constants, type Stats } from "node:fs";
 import * as fs from "node:fs/promises";
+import { promisify } from "node:util";
 import { unless } from "@creel/shared";
 
 const { O_RDONLY, O_WRONLY, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = constants;
 /** Opens a file without its content, so also a device or a link. Node has no name for it. */
 const O_PATH = 0o10000000;
 const TEMPORARY = ".creel-new";
+const SYNC_TIMEOUT_MS = 10 * 60_000;
 
 /** Who owns a file. */
 export interface Owner {
@@ -75,18 +78,44 @@ export class Folder {
     return { uid, gid };
   }
 
-  /** Replaces an entry by a file, in one step. */
-  async writeFile(name: string, data: Buffer, mode: number, { uid, gid }: Owner): Promise<void> {
+  /** Replaces an entry by a file, in one step, and syncs it to the disk. */
+  async writeFile(name: string, data: Buffer, mode: number, owner: Owner): Promise<void> {
     await this.remove(TEMPORARY);
-    const handle = await fs.open(this.#path(TEMPORARY), O_WRONLY | O_CREAT | O_EXCL, 0o600);
+    await this.createFile(TEMPORARY, data, mode, owner, { sync: true });
+    await this.move(TEMPORARY, this, name);
+    await this.sync();
+  }
+
+  /** Fails if the entry exists. */
+  async createFile(
+    name: string,
+    data: Buffer,
+    mode: number,
+    { uid, gid }: Owner,
+    { sync }: { sync: boolean },
+  ): Promise<void> {
+    const handle = await fs.open(this.#path(name), O_WRONLY | O_CREAT | O_EXCL, 0o600);
     try {
       await handle.writeFile(data);
       await handle.chown(uid, gid);
       await handle.chmod(mode);
+      if (sync) await handle.sync();
     } finally {
       await handle.close();
     }
-    await fs.rename(this.#path(TEMPORARY), this.#path(name));
+  }
+
+  move(name: string, to: Folder, newName: string): Promise<void> {
+    return fs.rename(this.#path(name), to.#path(newName));
+  }
+
+  /** Syncs the names of its entries to the disk. */
+  sync(): Promise<void> {
+    return this.#handle.sync();
+  }
+
+  async syncFileSystem(): Promise<void> {
+    await promisify(execFile)("sync", ["-f", "."], { cwd: pathOf(this.#handle), timeout: SYNC_TIMEOUT_MS });
   }
 
   async writeLink(name: string, target: Buffer): Promise<void> {
@@ -94,10 +123,15 @@ export class Folder {
     await fs.symlink(target, this.#path(name));
   }
 
+  /** Opens a folder, which is created unless it exists. */
+  async ensureFolder(name: string, mode: number): Promise<Folder> {
+    await fs.mkdir(this.#path(name), mode).catch(unless("EEXIST"));
+    return new Folder(await fs.open(this.#path(name), O_RDONLY | O_DIRECTORY | O_NOFOLLOW));
+  }
+
   /** Creates a folder unless it exists, and sets its mode and owner. */
   async writeFolder(name: string, mode: number, { uid, gid }: Owner): Promise<void> {
-    await fs.mkdir(this.#path(name)).catch(unless("EEXIST"));
-    const handle = await fs.open(this.#path(name), O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    const handle = (await this.ensureFolder(name, mode)).#handle;
     try {
       await handle.chown(uid, gid);
       await handle.chmod(mode);

@@ -12,6 +12,7 @@ import {
   type SentRecord,
   writeRecord,
 } from "./sent-record.ts";
+import { writeEntries } from "./write-entries.ts";
 
 /** What follows the name of a database in that of the file with its latest changes. */
 const JOURNAL = /^[-.](wal|shm|journal|lock|log|idx)\b/;
@@ -75,6 +76,7 @@ export async function writeTree(
   }
   if (dryRun || conflicts.length > 0) return conflicts;
 
+  const obsolete: string[] = [];
   const removed = new Set(isNew ? tree.remove : []);
   for (const [path, { digest, since = 0 }] of [...record.entries].reverse()) {
     const is = wanted.get(path);
@@ -82,16 +84,10 @@ export async function writeTree(
       ? (is.digest === "folder") !== (digest === "folder")
       : removed.has(path) || since > number;
     if (!goes || isData(path)) continue;
-    if ((await digestAt(root, path)) === digest) await root.at(path, (parent, name) => parent.remove(name));
+    if ((await digestAt(root, path)) === digest) obsolete.push(path);
     if (!is) record.entries.delete(path);
   }
-  for (const { path, type, data, mode } of due) {
-    await makeParents(root, path, owner);
-    await root.at(path, (parent, name) => {
-      if (type === "folder") return parent.writeFolder(name, mode, owner);
-      return type === "link" ? parent.writeLink(name, data) : parent.writeFile(name, data, mode, owner);
-    });
-  }
+  await writeEntries(root, obsolete, due, owner);
   for (const [path, is] of wanted) {
     const was = record.entries.get(path);
     record.entries.set(path, { ...is, since: was ? (was.since ?? 0) : number });
@@ -140,13 +136,6 @@ export async function makeMountPoint(
       ? parent.writeFile(name, Buffer.alloc(0), 0o644, owner)
       : parent.writeFolder(name, 0o755, owner));
   });
-}
-
-async function makeParents(root: Folder, path: string, owner: Owner): Promise<void> {
-  const end = path.lastIndexOf("/");
-  if (end < 0 || (await root.at(path, async () => true))) return;
-  await makeParents(root, path.slice(0, end), owner);
-  await root.at(path.slice(0, end), (parent, name) => parent.writeFolder(name, 0o755, owner));
 }
 
 async function digestAt(root: Folder, path: string): Promise<string | undefined> {
