@@ -1,7 +1,8 @@
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Random } from "@creel/shared";
+import { writeDurablySync } from "@creel/shared/durable-file";
 
 /** The directory of the checkout or package. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -31,7 +32,6 @@ export function engineId(dataRoot: string, random: Random): string {
   const hex = Buffer.from(random.bytes(16)).toString("hex");
   const id = hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");
   mkdirSync(dataRoot, { recursive: true, mode: 0o711 });
-  writeFileSync(`${path}.tmp`, `${id}\n`, { flush: true });
-  renameSync(`${path}.tmp`, path);
+  writeDurablySync(path, `${id}\n`);
   return id;
 }

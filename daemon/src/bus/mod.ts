@@ -87,7 +87,7 @@ export function startBus(bus: BusOptions, dependencies: BusDependencies): Bus {
       await logs?.stop();
       await Promise.all(work);
       await publisher.stop();
-      positions.save();
+      await positions.save();
     },
   };
 }

@@ -1,5 +1,6 @@
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
-import { type Clock, type Logger, messageOf, type Timer } from "@creel/shared";
+import { readFileSync } from "node:fs";
+import { type Clock, type Logger, messageOf, Semaphore, type Timer } from "@creel/shared";
+import { writeDurably } from "@creel/shared/durable-file";
 
 const SAVE_INTERVAL_MS = 2_000;
 
@@ -18,6 +19,7 @@ export class Positions {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #stored: Stored;
+  readonly #saving = new Semaphore(1);
   #timer: Timer | undefined;
 
   constructor(path: string, clock: Clock, logger: Logger) {
@@ -28,7 +30,7 @@ export class Positions {
     const stored = readStored(path);
     this.#stored = { since: now, events: now, logs: {}, ...stored };
     // after a crash, publishing continues from here
-    if (stored.since === undefined) this.save();
+    if (stored.since === undefined) void this.save();
   }
 
   get events(): string {
@@ -56,19 +58,18 @@ export class Positions {
   }
 
   /** Writes the positions. A failure, for example a full disk, is logged; the next change writes them again. */
-  save(): void {
+  async save(): Promise<void> {
     this.#timer?.cancel();
     this.#timer = undefined;
     try {
-      writeFileSync(`${this.#path}.new`, JSON.stringify(this.#stored), { mode: 0o600 });
-      renameSync(`${this.#path}.new`, this.#path);
+      await this.#saving.run(() => writeDurably(this.#path, JSON.stringify(this.#stored), { mode: 0o600 }));
     } catch (error) {
       this.#logger.warn({ error: messageOf(error) }, "could not save how far logs have been published");
     }
   }
 
   #changed(): void {
-    this.#timer ??= this.#clock.after(SAVE_INTERVAL_MS, () => this.save());
+    this.#timer ??= this.#clock.after(SAVE_INTERVAL_MS, () => void this.save());
   }
 }
 

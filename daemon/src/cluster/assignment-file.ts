@@ -1,6 +1,7 @@
-import { readFile, rename, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { unless } from "@creel/shared";
+import { writeDurably } from "@creel/shared/durable-file";
 import type { AssignmentStorage } from "@creel/worker";
 import { seal, unseal } from "./sealing.ts";
 
@@ -16,8 +17,7 @@ export function assignmentFile(dir: string, key: Uint8Array, isManager: () => bo
       return sealed && unseal(sealed, key, NAME);
     },
     async write(data) {
-      await writeFile(`${path}.tmp`, seal(data, key, NAME), { mode: 0o600, flush: true });
-      await rename(`${path}.tmp`, path);
+      await writeDurably(path, seal(data, key, NAME), { mode: 0o600 });
     },
   };
 }

@@ -83,7 +83,7 @@ export function startImageExchange(
   return {
     async ensure(ref, auth, signal) {
       await fetcher.ensure({ ref, auth, onlyNodes: false }, signal);
-      usedTags.note(ref);
+      void usedTags.note(ref);
     },
     serve(server) {
       const authorize = async (call: AuthenticatedCall) => {

@@ -1,9 +1,9 @@
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
+import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { parseUnlockKey } from "@creel/manager";
 import { CreelError, messageOf, Semaphore } from "@creel/shared";
+import { writeDurably, writeDurablySync } from "@creel/shared/durable-file";
 import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { Identity } from "@creel/shared/tls";
@@ -115,11 +115,10 @@ export class MembershipFiles {
     const path = join(this.dir, "needs.json");
     await this.#saving.run(async () => {
       if (needs !== this.#needs || isDeepStrictEqual(needs, this.#savedNeeds)) return;
-      await writeFile(`${path}.tmp`, JSON.stringify({ format: FORMAT, needs }), { mode: 0o600, flush: true });
+      await writeDurably(path, JSON.stringify({ format: FORMAT, needs }), { mode: 0o600 });
       // the node has left meanwhile
-      if (!this.#needs) return;
-      renameSync(`${path}.tmp`, path);
-      this.#savedNeeds = needs;
+      if (!this.#needs) rmSync(path, { force: true });
+      else this.#savedNeeds = needs;
     });
   }
 
@@ -158,8 +157,7 @@ export class MembershipFiles {
   #write(name: string, content: object): void {
     const path = join(this.dir, name);
     mkdirSync(this.dir, { recursive: true, mode: 0o700 });
-    writeFileSync(`${path}.tmp`, JSON.stringify(content, undefined, 2), { mode: 0o600, flush: true });
-    renameSync(`${path}.tmp`, path);
+    writeDurablySync(path, JSON.stringify(content, undefined, 2), { mode: 0o600 });
   }
 }
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -70,11 +70,12 @@ describe("logs for the bus", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("continue after a crash from where publishing began, if no position was saved yet", () => {
+  it("continue after a crash from where publishing began, if no position was saved yet", async () => {
     const path = join(dir, "bus.json");
     const at = (time: number) =>
       new Positions(path, { ...systemClock, now: () => time }, createLogger("fatal"));
     assert.equal(at(1_000).log("c1"), "1000000000");
+    while (!existsSync(path)) await delay(5);
     assert.equal(at(5_000).log("c1"), "1000000000");
   });
 

@@ -1,5 +1,6 @@
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
-import { type Clock, dropOldest, type Logger, messageOf } from "@creel/shared";
+import { readFileSync } from "node:fs";
+import { type Clock, dropOldest, type Logger, messageOf, Semaphore } from "@creel/shared";
+import { writeDurably } from "@creel/shared/durable-file";
 import { digestOf, fullName, withoutDigest } from "@creel/shared/image-reference";
 
 const MAX_TAGS = 1_000;
@@ -19,6 +20,7 @@ export class UsedTags {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #tags: Map<string, UsedTag>;
+  readonly #saving = new Semaphore(1);
 
   constructor(path: string, clock: Clock, logger: Logger) {
     this.#path = path;
@@ -31,8 +33,8 @@ export class UsedTags {
     return this.#tags.get(fullName(ref));
   }
 
-  /** A task runs `name:tag@digest`; references without a digest are ignored. */
-  note(ref: string): void {
+  /** A task runs `name:tag@digest`; references without a digest are ignored. Never rejects. */
+  async note(ref: string): Promise<void> {
     const digest = digestOf(ref);
     const tag = fullName(withoutDigest(ref));
     if (digest === undefined || this.#tags.get(tag)?.digest === digest) return;
@@ -40,8 +42,7 @@ export class UsedTags {
     this.#tags.set(tag, { digest, since: Math.floor(this.#clock.now() / 1000) });
     dropOldest(this.#tags, MAX_TAGS);
     try {
-      writeFileSync(`${this.#path}.tmp`, JSON.stringify([...this.#tags]));
-      renameSync(`${this.#path}.tmp`, this.#path);
+      await this.#saving.run(() => writeDurably(this.#path, JSON.stringify([...this.#tags])));
     } catch (error) {
       this.#logger.warn({ error: messageOf(error) }, "could not save the tags of the tasks' images");
     }

@@ -1,5 +1,6 @@
-import { readFile, rename, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { isCreelError, type Logger, messageOf, Semaphore, unary, unless } from "@creel/shared";
+import { writeDurably } from "@creel/shared/durable-file";
 import type {
   ImageHistories,
   StackResourcesServer,
@@ -86,8 +87,7 @@ async function changeNotes(
   await change(known);
   const after = JSON.stringify([...known]);
   if (after === before) return;
-  await writeFile(`${path}.tmp`, after);
-  await rename(`${path}.tmp`, path);
+  await writeDurably(path, after);
 }
 
 /** False if that is to be tried again. An image with a tag is the user's, or goes with that tag (stack-tags.ts). */

@@ -1,6 +1,8 @@
 // With `image: app:COMMIT` beside `build`, each deployment leaves a tag. Only the tags recorded here are ever removed.
-import { readFile, rename, writeFile } from "node:fs/promises";
+
+import { readFile } from "node:fs/promises";
 import { type Logger, messageOf, Semaphore, unless } from "@creel/shared";
+import { writeDurably } from "@creel/shared/durable-file";
 import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { digestOf, fullName, repositoryOf, withoutDigest } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
@@ -89,8 +91,7 @@ export class StackTags {
       const before = JSON.stringify(records);
       const after = JSON.stringify((await change(records)).slice(-MAX_RECORDS));
       if (after === before) return;
-      await writeFile(`${this.#path}.tmp`, after);
-      await rename(`${this.#path}.tmp`, this.#path);
+      await writeDurably(this.#path, after);
     });
   }
 }

@@ -1,9 +1,10 @@
 // What a receiver has of one chain on its disk, and how much of the database's history that is.
+
 import * as fs from "node:fs";
 import { join } from "node:path";
+import { writeDurablySync } from "@creel/shared/durable-file";
 import type { LogChain, LogLayout, LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
-import { move } from "../volume.ts";
 import type { Database, Mark } from "./database.ts";
 import { databaseOf } from "./servers.ts";
 
@@ -164,9 +165,7 @@ export class LogFolder {
   }
 
   save(): void {
-    const file = join(this.path, "state.json");
-    fs.writeFileSync(`${file}.new`, JSON.stringify(this.state), { flush: true });
-    move(`${file}.new`, file);
+    writeDurablySync(join(this.path, "state.json"), JSON.stringify(this.state));
   }
 
   /** The log's files in order; `name` is the one that each has when it is whole. */
