@@ -29,10 +29,7 @@ pub fn info(engine: &Engine) -> InfoReply {
     let support = KernelFeatures::detect();
     let mut warnings = warnings(&support);
     warnings.extend(engine.containers.warnings());
-    warnings.extend(engine.networks.blocked_containers().iter().map(|id| {
-        format!("WARNING: container {id} fills the conntrack table, so its new connections are dropped: stop it, or raise \
-             net.netfilter.nf_conntrack_max")
-    }));
+    warnings.extend(engine.networks.conntrack_warnings());
     warnings.extend(engine.networks.misplaced_bridges());
     let routes = engine.networks.host_routes().unwrap_or_default();
     warnings.extend(engine.networks.ingress_overlap(&routes).map(|(subnet, route)| {

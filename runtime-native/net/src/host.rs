@@ -6,6 +6,7 @@ use crate::firewall::watch;
 use crate::ingress::node_probe::{self, NodePath, Way};
 use crate::ingress::upgrade::restore_address;
 use crate::inspect::conntrack_limit;
+use crate::inspect::conntrack_usage::{self, ConntrackTable, Namespaces};
 use crate::inspect::host_listeners::{HostListener, host_listeners};
 use crate::kernel::background::BackgroundThread;
 use crate::kernel::host_routes::IpRoute;
@@ -31,6 +32,8 @@ pub struct Host {
     _firewall: BackgroundThread,
     _probe: BackgroundThread,
     _limit: BackgroundThread,
+    _usage: BackgroundThread,
+    crowded: Arc<Mutex<Vec<ConntrackTable>>>,
     /// A copy of the controller's, so that reading it waits for nothing.
     blocked: Arc<Mutex<Vec<String>>>,
     controller: Arc<Mutex<Controller>>,
@@ -52,6 +55,16 @@ impl Host {
         let undoing = Mutex::new(Links::open(&netns)?);
         let mut controller = Controller::open(config, netns.clone(), dns)?;
         let sandboxes = controller.records.sandboxes_dir();
+        let namespaces = Namespaces {
+            node: netns.clone(),
+            overlays: controller.records.overlays_dir(),
+            sandboxes: sandboxes.clone(),
+        };
+        let crowded = Arc::new(Mutex::new(Vec::new()));
+        let reported = crowded.clone();
+        let usage = conntrack_usage::start(namespaces, move |tables| {
+            *lock(&reported) = Vec::from_iter(tables)
+        })?;
         let own = controller.table.nft().port_id()?;
         let controller = Arc::new(Mutex::new(controller));
         let watched = controller.clone();
@@ -79,6 +92,8 @@ impl Host {
             _firewall: firewall,
             _probe: probe,
             _limit: limit,
+            _usage: usage,
+            crowded,
             netns: netns.clone(),
             blocked,
             controller,
@@ -109,6 +124,11 @@ impl Host {
     /// The ids of all sandboxes.
     pub fn sandboxes(&self) -> Vec<String> {
         self.controller().sandbox_ids()
+    }
+
+    /// The conntrack tables that were more than three quarters full a few seconds ago.
+    pub fn crowded_conntrack_tables(&self) -> Vec<ConntrackTable> {
+        lock(&self.crowded).clone()
     }
 
     /// The sandboxes whose new connections are dropped, because they fill the node's conntrack table.
@@ -164,10 +184,13 @@ impl Host {
         self.controller().name_network(id, name);
     }
 
-    /// Sets this node's VXLAN address and UDP port (0: the default 4789). They cannot change while there are overlay
+    /// Sets this node's VXLAN address and UDP port (0: the default 4789). The port cannot change while there are overlay
     /// networks. If this is never called, the first overlay uses the address of the default route's link.
-    pub fn set_data_path(&self, address: Ipv4Addr, port: u16) -> Result<()> {
-        self.controller().set_data_path(address, port)
+    ///
+    /// Returns the MTU of the address's interface. While the address is absent, `last_mtu` takes its place; call this
+    /// again once it has appeared.
+    pub fn set_data_path(&self, address: Ipv4Addr, port: u16, last_mtu: Option<u32>) -> Result<Option<u32>> {
+        self.controller().set_data_path(address, port, last_mtu)
     }
 
     /// The key by which other nodes know this one on encrypted networks; none if this node cannot encrypt.

@@ -231,15 +231,6 @@ impl Networks {
         Ok(attachment)
     }
 
-    /// The short ids of containers whose new connections are dropped, because they fill the conntrack table.
-    pub fn blocked_containers(&self) -> Vec<String> {
-        let sandboxes = self.host.blocked_sandboxes();
-        sandboxes
-            .iter()
-            .filter_map(|sandbox| Some(sandbox.split_once('-')?.0.to_owned()))
-            .collect()
-    }
-
     /// The published ports of a sandbox, which move when the default route does.
     pub async fn ports(&self, sandbox: &str) -> Result<Vec<BoundPort>> {
         let (host, sandbox) = (self.host.clone(), sandbox.to_owned());

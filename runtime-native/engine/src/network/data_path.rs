@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use creel_failure::OrWarn;
 use serde::{Deserialize, Serialize};
 
 use super::{Networks, net_error, parse_address};
@@ -20,6 +21,8 @@ const FILE: &str = "data-path.json";
 pub struct DataPath {
     pub addr: Ipv4Addr,
     pub port: u16,
+    /// The MTU of the address's interface, for a boot at which the address is late.
+    pub mtu: Option<u32>,
 }
 
 impl DataPath {
@@ -58,10 +61,15 @@ impl Networks {
         let host = self.host.clone();
         let data_root = self.data_root.clone();
         blocking(move || {
-            let path = DataPath { addr, port };
-            host.set_data_path(addr, port).map_err(net_error)?;
-            if DataPath::load(&data_root)? != Some(path) {
+            let saved = DataPath::load(&data_root)?;
+            let last_mtu = saved.filter(|path| path.addr == addr).and_then(|path| path.mtu);
+            let mtu = host.set_data_path(addr, port, last_mtu).map_err(net_error)?;
+            let path = DataPath { addr, port, mtu };
+            if saved.is_none_or(|saved| (saved.addr, saved.port) != (addr, port)) {
                 path.save(&data_root)?;
+            } else if mtu != last_mtu {
+                // A full disk must not keep the node out of its cluster.
+                path.save(&data_root).or_warn("save the MTU of the data path");
             }
             Ok(())
         })

@@ -5,6 +5,7 @@ mod allocation;
 mod apply;
 mod attach;
 mod connect;
+mod conntrack;
 mod data_path;
 mod defaults;
 mod describe;
@@ -124,6 +125,7 @@ impl Networks {
     ) -> Result<Self> {
         let data_path = match config.data_path_addr {
             Some(addr) => Some(DataPath {
+                mtu: None,
                 addr,
                 port: config.data_path_port,
             }),
@@ -136,8 +138,15 @@ impl Networks {
             resolv_conf: HOST_RESOLV_CONF.into(),
             tunnel_program: "/proc/self/exe".into(),
         };
-        let opened =
-            || Host::open(host_config).map_err(|e| EngineError::internal(format!("open the network: {e}")));
+        let opened = move || {
+            let failed = |e| EngineError::internal(format!("open the network: {e}"));
+            let host = Host::open(host_config).map_err(failed)?;
+            // The overlays are created below, perhaps before the address appears.
+            if let Some(DataPath { addr, port, mtu }) = data_path {
+                host.set_data_path(addr, port, mtu).map_err(failed)?;
+            }
+            Ok(host)
+        };
         let host = blocking(opened).await?;
         let (dir, settings) = (data_root.join("networks"), config.bridges.clone());
         host.set_default_mtu(settings.mtu);

@@ -1,7 +1,7 @@
 //! The address and port from which this node sends the packets of overlays.
 
 use super::Controller;
-use crate::kernel::underlay::{OVERHEAD, underlay_mtu};
+use crate::kernel::underlay::{OVERHEAD, link_with, underlay_mtu};
 use crate::networks::network::{Devices, Network};
 use crate::networks::overlay::Underlay;
 use crate::networks::spec::Spec;
@@ -22,15 +22,17 @@ impl Controller {
             let text = "this node has no default route: configure its data-path address";
             return Err(Error::new(Kind::Invalid, text));
         };
-        self.set_data_path(address, self.vxlan_port)?;
+        self.set_data_path(address, self.vxlan_port, None)?;
         Ok(address)
     }
 
-    pub(crate) fn set_data_path(&mut self, address: Ipv4Addr, port: u16) -> Result<()> {
+    pub(crate) fn set_data_path(
+        &mut self,
+        address: Ipv4Addr,
+        port: u16,
+        last_mtu: Option<u32>,
+    ) -> Result<Option<u32>> {
         let port = port_or_default(port);
-        if self.underlay == Some(address) && self.vxlan_port == port {
-            return Ok(());
-        }
         if let Some(network) = self.networks.values().find(|n| n.is_overlay())
             && self.vxlan_port != port
         {
@@ -40,11 +42,18 @@ impl Controller {
             );
             return Err(Error::new(Kind::InUse, text));
         }
-        self.records.save("node", "data-path", &address)?;
-        self.move_overlays(address)?;
-        self.underlay = Some(address);
-        self.vxlan_port = port;
-        self.update_vxlan_egress()
+        let link = link_with(&mut self.links, address)?;
+        self.last_mtu = link.map(|index| self.links.mtu(index)).transpose()?.or(last_mtu);
+        let has_appeared = self.is_underlay_absent && link.is_some();
+        if has_appeared || self.underlay != Some(address) || self.vxlan_port != port {
+            self.records.save("node", "data-path", &address)?;
+            self.move_overlays(address)?;
+            self.underlay = Some(address);
+            self.vxlan_port = port;
+            self.update_vxlan_egress()?;
+        }
+        self.is_underlay_absent = link.is_none();
+        Ok(self.last_mtu)
     }
 
     /// The largest packet of the ingress network that leaves this node. It is below the network's `mtu` if that has moved to
@@ -56,7 +65,7 @@ impl Controller {
         });
         let outer = match (is_encrypted, self.underlay) {
             (Some(true), _) => self.tunnel.inside()?.map(|(_, outer)| outer),
-            (Some(false), Some(address)) => Some(underlay_mtu(&mut self.links, address)?),
+            (Some(false), Some(address)) => Some(underlay_mtu(&mut self.links, address, self.last_mtu)?),
             _ => None,
         };
         Ok(outer.map_or(mtu, |outer| mtu.min(outer - OVERHEAD)))
@@ -76,7 +85,12 @@ impl Controller {
                 continue;
             };
             let tunnel = match spec.encrypted {
-                true => Some(self.tunnel.ensure(&self.netns, &mut self.links, address, port)?),
+                true => {
+                    Some(
+                        self.tunnel
+                            .ensure(&self.netns, &mut self.links, address, port, self.last_mtu)?,
+                    )
+                }
                 false => None,
             };
             let underlay = Underlay {

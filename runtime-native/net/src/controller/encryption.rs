@@ -29,7 +29,9 @@ impl Controller {
     /// Encrypts the packets of an overlay that exists already.
     pub(crate) fn encrypt(&mut self, id: &str) -> Result<()> {
         let (address, port) = (self.data_path()?, self.vxlan_port);
-        let tunnel = self.tunnel.ensure(&self.netns, &mut self.links, address, port)?;
+        let tunnel = self
+            .tunnel
+            .ensure(&self.netns, &mut self.links, address, port, self.last_mtu)?;
         let Some(network) = self.networks.get_mut(id) else {
             return Ok(());
         };
@@ -75,7 +77,8 @@ impl Controller {
         tracing::warn!("the process that encrypts overlay networks has ended; starting another");
         self.tunnel.forget_interface();
         let (address, port) = (self.data_path()?, self.vxlan_port);
-        self.tunnel.ensure(&self.netns, &mut self.links, address, port)?;
+        self.tunnel
+            .ensure(&self.netns, &mut self.links, address, port, self.last_mtu)?;
         self.update_tunnel()
     }
 

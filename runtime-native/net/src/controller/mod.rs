@@ -50,6 +50,10 @@ pub(crate) struct Controller {
     pub(crate) dns: Dns,
     pub(crate) conntrack: ConntrackFlusher,
     pub(crate) underlay: Option<Ipv4Addr>,
+    /// No interface had that address when it was last set, so VXLAN devices may lack it as their source.
+    is_underlay_absent: bool,
+    /// The MTU of the interface that last had that address.
+    last_mtu: Option<u32>,
     pub(crate) vxlan_port: u16,
     /// The MTU of bridges without their own; none: that of the uplink.
     pub(crate) default_mtu: Option<u32>,
@@ -86,6 +90,8 @@ impl Controller {
             dns,
             conntrack: ConntrackFlusher::start()?,
             underlay: None,
+            is_underlay_absent: false,
+            last_mtu: None,
             vxlan_port: data_path::port_or_default(config.vxlan_port),
             tunnel,
             networks: BTreeMap::new(),
@@ -122,7 +128,13 @@ impl Controller {
                 let address = self.data_path()?;
                 let port = self.vxlan_port;
                 let tunnel = match o.encrypted {
-                    true => Some(self.tunnel.ensure(&self.netns, &mut self.links, address, port)?),
+                    true => Some(self.tunnel.ensure(
+                        &self.netns,
+                        &mut self.links,
+                        address,
+                        port,
+                        self.last_mtu,
+                    )?),
                     false => None,
                 };
                 let underlay = Underlay {
@@ -130,7 +142,8 @@ impl Controller {
                     address,
                     port,
                 };
-                let overlay = Overlay::ensure(&path, o, &self.netns, &mut self.links, underlay)?;
+                let overlay =
+                    Overlay::ensure(&path, o, &self.netns, &mut self.links, underlay, self.last_mtu)?;
                 Ok(Devices::Overlay(Box::new(overlay)))
             }
         }

@@ -2,5 +2,6 @@
 
 pub(crate) mod client_activity;
 pub(crate) mod conntrack_limit;
+pub(crate) mod conntrack_usage;
 pub(crate) mod host_listeners;
 pub(crate) mod listening_ports;

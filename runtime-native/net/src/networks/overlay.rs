@@ -67,6 +67,7 @@ impl Overlay {
         host: &Netns,
         host_links: &mut Links,
         underlay: Underlay,
+        last_mtu: Option<u32>,
     ) -> Result<Self> {
         sysctl::enlarge_neighbour_tables(host).or_warn("enlarge the neighbour tables");
         let opened = netns::is_bound(path).then(|| Self::open(path, spec));
@@ -77,7 +78,7 @@ impl Overlay {
             Self::remove(path, spec, host_links)?;
         }
         creel_failure::remove_leftover(path);
-        let made = Self::create(path, spec, host_links, underlay)
+        let made = Self::create(path, spec, host_links, underlay, last_mtu)
             .and_then(|mut made| made.connect_host(host, host_links).map(|()| made));
         if made.is_err() {
             Self::remove(path, spec, host_links).or_warn("remove an unfinished overlay");
@@ -107,7 +108,13 @@ impl Overlay {
         })
     }
 
-    fn create(path: &Path, spec: &OverlaySpec, host_links: &mut Links, underlay: Underlay) -> Result<Self> {
+    fn create(
+        path: &Path,
+        spec: &OverlaySpec,
+        host_links: &mut Links,
+        underlay: Underlay,
+        last_mtu: Option<u32>,
+    ) -> Result<Self> {
         let Underlay {
             tunnel,
             address,
@@ -117,7 +124,7 @@ impl Overlay {
         let mtu = if spec.mtu > 0 {
             spec.mtu
         } else {
-            underlay_mtu(sender, address)? - OVERHEAD
+            underlay_mtu(sender, address, last_mtu)? - OVERHEAD
         };
         let mtu = spec.ipv6.map_or(mtu, |_| mtu.max(IPV6_MIN_MTU));
         let (netns, mut links) = Netns::make(None, || {

@@ -93,13 +93,14 @@ impl Tunnel {
         host_links: &mut Links,
         address: Ipv4Addr,
         vxlan_port: u16,
+        last_mtu: Option<u32>,
     ) -> Result<&mut Links> {
         if self.interface.is_none() {
             let interface = match self.reopen() {
                 Some(interface) => interface,
                 None => {
                     let is_new = !netns::is_bound(&self.netns_path());
-                    let created = self.create(host, host_links, address, udp_port(vxlan_port));
+                    let created = self.create(host, host_links, address, udp_port(vxlan_port), last_mtu);
                     created.inspect_err(|_| {
                         if is_new {
                             remove(&self.netns_path()).or_warn("remove an unfinished tunnel");
@@ -159,8 +160,9 @@ impl Tunnel {
         host_links: &mut Links,
         address: Ipv4Addr,
         port: u16,
+        last_mtu: Option<u32>,
     ) -> Result<Interface> {
-        let mtu = underlay_mtu(host_links, address)? - OVERHEAD;
+        let mtu = underlay_mtu(host_links, address, last_mtu)? - OVERHEAD;
         let (netns, mut links) = self.namespace()?;
         links.delete(INTERFACE)?;
         let wireguard =

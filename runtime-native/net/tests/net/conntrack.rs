@@ -3,9 +3,9 @@
 use crate::common::*;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::netns::Netns;
-use creel_net::{IngressPort, Protocol, Update};
+use creel_net::{ConntrackTable, IngressPort, Protocol, Update};
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -77,4 +77,44 @@ fn assert_new_connections_survive(node: &Node, client: &Netns, address: Ipv4Addr
         accepted.write_all(b"!").unwrap();
         stream.read_exact(&mut [0]).unwrap();
     }
+}
+
+#[test]
+#[ignore = "fills three quarters of a conntrack table"]
+fn the_table_of_an_overlay_is_watched() {
+    let world = World::new();
+    let node = world.node(1);
+    node.host().create_overlay(overlay("user", 4097)).unwrap();
+    let address = |n| Ipv4Addr::new(10, 20, 0, n);
+    let [client, _server] = [("client", 9), ("server", 10)].map(|(id, n)| {
+        let netns = node.sandbox(id);
+        node.host()
+            .connect(endpoint(id, "user", "eth0", address(n)))
+            .unwrap();
+        netns
+    });
+    let update = Update {
+        full: true,
+        set: vec![balancer(Some(address(100)), &[address(10)], vec![])],
+        ..Update::default()
+    };
+    node.host().apply("user", update).unwrap();
+    let size = std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_max").unwrap();
+    let flows = size.trim().parse::<u32>().unwrap() / 5 * 4;
+    for from in (20_000..).take(flows.div_ceil(1000) as usize) {
+        let socket = client
+            .run(|| UdpSocket::bind((address(9), from)))
+            .unwrap()
+            .unwrap();
+        for port in 1000..2000 {
+            socket.send_to(b"?", (address(100), port)).unwrap();
+        }
+    }
+    std::thread::sleep(Duration::from_secs(12));
+    let tables = node.host().crowded_conntrack_tables();
+    assert!(
+        tables.contains(&ConntrackTable::Overlay("user".into())),
+        "{tables:?}"
+    );
+    assert!(!tables.contains(&ConntrackTable::Node));
 }

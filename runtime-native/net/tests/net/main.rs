@@ -8,6 +8,7 @@ mod firewall;
 mod ingress_guard;
 mod ipv6;
 mod large;
+mod late_address;
 mod macvlan;
 mod names;
 mod overlaps;

@@ -486,7 +486,7 @@ fn nodes_may_be_on_different_subnets() {
             &node.netns,
             &format!("ip addr add 10.30.{n}.2/24 dev uplink; ip route add 10.30.0.0/16 via 10.30.{n}.1"),
         );
-        node.host().set_data_path(outer(n), 0).unwrap();
+        node.host().set_data_path(outer(n), 0, None).unwrap();
         node.host().create_overlay(overlay("far", 4097)).unwrap();
         let update = Update {
             set_peers: vec![peer(inner(other), outer(other), false)],
