@@ -51,6 +51,8 @@ export interface ApiContext {
   stackTags?: { add(tag: string, stack: string): Promise<void>; forget(tag: string): Promise<void> };
   /** Checks the machine, as `creel doctor` does there. */
   examineMachine?(): Promise<Finding[]>;
+  /** Tells the leader that this machine is about to shut down; resolves after the handover. */
+  expectShutdown?(): Promise<void>;
   /** Resolves when this manager's port for users has followed a change of them. */
   userPortSettled?(): Promise<void>;
   /** The current host name. */

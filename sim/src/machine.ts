@@ -143,13 +143,7 @@ export class Machine {
   async shutDown(): Promise<void> {
     const process = this.#process;
     if (!process?.alive) return;
-    const peers = this.#env.rpc.peers(process, () => this.#identity?.current());
-    const shutdown = new Shutdown({
-      peers,
-      managers: this.#managers,
-      clock: process.clock,
-      logger: this.#logger("daemon"),
-    });
+    const shutdown = this.#shutdownOf(process);
     await shutdown.handOver(this.#worker?.stop);
     const manager = this.#manager;
     this.#manager = undefined;
@@ -157,6 +151,20 @@ export class Machine {
     this.engine.powerOff();
     await shutdown.stopped();
     this.powerOff(this.disk.pending);
+  }
+
+  /** What `cluster reboot` asks for before the shutdown. */
+  async expectShutdown(): Promise<void> {
+    if (this.#process) await this.#worker?.expectShutdown(this.#shutdownOf(this.#process));
+  }
+
+  #shutdownOf(process: Process): Shutdown {
+    return new Shutdown({
+      peers: this.#env.rpc.peers(process, () => this.#identity?.current()),
+      managers: this.#managers,
+      clock: process.clock,
+      logger: this.#logger("daemon"),
+    });
   }
 
   /** Gives a machine that is switched off another address, which its node follows. */

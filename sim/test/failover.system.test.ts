@@ -110,6 +110,44 @@ describe("automatic failover", () => {
     assert.ok(hasMoved());
   });
 
+  for (const role of ["leader", "follower"])
+    it(`waits for a ${role} that loses its network after it has announced a reboot`, async () => {
+      const leading = () => world.machines.find(({ manager }) => manager === leader())!;
+      for (let elections = 0; (leading() === home) !== (role === "leader"); elections++) {
+        assert.ok(elections < 20);
+        const machine = leading();
+        await done(machine.stopDaemon());
+        await world.advance(5_000);
+        machine.start();
+        await world.advance(20_000);
+      }
+      await databases.awaitProtection(120_000);
+      await done(home.expectShutdown());
+      link("block");
+      await done(home.shutDown());
+      await world.advance(300_000, hasMoved);
+      link("unblock");
+      home.start();
+      await databases.awaitProtection(120_000);
+      assert.equal(place(), home.name);
+      assert.equal(leader().view().of(FAILOVERS).size, 0);
+    });
+
+  it("keeps the database running and protects it again if an announced reboot never comes", async () => {
+    const isShuttingDown = () => leader().view().node(home.id)?.status?.shuttingDown;
+    const tasks = home.engine.running();
+    await done(home.expectShutdown());
+    await world.advance(110_000);
+    assert.ok(isShuttingDown());
+    await world.advance(20_000);
+    assert.ok(!isShuttingDown());
+    assert.deepEqual(home.engine.running(), tasks);
+    await databases.awaitProtection(120_000);
+    home.powerOff();
+    await world.advance(60_000, hasMoved);
+    assert.ok(hasMoved());
+  });
+
   it("waits for a node that boots slowly after a power cut of all", async () => {
     for (const machine of world.machines) machine.powerOff();
     for (const machine of others()) machine.start();

@@ -31,14 +31,20 @@ export class Shutdown {
     this.#options = options;
   }
 
-  /** Resolves when the containers can be stopped. `endSession` is called once their replacements run. */
-  async handOver(endSession?: () => Promise<void>): Promise<void> {
+  /** Resolves when the node's replicas run elsewhere. Its other tasks keep serving, and its next session withdraws the announcement. */
+  async announce(): Promise<void> {
     const { clock } = this.#options;
     const end = elapsed(clock) + HANDOVER_TIMEOUT_MS;
     while ((await this.#send("handover"))?.remainingTasks && elapsed(clock) < end)
       await sleep(clock, POLL_MS);
+    if (this.#isHeard) await sleep(clock, SETTLE_MS);
+  }
+
+  /** Resolves when the containers can be stopped. `endSession` is called once their replacements run. */
+  async handOver(endSession?: () => Promise<void>): Promise<void> {
+    const { clock } = this.#options;
+    await this.announce();
     if (!this.#isHeard) return;
-    await sleep(clock, SETTLE_MS);
     await endSession?.();
     if (await this.#send("stopping")) await sleep(clock, SETTLE_MS);
   }

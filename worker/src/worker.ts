@@ -13,6 +13,7 @@ import { Fence } from "./fence.ts";
 import { AssignmentRecorder, type AssignmentStorage } from "./last-assignments.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
+import type { Shutdown } from "./shutdown.ts";
 import { Networks } from "./tasks/networks.ts";
 import { SecretsAndConfigs } from "./tasks/secrets-and-configs.ts";
 import { Tasks } from "./tasks/tasks.ts";
@@ -70,6 +71,8 @@ export interface Worker {
   refreshDescription(): void;
   /** Tries managers at these addresses, too. */
   addManagers(addrs: string[]): void;
+  /** Announces a shutdown that has not begun yet, and withdraws that if it does not follow. */
+  expectShutdown(shutdown: Shutdown): Promise<void>;
   /** Ends the session; containers keep running. */
   stop(): Promise<void>;
   /** Like `stop`, and notifies the managers that the node leaves the cluster. */
@@ -78,6 +81,8 @@ export interface Worker {
 
 /** How often the node is checked for changed ports of other programs, and for volumes. */
 const DESCRIBE_MS = 5_000;
+/** How long an announced shutdown may take to begin. */
+const SHUTDOWN_EXPECTED_MS = 120_000;
 /** How long a node that has booted waits for a leader before it resumes its last assignments. */
 const LEADERLESS_MS = 15_000;
 
@@ -85,6 +90,7 @@ const LEADERLESS_MS = 15_000;
 export function startWorker(options: WorkerOptions): Worker {
   const { engine, proxy, logger, clock, random, nodeId, storage } = options;
   const stop = new AbortController();
+  let announcements = 0;
   let description: NodeDescription | undefined;
   const reporter = new Reporter(() => session.scheduleReports());
   const networks = new Networks(engine, clock, logger, () => session.connected && session.reconnect());
@@ -259,6 +265,15 @@ export function startWorker(options: WorkerOptions): Worker {
         throw error;
       });
       return lease;
+    },
+    async expectShutdown(shutdown) {
+      const own = ++announcements;
+      await shutdown.announce();
+      void sleep(clock, SHUTDOWN_EXPECTED_MS, stop.signal).then(() => {
+        if (stop.signal.aborted || own !== announcements) return;
+        logger.warn("the announced shutdown has not begun; this node takes tasks again");
+        session.reconnect();
+      });
     },
     stop: () => end(() => session.stop()),
     leave: () => end(() => session.leave()),

@@ -21,6 +21,11 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
     Nodes: await (await cluster.requireManager()).features.paths.tryPaths(),
   }));
 
+  rest.add("POST /creel/node/shutdown", "admin:node", async (_request, reply) => {
+    await context.expectShutdown?.();
+    return reply.code(200).send();
+  });
+
   rest.add("GET /nodes", "read:node", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), FILTERS);
     const [view, manager] = [await currentView(), await cluster.requireManager()];

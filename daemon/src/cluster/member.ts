@@ -217,14 +217,17 @@ export class Member {
 
   /** Before the machine shuts down: has its replicas replaced, and other nodes stop sending it traffic. */
   async handOver(): Promise<void> {
+    await this.#shutdown().handOver(this.#worker?.stop);
+  }
+
+  async expectShutdown(): Promise<void> {
+    await this.#worker?.expectShutdown(this.#shutdown());
+  }
+
+  #shutdown(): Shutdown {
     const { clock, logger } = this.#dependencies;
-    const shutdown = new Shutdown({
-      peers: tlsNodeConnector(this.identity),
-      managers: this.state.managers,
-      clock,
-      logger,
-    });
-    await shutdown.handOver(this.#worker?.stop);
+    const { managers } = this.state;
+    return new Shutdown({ peers: tlsNodeConnector(this.identity), managers, clock, logger });
   }
 
   /** Stops the member; its stored data remains. */

@@ -108,6 +108,10 @@ describe("reboots", function () {
       /stopped at root@node2.*it has not shut down/,
     );
     rmSync(`${request}-node2`);
+    const isAnnounced = async () =>
+      (await nodesBy(lab, "node1")).get("node2")?.Status.Message === "orderly shutdown";
+    assert.ok(await isAnnounced());
+    await until("node2 returns to normal", async () => !(await isAnnounced()), 2 * DEADLINE_MS);
 
     await using dns = await new LabDns(lab).start();
     await dns.publish(["web.internal"]);

@@ -81,6 +81,11 @@ export interface NodeApi {
   "GET /nodes/:id": { response: Node };
   "POST /nodes/:id/update": { query: VersionQuery; body: Static<typeof NodeSpecSchema> };
   "DELETE /nodes/:id": { query: { force?: boolean } };
+  /**
+   * Tells the leader that the daemon's machine is about to shut down, and responds once its replicas run elsewhere, or after a minute.
+   * If no shutdown follows within two minutes, the node returns to normal.
+   */
+  "POST /creel/node/shutdown": Record<never, never>;
   /** Tests network connectivity between all nodes. */
   "POST /creel/paths": { response: { Nodes: NodeCheck[] } };
 }

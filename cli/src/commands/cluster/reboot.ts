@@ -4,6 +4,7 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import type { DaemonError } from "../../error.ts";
 import { dnsWaitOption } from "../../machines/dns.ts";
 import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
 import { MachineLines, waitUntilWell } from "../../machines/progress.ts";
@@ -99,6 +100,11 @@ async function isThisMachine(machine: Machine): Promise<boolean> {
 
 async function rebootMachine(machine: Machine, timeoutMs: number): Promise<void> {
   await machine.run("prepare the reboot", `touch ${MARKER}`);
+  // During the shutdown, a VPN may stop before creeld can reach the leader.
+  await machine.client.call("POST /creel/node/shutdown").catch((error: DaemonError) => {
+    // releases before 0.6.0 lack the route
+    if (error.status !== 404) throw error;
+  });
   await machine.run("reboot", "systemctl reboot", SCRIPT).catch((error: unknown) => {
     // the shutdown may end the connection before the reply
     if (!(error instanceof SshError)) throw error;
