@@ -1,4 +1,4 @@
-import { hostname } from "node:os";
+import { hostname, totalmem } from "node:os";
 import { join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import {
@@ -30,6 +30,7 @@ import { TaskApi } from "./cluster/task-api.ts";
 import { transitions } from "./cluster/transitions.ts";
 import { volumeFolders } from "./cluster/volume-steps.ts";
 import { type DaemonConfig, RELOADABLE } from "./config.ts";
+import { sizeConntrackTable } from "./conntrack.ts";
 import { useDefaults } from "./container-defaults.ts";
 import { checkDataFormat } from "./data-format.ts";
 import { dataRootWarnings } from "./data-root.ts";
@@ -46,6 +47,7 @@ import { serveMetrics } from "./metrics/server.ts";
 import { measureOwnFiles } from "./own-files.ts";
 import { writePidfile } from "./pidfile.ts";
 import { ProxySupervisor } from "./proxy/supervisor.ts";
+import { isSystemService } from "./systemd.ts";
 import { UserPort } from "./users/port.ts";
 
 /** A running daemon. */
@@ -136,6 +138,8 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     });
     await engineSupervisor.start();
     cleanups.push(() => engineSupervisor.detach());
+    // the engine has made the kernel load conntrack
+    if (isSystemService()) sizeConntrackTable("/", totalmem(), logger);
     proxy.start();
     cleanups.push(() => proxy.detach());
     const volumesRecovered = recoverVolumes({ ...volumeFolders(config), engine, clock, logger });
@@ -153,6 +157,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       builder: createBuilder({ engine, clock, logger, registry }),
       cluster,
       membership: transitions(cluster, dependencies),
+      expectShutdown: async () => cluster.member?.expectShutdown(),
       userPortSettled: () => userPort.settled(),
       audit,
       guards: [
@@ -190,9 +195,9 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     };
     await useBus(config.bus);
     cleanups.push(() => useBus(undefined));
-    cleanups.push(await listenAll(api, config, identifyAdmins(engine)));
+    cleanups.push(await listenAll(api, config, logger, identifyAdmins(engine)));
     await taskApi.listen(api);
-    if (config.metricsAddr !== "") cleanups.push(await serveMetrics(metrics, config.metricsAddr));
+    if (config.metricsAddr !== "") cleanups.push(await serveMetrics(metrics, config.metricsAddr, logger));
     let stopImageGc = () => {};
     const useImageGc = (policy: DaemonConfig["imageGc"]) => {
       stopImageGc();

@@ -4,9 +4,10 @@ import type { ServerOptions as TlsOptions } from "node:https";
 import { connect } from "node:net";
 import { dirname } from "node:path";
 import type { Api, Identify } from "@creel/api";
-import { CreelError, invalid, messageOf } from "@creel/shared";
+import { CreelError, invalid, type Logger, messageOf } from "@creel/shared";
 import { pemOf } from "@creel/shared/text";
 import type { DaemonConfig } from "./config.ts";
+import { listenTcp } from "./listen-tcp.ts";
 
 /** The first file descriptor from systemd (SD_LISTEN_FDS_START). */
 const FIRST_FD = 3;
@@ -36,7 +37,12 @@ export function parseHosts(config: DaemonConfig): Host[] {
 }
 
 /** Serves the API at all configured addresses. Resolves with a function that removes the sockets' files. */
-export async function listenAll(api: Api, config: DaemonConfig, identify: Identify): Promise<() => void> {
+export async function listenAll(
+  api: Api,
+  config: DaemonConfig,
+  logger: Logger,
+  identify: Identify,
+): Promise<() => void> {
   const paths: string[] = [];
   const remove = () => {
     for (const path of paths.splice(0)) unlinkIfThere(path);
@@ -51,7 +57,7 @@ export async function listenAll(api: Api, config: DaemonConfig, identify: Identi
           identify,
           tls: config.tls ? readTls(config) : undefined,
         });
-        await listen(server, { host: host.host, port: host.port }, host.name);
+        await listenTcp(server, { host: host.host, port: host.port, backlog: BACKLOG }, host.name, logger);
       } else await listenFds(api, identify);
     }
     return remove;
@@ -157,11 +163,7 @@ async function listenFds(api: Api, identify: Identify): Promise<void> {
     await listen(api.server({ identify }), { fd }, `fd://${fd}`);
 }
 
-function listen(
-  server: Server,
-  options: { path: string } | { host: string; port: number } | { fd: number },
-  name: string,
-): Promise<void> {
+function listen(server: Server, options: { path: string } | { fd: number }, name: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error) =>
       reject(new CreelError("listen_failed", { addr: name, message: error.message }, { cause: error }));

@@ -8,9 +8,9 @@ describe("the purge of the Debian package", () => {
   function purge(prepare: string): { left: string[]; said: string } {
     const script = `
       mount -t tmpfs tmpfs /var; mount -t tmpfs tmpfs /etc; mount -t tmpfs tmpfs /run
-      mkdir -p /run/bin /var/lib/creel/images /var/cache/creel /etc/creel /var/host
+      mkdir -p /run/bin /var/lib/creel/images /var/lib/creel-node /var/cache/creel /etc/creel /var/host
       printf '#!/bin/sh\\n' > /run/bin/deb-systemd-helper; chmod +x /run/bin/deb-systemd-helper
-      touch /var/host/file /var/lib/creel/images/blob /var/lib/creel/.hidden /etc/creel/daemon.json
+      touch /var/host/file /var/lib/creel/images/blob /var/lib/creel/.hidden /var/lib/creel-node/record /etc/creel/daemon.json
       ${prepare}
       PATH=/run/bin:$PATH sh "$0" purge
       find /var /etc -type f | sort`;

@@ -1,12 +1,17 @@
 import { createServer } from "node:http";
 import type { MetricsBackend } from "@creel/api";
-import { CreelError } from "@creel/shared";
+import type { Logger } from "@creel/shared";
+import { listenTcp } from "../listen-tcp.ts";
 
 const LIMITS = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 2_000 };
 const MAX_CONNECTIONS = 64;
 
 /** Serves `GET /metrics` at host:port without authentication. Resolves with a function that stops it. */
-export async function serveMetrics(metrics: MetricsBackend, address: string): Promise<() => Promise<void>> {
+export async function serveMetrics(
+  metrics: MetricsBackend,
+  address: string,
+  logger: Logger,
+): Promise<() => Promise<void>> {
   const server = createServer(LIMITS, (request, response) => {
     if (request.method !== "GET" || request.url?.split("?")[0] !== "/metrics") {
       response.writeHead(404, { "content-type": "text/plain" }).end("only GET /metrics is available\n");
@@ -19,12 +24,7 @@ export async function serveMetrics(metrics: MetricsBackend, address: string): Pr
   });
   server.maxConnections = MAX_CONNECTIONS;
   const [, host, port] = /^(.*):(\d+)$/.exec(address)!;
-  await new Promise<void>((resolve, reject) => {
-    server.once("error", (error) =>
-      reject(new CreelError("listen_failed", { addr: address, message: error.message }, { cause: error })),
-    );
-    server.listen({ host: host || "127.0.0.1", port: Number(port) }, resolve);
-  });
+  await listenTcp(server, { host: host || "127.0.0.1", port: Number(port) }, address, logger);
   return () =>
     new Promise((resolve) => {
       server.close(() => resolve());

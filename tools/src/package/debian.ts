@@ -65,9 +65,10 @@ export function packDebian(tree: string, directory: string, level: number): stri
     execFileSync("gzip", ["-9nf", "--recursive", join(stage, "usr/share/man")]);
     // The originals stay, with creeld-setup: `creel cluster create` copies this installation to other machines.
     const unit = (name: string, to: string) =>
-      cpSync(join(tree, "systemd", name), join(stage, "usr/lib", to));
-    for (const name of ["creeld.service", "creeld.socket", "creel-containers.service"])
+      cpSync(join(tree, "systemd", name), join(stage, "usr/lib", to), { recursive: true });
+    for (const name of ["creeld.service", "creeld.socket", "creel-containers.service", "creel-vpn.target"])
       unit(name, `systemd/system/${name}`);
+    unit("drop-ins", "systemd/system");
     unit("creel.sysusers", "sysusers.d/creel.conf");
     unit("creel.tmpfiles", "tmpfiles.d/creel.conf");
     cpSync(join(tree, "LICENSE"), join(stage, "usr/share/doc/creel/copyright"));
