@@ -10,6 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { unpackPackages } from "../../tools/src/debian-packages.ts";
 import { whoamiImage } from "../../tools/src/image.ts";
 import { packDebian } from "../../tools/src/package/debian.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
@@ -18,6 +19,7 @@ import { program } from "../src/cli.ts";
 import { programsImage } from "../src/database/programs.ts";
 import { busyboxImage } from "../src/images.ts";
 import { validationSuite } from "../src/validation.ts";
+import { bootOrderChecks } from "./guest/boot-order.ts";
 import { suiteOf } from "./guest/checks.ts";
 import { storageSuiteCheck } from "./guest/devicemapper.ts";
 import { powerChecks } from "./guest/power.ts";
@@ -68,6 +70,8 @@ export async function checkoutDisk(disk: string, selection: Selection): Promise<
       writeFileSync(join(tree, "guest/programs.tar"), await programsImage());
       cpSync(join(root, "e2e/stacks/ledger"), join(tree, "guest/ledger"), { recursive: true });
     }
+    if (contains(suiteOf("v2", selection), bootOrderChecks.name))
+      copyWireguard(join(tree, "guest/wireguard"));
     if (validationChecks.some(({ name }) => contains(suiteOf("v2", selection), name)))
       copySuite(join(tree, "guest/oci"));
     if (contains(suiteOf("v2", selection), storageSuiteCheck.name))
@@ -83,6 +87,20 @@ function copyAsArm64(from: string, to: string): void {
   const content = readFileSync(from);
   content.write("Architecture: arm64", content.indexOf("Architecture: amd64"));
   writeFileSync(to, content);
+}
+
+/** Copies wg-quick, and `ip` with the libraries that the root disk lacks. */
+function copyWireguard(to: string): void {
+  const cached = "/var/cache/creel-test/debian-bookworm-wireguard";
+  unpackPackages(cached, "bookworm", [
+    "wireguard-tools",
+    "iproute2",
+    "libbpf1",
+    "libbsd0",
+    "libelf1",
+    "libmnl0",
+  ]);
+  cpSync(cached, to, { recursive: true, verbatimSymlinks: true });
 }
 
 /** Copies the part of the OCI validation suite that the guest runs. */

@@ -1,5 +1,6 @@
 import { apparmorChecks } from "./apparmor.ts";
 import { bfqChecks, defaultSchedulerChecks, withBfq } from "./block-io.ts";
+import { bootOrderChecks } from "./boot-order.ts";
 import { containerChecks } from "./containers.ts";
 import { dataRootChecks } from "./data-root.ts";
 import { deviceMapperChecks, storageSuiteCheck } from "./devicemapper.ts";
@@ -35,6 +36,7 @@ const all: Item[] = [
       userChecks,
       deviceMapperChecks,
       withService([...serviceChecks, ...restartChecks, rebootChecks, leaveCheck]),
+      bootOrderChecks,
       powerChecks,
       // After the clusters, whose heartbeats time out if the machine is still busy with its writes.
       storageSuiteCheck,

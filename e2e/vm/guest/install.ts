@@ -82,7 +82,7 @@ export const removalCheck: Check = {
       [],
     );
     await ok("dpkg", "--purge", "creel");
-    for (const path of ["/var/lib/creel", "/usr/lib/creel", "/run/docker.sock"])
+    for (const path of ["/var/lib/creel", "/var/lib/creel-node", "/usr/lib/creel", "/run/docker.sock"])
       assert.ok(!existsSync(path), path);
   },
 };
