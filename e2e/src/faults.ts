@@ -105,7 +105,7 @@ interface NodeView {
   ID: string;
   Spec: { Role: string };
   Description: { Hostname: string };
-  Status: { State: string };
+  Status: { State: string; Message?: string };
   ManagerStatus?: { Leader?: boolean; Reachability: string };
 }
 

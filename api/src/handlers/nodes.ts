@@ -23,7 +23,7 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("POST /creel/node/shutdown", "admin:node", async (_request, reply) => {
     await context.expectShutdown?.();
-    return reply.code(200).send();
+    return reply.code(204).send();
   });
 
   rest.add("GET /nodes", "read:node", async (request) => {

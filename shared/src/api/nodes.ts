@@ -85,7 +85,7 @@ export interface NodeApi {
    * Tells the leader that the daemon's machine is about to shut down, and responds once its replicas run elsewhere, or after a minute.
    * If no shutdown follows within two minutes, the node returns to normal.
    */
-  "POST /creel/node/shutdown": Record<never, never>;
+  "POST /creel/node/shutdown": { status: 204 };
   /** Tests network connectivity between all nodes. */
   "POST /creel/paths": { response: { Nodes: NodeCheck[] } };
 }

@@ -50,6 +50,11 @@ export function rustStages(isLong: boolean): Stage[] {
     [...test, "--lib", "reference_tests", "--", "--ignored"],
     { root: true, needs: ["go", "python-seccomp"] },
   );
+  const conntrack = cargo(
+    "cargo test: full conntrack tables",
+    [...test, "--test=net", "conntrack::", "--", "--ignored"],
+    integration,
+  );
   return [
     cargo("rustfmt", ["fmt", "--check", "--all"]),
     cargo("cargo test: unit", [...unit, ...KERNEL_MODULES.map((name) => `--skip=${name}`)], {
@@ -64,7 +69,7 @@ export function rustStages(isLong: boolean): Stage[] {
       [...test, "--test=shim", "runc_comparison", "--", "--ignored"],
       integration,
     ),
-    ...(isLong ? [buildkit, references] : []),
+    ...(isLong ? [buildkit, references, conntrack] : []),
     cargo("clippy", ["clippy", ...options, "--all-targets", "--", "-D", "warnings"]),
   ];
 }
