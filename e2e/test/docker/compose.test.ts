@@ -106,6 +106,7 @@ describe("a Compose project beside Creel", function () {
     assert.match(stdout + stderr, /has data in \S+\/server\/shop\/pgdata/);
 
     await compose("exec", "web", "sh", "-c", "chown 70:71 /named /named/rows && chmod 700 /named");
+    const hostname = await compose("exec", "web", "hostname");
     laptop.write({ "compose.yaml": file() });
     assert.match(await laptop.ok("up", "--from-docker"), /copy volume shop_data on node1.*runs on Creel/s);
     await servedBy("creel");
@@ -113,6 +114,7 @@ describe("a Compose project beside Creel", function () {
       await laptop.sh("web", "busybox stat -c '%u:%g %a' /named /named/rows"),
       "70:71 700\n70:71 644",
     );
+    assert.equal(await laptop.sh("web", "hostname"), hostname);
     assert.match(await laptop.ok("up"), /Nothing to change/);
     await laptop.ok("down", "--to-docker");
     await servedBy("docker");
