@@ -1,6 +1,7 @@
 //! Flushing the connections of a removed backend.
 
 use crate::common::*;
+use crate::firewall::shell;
 use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::netns::Netns;
 use creel_net::{ConntrackTable, IngressPort, Protocol, Update};
@@ -99,6 +100,12 @@ fn the_table_of_an_overlay_is_watched() {
         ..Update::default()
     };
     node.host().apply("user", update).unwrap();
+    // On a busy machine, the first entries would expire before the last are made.
+    let namespace = Netns::open(&node.root().join("overlays/user")).unwrap();
+    shell(
+        &namespace,
+        "echo 600 > /proc/sys/net/netfilter/nf_conntrack_udp_timeout",
+    );
     let size = std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_max").unwrap();
     let flows = size.trim().parse::<u32>().unwrap() / 5 * 4;
     for from in (20_000..).take(flows.div_ceil(1000) as usize) {
