@@ -57,9 +57,16 @@ export class SiteVisits {
     const text = isClearlyWorse(visits, this.#recent, CHANCE.early)
       ? errorsText(visits, this.#recent)
       : compareWithBefore([visits], sum(this.#history, this.#recent), "last")?.text;
-    if (!text || visits.errors < MIN_ERRORS.early) return undefined;
     const isOngoing = successesSince === 0;
     const hasLasted = (isOngoing ? now : last) >= first + graceMs;
+    if (!text || visits.errors < MIN_ERRORS.early) {
+      // too few to judge, but the probation must not end just as they begin
+      const usual = sum(this.#history, this.#recent);
+      const isNew = errorShare(visits) > 2 * errorShare(usual);
+      return isNew && isOngoing && !hasLasted
+        ? { text: errorsText(visits, usual), kind: "ongoing" }
+        : undefined;
+    }
     return { text, kind: hasLasted ? "final" : isOngoing ? "ongoing" : "unclear" };
   }
 }
