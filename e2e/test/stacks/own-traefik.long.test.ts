@@ -18,7 +18,10 @@ function traefikImage(): Promise<Buffer> {
     execFileSync("micromamba", ["create", ...options, `traefik=${VERSION}`]);
   });
   const program = join(conda, "env/bin/traefik");
-  return buildImage({ tag: "traefik:3", files: withLibraries(program), entrypoint: [program] });
+  const files = withLibraries(program).map((file) =>
+    file.path.endsWith("/traefik") ? { ...file, path: "traefik" } : file,
+  );
+  return buildImage({ tag: "traefik:3", files, entrypoint: ["/traefik"] });
 }
 
 const compose = (release: string): string => `
@@ -51,7 +54,10 @@ describe("a service behind the user's own Traefik", function () {
     const project = new Project(lab, "shop");
     await project.ok("swarm", "update", "--host-access=true");
     const visit = (): Promise<string> =>
-      fetch(`http://${lab.node("node1").address}:8080/`, { signal: AbortSignal.timeout(10_000) }).then((reply) => reply.text(), String);
+      fetch(`http://${lab.node("node1").address}:8080/`, { signal: AbortSignal.timeout(10_000) }).then(
+        (reply) => reply.text(),
+        String,
+      );
     await project.write({ "compose.yaml": compose("v1") }).ok("up");
     await until("Traefik finds the service", async () => (await visit()) === "v1");
 
