@@ -4,14 +4,14 @@ use std::fs;
 use std::sync::Arc;
 
 use creel_storage::StorageDriver;
-use rustix::fs::{FlockOperation, flock};
 
 use crate::build::{self, Builds};
 use crate::config::Config;
 use crate::container::rootfs::base_layer;
 use crate::container::{self, ContainerIndex, Containers};
+use crate::data_root::DataRootLock;
 use crate::disk_limits::DiskLimits;
-use crate::error::{EngineError, ErrorCode, Result, storage_error};
+use crate::error::{EngineError, Result, storage_error};
 use crate::events::Events;
 use crate::ids;
 use crate::images::Images;
@@ -38,7 +38,7 @@ pub struct Engine {
     pub containers: Arc<Containers>,
     pub builds: Arc<Builds>,
     pub plugins: Arc<Plugins>,
-    _lock: fs::File,
+    pub(crate) lock: DataRootLock,
 }
 
 impl Engine {
@@ -139,7 +139,7 @@ impl Engine {
             containers,
             builds,
             plugins,
-            _lock: lock,
+            lock,
         }))
     }
 }
@@ -155,7 +155,7 @@ fn open_storage(config: &Config) -> Result<Arc<dyn StorageDriver>> {
 }
 
 /// Creates the root directories and locks them against other engines.
-fn prepare_roots(config: &Config) -> Result<fs::File> {
+fn prepare_roots(config: &Config) -> Result<DataRootLock> {
     use std::os::unix::fs::PermissionsExt;
     for (root, mode) in [(&config.data_root, 0o711), (&config.exec_root, 0o711)] {
         let failed = |e| EngineError::io(format_args!("prepare {}", root.display()), e);
@@ -174,19 +174,5 @@ fn prepare_roots(config: &Config) -> Result<fs::File> {
             .map_err(|e| EngineError::io(format_args!("prepare {}", folder.display()), e))?;
     }
     creel_storage::spread_directories(&config.data_root.join("containers"));
-    let path = config.data_root.join("engine.lock");
-    let failed = |e| EngineError::io(format_args!("lock {}", path.display()), e);
-    let lock = fs::File::create(&path).map_err(failed)?;
-    match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(lock),
-        Err(rustix::io::Errno::WOULDBLOCK) => Err(EngineError::new(
-            ErrorCode::Conflict,
-            format!(
-                "another creel-engine already uses {}: stop it first, or give creeld another --data-root, --exec-root \
-                 and --pidfile",
-                config.data_root.display()
-            ),
-        )),
-        Err(error) => Err(failed(error.into())),
-    }
+    DataRootLock::take(&config.data_root)
 }

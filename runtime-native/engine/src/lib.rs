@@ -13,6 +13,7 @@ mod client_socket;
 pub mod config;
 mod container;
 mod data_format;
+mod data_root;
 mod definition;
 mod dial;
 mod disk_limits;

@@ -9,6 +9,7 @@ use creel_failure::OrWarn;
 use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_stream::wrappers::UnixListenerStream;
+use tonic::service::InterceptorLayer;
 use tonic::transport::Server;
 
 use crate::config::Config;
@@ -41,7 +42,12 @@ pub async fn run(config: Config) -> Result<()> {
         "creel-engine is ready"
     );
     let (quit, asked) = tokio::sync::oneshot::channel::<()>();
+    let checked = engine.clone();
     let serve = Server::builder()
+        .layer(InterceptorLayer::new(move |request| {
+            checked.lock.exit_if_replaced();
+            Ok(request)
+        }))
         .add_routes(grpc::services(engine.clone()))
         .serve_with_incoming_shutdown(UnixListenerStream::new(listener), async {
             // A sender that is dropped ends the server too.
@@ -53,6 +59,7 @@ pub async fn run(config: Config) -> Result<()> {
         _ = interrupt.recv() => {}
         () = engine.shutdown.requested() => {}
     }
+    engine.lock.exit_if_replaced();
     engine.shutdown.request();
     // The reply to the shutdown request is sent first.
     let _ = quit.send(());

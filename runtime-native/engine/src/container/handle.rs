@@ -169,6 +169,11 @@ impl Container {
         saved
     }
 
+    /// Like [`update`](Self::update), for steps that must also work on a failed disk, such as stopping the container.
+    pub(crate) fn update_even_if_unsaved(&self, change: impl FnOnce(&mut State)) {
+        self.update(change).or_warn("save a container's state");
+    }
+
     /// Waits until the definition is synced to disk.
     pub(crate) async fn sync_definition(&self) -> Result<()> {
         let sync = || {
@@ -207,12 +212,11 @@ impl Container {
 
     /// Records that the current run ends with the machine, whatever its exit code will be.
     pub(crate) fn mark_interrupted(&self) {
-        self.update(|state| {
+        self.update_even_if_unsaved(|state| {
             if state.status.has_process() {
                 state.interrupted = Some(true);
             }
-        })
-        .or_warn("save a container's state");
+        });
     }
 
     /// Notifies waiters of an exit.

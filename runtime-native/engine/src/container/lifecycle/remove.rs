@@ -49,11 +49,11 @@ impl Containers {
                 let text = format!("cannot remove container \"/{}\": {why}", container.name());
                 return Err(EngineError::conflict(text));
             }
-            container.update(|state| state.manually_stopped = true)?;
-            self.cancel_restart(container)?;
+            container.update_even_if_unsaved(|state| state.manually_stopped = true);
+            self.cancel_restart(container);
             self.end(container, libc::SIGKILL, Duration::from_secs(10))
                 .await?;
-            self.cancel_restart(container)?;
+            self.cancel_restart(container);
         }
         container.update(|state| {
             state.status = Status::Removing;

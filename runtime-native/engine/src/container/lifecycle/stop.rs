@@ -36,7 +36,7 @@ impl Containers {
         container: &Arc<Container>,
         request: &StopRequest,
     ) -> Result<()> {
-        if self.cancel_restart(container)? {
+        if self.cancel_restart(container) {
             self.emit_container(container, "stop", []);
             return Ok(());
         }
@@ -50,10 +50,10 @@ impl Containers {
             false => request.timeout_seconds,
             true => grace_seconds(&definition),
         };
-        container.update(|state| state.manually_stopped = true)?;
+        container.update_even_if_unsaved(|state| state.manually_stopped = true);
         self.end(container, signal, grace_period(seconds)).await?;
         // It may have exited by itself just before, and be waiting for its restart.
-        self.cancel_restart(container)?;
+        self.cancel_restart(container);
         container.sync_for_restart().await;
         self.emit_container(container, "stop", []);
         Ok(())
@@ -150,11 +150,11 @@ impl Containers {
         if paused {
             // A frozen process handles no signal. This fails if the signal has ended it already.
             let _ = shim.resume().await;
-            container.update(|state| {
+            container.update_even_if_unsaved(|state| {
                 if state.status == Status::Paused {
                     state.status = Status::Running;
                 }
-            })?;
+            });
         }
         Ok(())
     }
@@ -169,7 +169,7 @@ impl Containers {
         if container.status() == Status::Restarting {
             // The restart may be in progress: then the container runs a moment later.
             let _operation = container.operation.lock().await;
-            if self.cancel_restart(&container)? {
+            if self.cancel_restart(&container) {
                 container.sync_for_restart().await;
                 return Ok(());
             }
@@ -179,7 +179,7 @@ impl Containers {
             return Err(not_running());
         }
         if deadly {
-            container.update(|state| state.manually_stopped = true)?;
+            container.update_even_if_unsaved(|state| state.manually_stopped = true);
         }
         let mut watched = container.watch();
         let shim = container.shim();
@@ -197,7 +197,7 @@ impl Containers {
             Ok(()) => {}
             Err(_) if ended && deadly => {
                 self.wait_for_end(&container, &mut watched).await?;
-                self.cancel_restart(&container)?;
+                self.cancel_restart(&container);
                 return Ok(());
             }
             Err(_) if ended => return Err(not_running()),
@@ -219,16 +219,16 @@ impl Containers {
     }
 
     /// Cancels a pending restart. Returns whether there was one.
-    pub(crate) fn cancel_restart(&self, container: &Container) -> Result<bool> {
+    pub(crate) fn cancel_restart(&self, container: &Container) -> bool {
         let mut canceled = false;
-        container.update(|state| {
+        container.update_even_if_unsaved(|state| {
             if state.status == Status::Restarting {
                 state.status = Status::Exited;
                 state.manually_stopped = true;
                 canceled = true;
             }
-        })?;
-        Ok(canceled)
+        });
+        canceled
     }
 
     /// Sets the size of a container's terminal.
