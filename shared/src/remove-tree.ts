@@ -1,8 +1,9 @@
 // The only recursive removal in Creel's TypeScript. Node's own goes on into a folder that is mounted below, and deletes its files.
-import { readFileSync, realpathSync, rmSync } from "node:fs";
+import { realpathSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { CreelError } from "./errors/error.ts";
+import { readMounts } from "./mounts.ts";
 
 const OPTIONS = { recursive: true, force: true, maxRetries: 5 };
 
@@ -37,8 +38,5 @@ export function refuseMounts(path: string): void {
 
 /** All that this process sees. */
 export function mountPoints(): string[] {
-  const unescaped = (text: string): string =>
-    text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
-  const lines = readFileSync("/proc/self/mountinfo", "utf8").trimEnd().split("\n");
-  return lines.map((line) => unescaped(line.split(" ")[4] ?? ""));
+  return readMounts().map(({ mountPoint }) => mountPoint);
 }

@@ -9,6 +9,7 @@ import { Rest } from "../rest.ts";
 import { native, root } from "../root.ts";
 import { makePrivateDirectory, type Owner } from "./caller.ts";
 import { removeCgroups, thawCgroups } from "./cgroups.ts";
+import { NodeDisk } from "./node-disk.ts";
 import {
   hostProcesses,
   isUp,
@@ -35,6 +36,8 @@ export interface LabOptions {
   managers: number;
   /** Join the hosts to one cluster. */
   join: boolean;
+  /** Gives each host a disk of this size for its data root. */
+  diskMegabytes?: number | undefined;
   /** Additional flags for each creeld. */
   flags?: string[];
   /** The checkout or package whose creeld the hosts run; default: this one. */
@@ -174,10 +177,32 @@ export class Lab {
     await removeCgroups(join(this.cgroup, name));
   }
 
+  /** The disk with a node's data root, in a lab with `diskMegabytes`. */
+  disk(name: string): NodeDisk {
+    return new NodeDisk(join(this.dir, name, "data"));
+  }
+
+  /** Like {@link kill}, and the node loses its page cache. Its disk stays unmounted until {@link restart}. */
+  async cutPower(name: string): Promise<void> {
+    const disk = this.disk(name);
+    if (!disk.exists) throw new Error(`${name} has no disk of its own: create the lab with --disks`);
+    // Others must not see how the node's processes react to the disk's errors.
+    this.cut(name);
+    disk.fail();
+    await this.kill(name);
+    await disk.unmount();
+  }
+
+  /** Starts a node that is off, without mounting its disk or waiting for its daemon. */
+  powerOn(name: string): Promise<void> {
+    return this.#start(this.node(name), []);
+  }
+
   /** Restarts a node, and resolves when its daemon answers. */
   async restart(name: string): Promise<void> {
     await this.kill(name);
-    await this.#start(this.node(name), []);
+    if (this.disk(name).exists) this.disk(name).mount();
+    await this.powerOn(name);
     await this.ready(name);
   }
 
@@ -235,6 +260,7 @@ export class Lab {
     await attempt(() => removeCgroups(this.cgroup));
     await attempt(() => removeTreeSync(this.execRoots));
     for (const node of this.#state.nodes) {
+      if (this.disk(node.name).exists) await attempt(() => this.disk(node.name).unmount());
       await attempt(() => removeTreeSync(join(this.dir, node.name)));
     }
     if (errors.length > 0) throw new AggregateError(errors, errors.map((error) => error.message).join("; "));
@@ -276,6 +302,7 @@ export class Lab {
     for (const { name } of this.#state.nodes) {
       // The directory keeps the other members of the owner's group away from the socket.
       if (owner) makePrivateDirectory(join(this.dir, name), owner);
+      if (options.diskMegabytes) this.disk(name).format(options.diskMegabytes).mount();
       if (options.installation) this.install(name, options.installation);
     }
     const flags = [...(owner ? ["--group", String(owner.gid)] : []), ...(options.flags ?? [])];
@@ -349,7 +376,7 @@ export class Lab {
         "--log",
         join(home, "creeld.log"),
       ],
-      "--",
+      ...["--", "env", `STATE_DIRECTORY=${home}`],
       ...creeld,
     ]);
     node.pid = Number(pid);

@@ -25,23 +25,34 @@ withDir("up", "make a lab and form a cluster of it")
     (text) => text !== "false",
     true,
   )
+  .option("--disks <megabytes>", "give each host a disk of its own for its data root", upTo(1_000_000))
   .option("--flag <flag...>", "more flags for each creeld")
-  .action(async (o: { dir: string; nodes: number; managers?: number; join: boolean; flag?: string[] }) => {
-    const reason = whyNoContainers();
-    if (reason) console.error(`Warning: ${reason}`);
-    const managers = o.managers ?? Math.min(3, o.nodes);
-    const lab = await Lab.up({
-      dir: o.dir,
-      nodes: o.nodes,
-      managers,
-      join: o.join,
-      flags: o.flag ?? [],
-      owner: sudoCaller(),
-      images: o.join ? await sampleImages() : [],
-      progress: console.log,
-    });
-    console.log(`docker -H unix://${lab.socket("node1")} info`);
-  });
+  .action(
+    async (o: {
+      dir: string;
+      nodes: number;
+      managers?: number;
+      join: boolean;
+      disks?: number;
+      flag?: string[];
+    }) => {
+      const reason = whyNoContainers();
+      if (reason) console.error(`Warning: ${reason}`);
+      const managers = o.managers ?? Math.min(3, o.nodes);
+      const lab = await Lab.up({
+        dir: o.dir,
+        nodes: o.nodes,
+        managers,
+        join: o.join,
+        diskMegabytes: o.disks,
+        flags: o.flag ?? [],
+        owner: sudoCaller(),
+        images: o.join ? await sampleImages() : [],
+        progress: console.log,
+      });
+      console.log(`docker -H unix://${lab.socket("node1")} info`);
+    },
+  );
 withDir("ls", "list the hosts").action((o: { dir: string }) => {
   for (const node of Lab.open(o.dir).nodes)
     console.log(`${node.name}\t${node.address}\t${isUp(node) ? "up" : "down"}`);
@@ -56,6 +67,14 @@ withDir("exec", "run a command on a host")
   });
 const actions = {
   kill: ["lose a host: all of its processes end at once", (lab: Lab, node: string) => lab.kill(node)],
+  "cut-power": [
+    "kill a host and lose its page cache (needs --disks)",
+    (lab: Lab, node: string) => lab.cutPower(node),
+  ],
+  "read-only": [
+    "turn a host's disk read-only (needs --disks)",
+    (lab: Lab, node: string) => lab.disk(node).turnReadOnly(),
+  ],
   restart: ["start a host again", (lab: Lab, node: string) => lab.restart(node)],
   cut: ["take a host off the network", (lab: Lab, node: string) => lab.cut(node)],
   heal: ["put a host back on the network", (lab: Lab, node: string) => lab.heal(node)],
