@@ -685,7 +685,7 @@ export const groups: CommandGroup[] = [
     name: "volume",
     summary: "manage volumes",
     commands: [
-      command("adopt", "use a node's copy of a volume whose data is missing", volumeAdopt.adopt),
+      command("adopt", "accept a volume or host directory as it is on a node", volumeAdopt.adopt),
       command("cp", "copy files into or out of a volume on any node", volumeCp.cp),
       command("create", "create a volume", volumes.create),
       command("inspect", "show detailed information about volumes", volumes.inspect),

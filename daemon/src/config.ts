@@ -47,6 +47,7 @@ export interface DaemonConfig extends Omit<EngineOptions, "binary" | "socket"> {
   configFile: string;
   /** Whether this process only stops all containers and creel-engine. */
   stopContainers: boolean;
+  acceptDataRoot: boolean;
   /** The settings in the file that have no effect, each with the reason. */
   notices: string[];
 }
@@ -216,6 +217,7 @@ export function command(version: string): Command {
       "--stop-containers",
       "stop all containers and creel-engine until creeld starts again, and exit: for a shutdown of the machine",
     )
+    .option("--accept-data-root", "stop waiting for the data root's previous disk, and exit")
     .option("--tls", "serve tcp:// with TLS; implied by --tlsverify")
     .option("--tlscacert <file>", "CA certificates for client certificates (default: /etc/creel/tls/ca.pem)")
     .option("--tlscert <file>", "certificate of the server (default: /etc/creel/tls/cert.pem)")
@@ -344,6 +346,7 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     imageGc: imageGcPolicy((given.imageGc as string[] | undefined) ?? []),
     bus: busOf(text("bus", ""), (given.busOpt as string[] | undefined) ?? []),
     configFile,
+    acceptDataRoot: Boolean(given.acceptDataRoot),
     stopContainers: Boolean(given.stopContainers),
   };
 }

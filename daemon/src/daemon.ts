@@ -19,7 +19,7 @@ import {
   systemClock,
   systemRandom,
 } from "@creel/shared";
-import { connectEngine, recoverVolumes, StackTags } from "@creel/worker";
+import { connectEngine, Places, recoverVolumes, StackTags } from "@creel/worker";
 import { AuditLog } from "./audit/audit-log.ts";
 import { readAudit } from "./audit/nodes.ts";
 import { identifyAdmins } from "./audit/origins.ts";
@@ -34,11 +34,12 @@ import { sizeConntrackTable } from "./conntrack.ts";
 import { useDefaults } from "./container-defaults.ts";
 import { checkDataFormat } from "./data-format.ts";
 import { dataRootWarnings } from "./data-root.ts";
+import { dataRootChanged, recordDataRoot, requireDataRoot } from "./data-root-disk.ts";
 import { machineExaminer } from "./doctor.ts";
 import { EngineSupervisor } from "./engine-supervisor.ts";
 import { hostPaths } from "./host-paths.ts";
 import { startImageGc } from "./image-gc.ts";
-import { creelCommit, creelVersion, engineId } from "./installation.ts";
+import { creelCommit, creelVersion, engineId, storedEngineId } from "./installation.ts";
 import { checkHosts, listenAll } from "./listen.ts";
 import { rotateLogs } from "./log-rotation.ts";
 import { returnMemory } from "./memory.ts";
@@ -66,8 +67,12 @@ export interface Daemon {
 
 type Reloadable = Pick<DaemonConfig, (typeof RELOADABLE)[number]>;
 
-/** Starts engine, cluster membership and API; resolves when the API is available. */
-export async function startDaemon(config: DaemonConfig, logger: Logger): Promise<Daemon> {
+/** Starts engine, cluster membership and API; resolves when the API is available. `signal` ends a wait for the data root. */
+export async function startDaemon(
+  config: DaemonConfig,
+  logger: Logger,
+  signal: AbortSignal,
+): Promise<Daemon> {
   const clock = systemClock;
   const random = systemRandom;
   const cleanups: (() => unknown)[] = [];
@@ -78,12 +83,28 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     checkHosts(config);
     checkDataFormat(config.dataRoot);
     cleanups.push(writePidfile(config.pidfile));
+    await requireDataRoot(config, logger, signal);
     const facts = readFacts(config, random);
+    const rootDisk = await recordDataRoot(config.dataRoot, facts.id, logger);
+    const places = new Places({ dataRoot: config.dataRoot, rootDisk, clock, logger });
+    void places.poll();
     const engine = connectEngine(config.engineSocket);
     cleanups.push(() => engine.close());
     let { containerDefaults, authorizationPlugins } = config;
     useDefaults(engine, () => containerDefaults, config.cgroupParent, logger);
-    const engineOptions = { ...config, binary: config.engineBinary, socket: config.engineSocket };
+    // The engine exits when a disk is mounted over its data root. The rest of the daemon must start over too.
+    const beforeLaunch = (): void => {
+      if (storedEngineId(config.dataRoot) === facts.id) return;
+      const error = dataRootChanged(config.dataRoot);
+      onFatal(error);
+      throw error;
+    };
+    const engineOptions = {
+      ...config,
+      beforeLaunch,
+      binary: config.engineBinary,
+      socket: config.engineSocket,
+    };
     const engineSupervisor = new EngineSupervisor(engineOptions, engine, clock, logger);
     let registryOptions = config.registry;
     const registry = () => registryOptions;
@@ -104,6 +125,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       proxy,
       auditLog,
       stackTags,
+      places,
       onManager: (member) => userPort.follow(context, member),
       engineSupervisor,
       plugins: new ManagedPlugins(engine, registry, (...event) => events.publishLocal("plugin", ...event)),

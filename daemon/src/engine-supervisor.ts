@@ -66,6 +66,8 @@ export interface EngineOptions {
   usernsRemap: string;
   bridges?: BridgeSettings;
   logLevel: string;
+  /** Throws if the engine must not be started. */
+  beforeLaunch?(): void;
 }
 
 /** The address and port for this node's VXLAN traffic. */
@@ -213,6 +215,7 @@ export class EngineSupervisor {
         message: `creel-engine not found at ${binary}: install Creel again (in a checkout: npm run build), or set --engine-binary`,
       });
     }
+    this.#options.beforeLaunch?.();
     mkdirSync(dataRoot, { recursive: true, mode: 0o711 });
     mkdirSync(execRoot, { recursive: true, mode: 0o711 });
     mkdirSync(dirname(socket), { recursive: true });

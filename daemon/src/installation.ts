@@ -25,10 +25,16 @@ export function creelCommit(): string {
   }
 }
 
+export function storedEngineId(dataRoot: string): string | undefined {
+  const path = join(dataRoot, "engine-id");
+  return existsSync(path) ? readFileSync(path, "utf8").trim() : undefined;
+}
+
 /** The id of this node's engine, which is created once and stored in the data root. */
 export function engineId(dataRoot: string, random: Random): string {
   const path = join(dataRoot, "engine-id");
-  if (existsSync(path)) return readFileSync(path, "utf8").trim();
+  const stored = storedEngineId(dataRoot);
+  if (stored !== undefined) return stored;
   const hex = Buffer.from(random.bytes(16)).toString("hex");
   const id = hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");
   mkdirSync(dataRoot, { recursive: true, mode: 0o711 });

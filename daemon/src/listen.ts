@@ -38,10 +38,10 @@ export function parseHosts(config: DaemonConfig): Host[] {
 
 /** Serves the API at all configured addresses. Resolves with a function that removes the sockets' files. */
 export async function listenAll(
-  api: Api,
+  api: Pick<Api, "server">,
   config: DaemonConfig,
   logger: Logger,
-  identify: Identify,
+  identify?: Identify,
 ): Promise<() => void> {
   const paths: string[] = [];
   const remove = () => {
@@ -150,7 +150,7 @@ function readTls(config: DaemonConfig): TlsOptions {
   };
 }
 
-async function listenFds(api: Api, identify: Identify): Promise<void> {
+async function listenFds(api: Pick<Api, "server">, identify?: Identify): Promise<void> {
   const count = Number(process.env.LISTEN_PID) === process.pid ? Number(process.env.LISTEN_FDS) : 0;
   if (!(count > 0)) {
     throw new CreelError("listen_failed", {

@@ -36,6 +36,12 @@ if (config.stopContainers) {
   await stopContainers(config).catch(fail);
   process.exit(0);
 }
+if (config.acceptDataRoot) {
+  const { forgetDataRoot } = await import("./data-root-disk.ts");
+  await forgetDataRoot(config.dataRoot).catch(fail);
+  writeSync(1, `creeld now uses ${config.dataRoot} as it is\n`);
+  process.exit(0);
+}
 const logger = createLogger(config.logLevel, { program: "creeld" });
 for (const notice of config.notices) logger.warn({ file: config.configFile }, notice);
 process.on("SIGHUP", async () => {
@@ -60,9 +66,10 @@ process.on("unhandledRejection", (error) => {
   logger.error({ error: messageOf(error), stack: (error as Error).stack }, "unhandled error");
 });
 
+const stopping = new AbortController();
 // loaded only now, so that errors in the arguments are reported quickly
 const starting: Promise<Daemon> = import("./daemon.ts").then(({ startDaemon }) =>
-  startDaemon(config, logger),
+  startDaemon(config, logger, stopping.signal),
 );
 // saved now, since the process may be killed
 starting.then(
@@ -70,11 +77,10 @@ starting.then(
   // a failed start is reported where it is awaited
   () => {},
 );
-let stopping = false;
 for (const signal of ["SIGTERM", "SIGINT", "SIGPWR"] as const) {
   process.on(signal, async () => {
-    if (stopping) return;
-    stopping = true;
+    if (stopping.signal.aborted) return;
+    stopping.abort();
     if (signal === "SIGPWR" || (await isMachineShuttingDown())) {
       logger.info({ signal }, "the machine shuts down; handing over its tasks");
       await starting.then((daemon) => daemon.handOver(), fail);
@@ -92,10 +98,11 @@ for (const signal of ["SIGTERM", "SIGINT", "SIGPWR"] as const) {
 starting.then(
   async (daemon) => {
     const error = await daemon.fatal;
-    await daemon.stop();
+    // An orderly stop would write this process's state over that of the new disk.
+    if (error.code !== "place_unavailable") await daemon.stop();
     fail(error);
   },
   (error) => {
-    if (!stopping) fail(error);
+    if (!stopping.signal.aborted) fail(error);
   },
 );

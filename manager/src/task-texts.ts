@@ -37,7 +37,7 @@ export function changeText(view: StoreView, { kind, subject, detail }: Cause): s
     case CauseKind.CAUSE_NODE_REMOVED:
       return `${detail || nodeName(view, subject)} was removed from the cluster`;
     case CauseKind.CAUSE_NODE_UNFIT:
-      return "its node no longer meets the requirements of the service";
+      return detail || "its node no longer meets the requirements of the service";
     case CauseKind.CAUSE_REBALANCE:
       return "the cluster was rebalanced";
     case CauseKind.CAUSE_VOLUME:

@@ -58,6 +58,9 @@ export const EXPOSURE: Feature = { what: "checking the ports of routes", level: 
 /** Host names that the leader adds to the tasks that it sends. */
 export const KEPT_HOST_NAMES: Feature = { what: "keeping host names", level: 5 };
 
+/** Nodes that record the disks of their volumes and host directories. */
+export const PLACES: Feature = { what: "adopting a host directory", level: 5, everywhere: true };
+
 /** Leases on data, which every node has to honour. */
 export const FAILOVER: Feature = {
   what: "the label creel.failover",

@@ -39,6 +39,7 @@ export type WhyCode =
   | "availability"
   | "half-there"
   | "disk-full"
+  | "disk-failed"
   | "resources"
   | "avoided"
   | "port-taken"

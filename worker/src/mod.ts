@@ -24,6 +24,8 @@ export { nodeImagesService } from "./images/service.ts";
 export { TransferTracker } from "./images/transfer-tracker.ts";
 export { UsedTags } from "./images/used-tags.ts";
 export type { AssignmentStorage } from "./last-assignments.ts";
+export { compareDisks, type Disk, diskOf } from "./places/disk.ts";
+export { Places } from "./places/places.ts";
 export { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 export { changeRole, type RolePorts } from "./roles.ts";
 export { dispatcherConnector } from "./session/connector.ts";

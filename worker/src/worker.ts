@@ -11,6 +11,7 @@ import type { DispatcherConnector, Engine, FileWriter, HostPaths, HttpProxy } fr
 import { LeaseKeeper, type LeasePorts } from "./failover/lease-keeper.ts";
 import { Fence } from "./fence.ts";
 import { AssignmentRecorder, type AssignmentStorage } from "./last-assignments.ts";
+import type { Places } from "./places/places.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import type { Shutdown } from "./shutdown.ts";
@@ -30,6 +31,7 @@ export interface WorkerOptions {
   /** Without it, the node starts nothing after a boot until there is a leader. */
   storage?: AssignmentStorage;
   hostPaths?: HostPaths;
+  places?: Pick<Places, "require" | "poll">;
   proxy?: HttpProxy;
   /** Without them, no service fails over from this node. */
   leases?: LeasePorts;
@@ -83,6 +85,8 @@ export interface Worker {
 const DESCRIBE_MS = 5_000;
 /** How long an announced shutdown may take to begin. */
 const SHUTDOWN_EXPECTED_MS = 120_000;
+/** The result for a slower disk goes into the next description. */
+const DISK_CHECK_MS = 500;
 /** How long a node that has booted waits for a leader before it resumes its last assignments. */
 const LEADERLESS_MS = 15_000;
 
@@ -102,6 +106,7 @@ export function startWorker(options: WorkerOptions): Worker {
     engine,
     files: options.files,
     hostPaths: options.hostPaths,
+    places: options.places,
     proxy,
     clock,
     logger,
@@ -193,6 +198,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.volumesCreatedAt,
       node.routedSubnets,
       node.fullDisk,
+      node.places,
       node.oomKills,
       node.damagedTasks,
       node.lostAddress,
@@ -225,6 +231,8 @@ export function startWorker(options: WorkerOptions): Worker {
   async function watchDescription(): Promise<void> {
     while (!stop.signal.aborted) {
       await sleep(clock, DESCRIBE_MS, stop.signal);
+      if (options.places)
+        await Promise.race([options.places.poll(), sleep(clock, DISK_CHECK_MS, stop.signal)]);
       // without a session, the next one begins with a description
       if (session.connected) await refreshDescription().catch(() => {});
     }

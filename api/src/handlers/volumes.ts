@@ -1,9 +1,10 @@
+import { posix } from "node:path";
 import { CreelError, isCreelError } from "@creel/shared";
 import { AdoptSchema, type Volume as DockerVolume, VolumeCreateSchema } from "@creel/shared/api/volumes";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
-import { REPLACED_LABEL, UNDO_MS } from "@creel/shared/volume-mounts";
+import { isFolder, REPLACED_LABEL, UNDO_MS } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, text } from "../http/query.ts";
@@ -80,9 +81,9 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
       Node,
       context.cluster.local().id,
     );
-    await context.cluster.control({
-      kind: { $case: "adoptVolume", value: { name: request.params.name, nodeId } },
-    });
+    const { name } = request.params;
+    const { features } = await context.cluster.requireManager();
+    await features.volumes.adopt(isFolder(name) ? posix.resolve(name) : name, nodeId);
     return reply.code(204).send();
   });
 

@@ -7,7 +7,6 @@ import { checkFileChange, checkNetwork, checkNewFile, checkService, checkUpdate 
 import { checkNotAmongPreviews, checkPrefix, checkServiceAmongPreviews } from "./previews.ts";
 import type { Scope } from "./scope.ts";
 import { checkEnvChange } from "./stack-env.ts";
-import { checkVolume } from "./volumes.ts";
 
 /** Refuses a change of the cluster that the deployer may not make. Every kind of change that is not listed here is refused. */
 export async function checkChange(
@@ -81,8 +80,6 @@ export async function checkChange(
       return checkFileChange(scope, "secret", kind.value);
     case "removeConfig":
       return checkFileChange(scope, "config", kind.value);
-    case "adoptVolume":
-      return checkVolume(scope, "change the volume", kind.value.name);
     default:
       throw scope.refuse(`make this change (${kind?.$case})`);
   }

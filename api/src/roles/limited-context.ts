@@ -20,6 +20,7 @@ import { redactedView } from "./redact.ts";
 import { type LimitedUser, refusal, Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
 import { shownError } from "./task-errors.ts";
+import { checkVolume } from "./volumes.ts";
 
 /**
  * What the routes get when they serve a viewer or a deployer: an engine and a cluster that show and do only what the user may.
@@ -108,6 +109,12 @@ type Limit<T> = (whole: T, scope: Scope, currentScope: () => Promise<Scope>) => 
 const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
   backups: limitedVolumes,
   sites: limitedRoutes,
+  volumes: (volumes, scope) => ({
+    async adopt(name, nodeId) {
+      checkVolume(scope, "change the volume", name);
+      await volumes.adopt(name, nodeId);
+    },
+  }),
   // it only judges the caller's own request
   policy: (policy) => policy,
   failover: (failover, scope) =>

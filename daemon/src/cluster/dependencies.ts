@@ -2,7 +2,7 @@ import type { ManagedPlugins, NodeFacts } from "@creel/api";
 import type { Manager } from "@creel/manager";
 import type { Clock, CreelError, Logger, Random } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { EngineClient, HostPaths, StackTags } from "@creel/worker";
+import type { EngineClient, HostPaths, Places, StackTags } from "@creel/worker";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { EngineSupervisor } from "../engine-supervisor.ts";
 import type { ProxySupervisor } from "../proxy/supervisor.ts";
@@ -23,6 +23,7 @@ export interface NodeDependencies {
   /** The current settings for registries, which are part of each request to the engine. */
   registry(): RegistryOptions;
   dataRoot: string;
+  places: Places;
   hostPaths: HostPaths;
   dockerSocket: string;
   /** Directory for the sockets on which the engine finds other nodes' images. */

@@ -82,6 +82,7 @@ export class Member {
   #saveRetry: Timer | undefined;
   readonly #reconciler: Reconciler;
   #error = "";
+  #wasHeldBack = false;
   #lost: LostAddress | undefined;
   /** Called when this node's manager has started or stopped. */
   onManagerChange: (manager: Manager | undefined) => void = () => {};
@@ -154,6 +155,12 @@ export class Member {
     return this.#isManager() && !this.#manager && !isAtItsAddress(this.state);
   }
 
+  /** Whether an address that was absent at the start has appeared, so that the member has to start again. */
+  get hasGainedAddress(): boolean {
+    if (this.#wasHeldBack) return !this.isHeldBack;
+    return !this.startedAtItsAddress && lostAddress(this.state.addresses) === undefined;
+  }
+
   get certificateExpired(): boolean {
     return this.#renewal.expired;
   }
@@ -179,7 +186,8 @@ export class Member {
     this.#startWorker(port);
     // a manager without a log needs a valid certificate to start
     if (this.#renewal.expired) void this.#renewal.check();
-    if (this.#isManager() && !this.isHeldBack) await this.#startAsManager(mode);
+    this.#wasHeldBack = this.isHeldBack;
+    if (this.#isManager() && !this.#wasHeldBack) await this.#startAsManager(mode);
     const { clock } = this.#dependencies;
     void announce(() => this.#manager, tlsNodeConnector(this.identity), clock, this.#stopping.signal);
     const checked = this.#renewal.check();
@@ -276,6 +284,7 @@ export class Member {
         clusterPlugins: () => plugins.states(),
         lostAddress: () => this.#lostAddress(),
         publicAddresses,
+        disks: () => this.#dependencies.places.describe(),
         port,
         proxyKey: proxy.join(this.identity.current().nodeId, port),
       },
@@ -291,6 +300,7 @@ export class Member {
       engine: workerPort,
       files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
       storage: assignmentFile(this.#files.dir, this.#raftKey, () => this.#isManager()),
+      places: this.#dependencies.places,
       hostPaths: this.#dependencies.hostPaths,
       proxy,
       leases: {

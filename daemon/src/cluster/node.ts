@@ -135,7 +135,8 @@ export class ClusterNode implements ClusterBackend {
     const { clock, logger } = this.#dependencies;
     const check = async (): Promise<void> => {
       const stored = this.#state === "active" ? this.#member?.storedMembership() : undefined;
-      const state = stored && (await this.#followed(stored));
+      if (!stored) return;
+      const state = this.#member?.hasGainedAddress ? stored.state : await this.#followed(stored);
       if (state && !this.#stopped) await this.startAgain({ ...stored, state });
     };
     this.#addressCheck = clock.after(ADDRESS_CHECK_MS, async () => {

@@ -45,6 +45,7 @@ export function serveVolumeSteps(dependencies: NodeDependencies, parts: MemberPa
   const environment = {
     ...{ engine, identity, describeNode, clock, random, dir: volumes.dir, runDir: volumes.runDir },
     doDockerStep,
+    places: dependencies.places,
     sockets: { docker: dependencies.dockerSocket, own: dependencies.hostPaths.apiSocket },
     engineBinary: volumes.engineBinary,
     logger: logger.child({ part: "volumes" }),

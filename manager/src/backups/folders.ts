@@ -188,7 +188,7 @@ function holdingAt(
     hostname: home.hostname,
     copy: undefined,
     createdAt: 0,
-    state: stateOn(node, state),
+    state: stateOn(node, path, state),
     services,
     included: exclusionBy(services, path) === "" && !(services.some(isPerNode) && !node),
     series,

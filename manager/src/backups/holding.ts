@@ -1,6 +1,7 @@
 import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
 import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isFolder } from "@creel/shared/volume-mounts";
+import { isUnreadable } from "../locations/places.ts";
 import { isDown, isReady } from "../store/mod.ts";
 
 /** A named volume or a folder of one node, with all that the managers know of it. */
@@ -27,7 +28,7 @@ export function holdingText(name: string): string {
 }
 
 /** The state of data on a node, unless the node's own hides it. */
-export function stateOn(node: Node | undefined, state: ClusterVolumeState): ClusterVolumeState {
-  if (!node || isReady(node)) return state;
+export function stateOn(node: Node | undefined, name: string, state: ClusterVolumeState): ClusterVolumeState {
+  if (!node || isReady(node)) return isUnreadable(node, name) ? "missing" : state;
   return isDown(node) ? "node down" : "unknown";
 }

@@ -24,7 +24,7 @@ export function recordedHoldings(view: StoreView, name: string): Holding[] {
       hostname: copy.hostname,
       copy,
       createdAt: copy.createdAt,
-      state: stateOn(view.node(copy.nodeId), stateOf(view, name, copy)),
+      state: stateOn(view.node(copy.nodeId), name, stateOf(view, name, copy)),
       services,
       included:
         services.length > 0 &&
@@ -106,7 +106,7 @@ function otherHolding(node: Node, name: string): Holding {
     hostname: hostnameOf(node),
     copy: undefined,
     createdAt: createdOn(node, name)!,
-    state: stateOn(node, "present"),
+    state: stateOn(node, name, "present"),
     services: [],
     included: false,
     series: `${name}@${hostnameOf(node)}`,

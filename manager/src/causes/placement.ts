@@ -2,7 +2,7 @@ import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { type Explanation, explainTask, type Rejection } from "../scheduler/mod.ts";
-import { isPaused, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { hasFailedDisk, isPaused, type StoreView, type TaskRecord } from "../store/mod.ts";
 
 const NAMES_SHOWN = 3;
 
@@ -39,6 +39,7 @@ export function unavailableText(node: Node | undefined): string {
   if (state === NodeState.NODE_STATE_DISCONNECTED) return "is disconnected";
   if (state !== NodeState.NODE_STATE_READY) return "has not connected yet";
   if (node?.status?.shuttingDown) return "is shutting down";
+  if (hasFailedDisk(node)) return "has a failed disk";
   if (node?.spec?.availability === Availability.AVAILABILITY_DRAIN) return "is drained";
   return isPaused(node) ? "is paused" : "";
 }

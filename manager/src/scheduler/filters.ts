@@ -3,6 +3,7 @@ import type { Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt } from "@creel/shared/network-encryption";
 import { hasPlugin } from "@creel/shared/plugins";
 import { OLDEST_PEER } from "@creel/shared/version";
+import { blockingPlaces } from "../locations/places.ts";
 import { acceptsTasks } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
 import { devicesText } from "./devices.ts";
@@ -94,6 +95,14 @@ const volume: Filter = {
   detail: ({ data }) => data?.text ?? "",
 };
 
+const disk: Filter = {
+  name: "disk",
+  stable: false,
+  passes: ({ spec, isCache }, { node }) => isCache || blockingPlaces(node, spec).length === 0,
+  short: onNodes("disk is missing or has failed"),
+  detail: () => "the disk of one of its mounts is missing or has failed: see creel status",
+};
+
 const resources: Filter = {
   name: "resources",
   stable: false,
@@ -141,6 +150,7 @@ export const filters: readonly Filter[] = [
   constraint,
   platform,
   volume,
+  disk,
   devices,
   resources,
   hostPort,

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { isDeviceKind } from "@creel/shared/devices";
 import { type Feature, featuresOfTask } from "@creel/shared/features";
 import { type PortConfig, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
 import { isIngress, type StoreView, type TaskGroup } from "../store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
 
@@ -47,6 +48,8 @@ export interface Requirements extends Reservation {
   /** Whether one of its networks has IPv6, including the ingress network. */
   ipv6: boolean;
   maxReplicas: number;
+  /** Any disk will do for its mounts. */
+  isCache: boolean;
   /** The only suitable nodes for one task, because of its volumes. */
   data?: DataNodes | undefined;
 }
@@ -81,6 +84,7 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
       spec.networks.some(({ target }) => view.network(target)?.spec?.ipv6) ||
       (template.ports.some(isIngress) && view.ingressNetwork()?.spec?.ipv6 === true),
     ...reservationOf(template),
+    isCache: policyOf(view.service(serviceId)?.spec).data.isCache,
     maxReplicas: spec.members ? 1 : (spec.placement?.maxReplicas ?? 0),
   };
 }

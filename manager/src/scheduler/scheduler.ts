@@ -88,7 +88,8 @@ function mayFreeResources(changed: ChangeSet): boolean {
     if (
       before &&
       after &&
-      policyOf(after.spec).data.volumes.length < policyOf(before.spec).data.volumes.length
+      (policyOf(after.spec).data.isCache ||
+        policyOf(after.spec).data.volumes.length < policyOf(before.spec).data.volumes.length)
     )
       return true;
   for (const { before, after } of changed.tasks.values()) {

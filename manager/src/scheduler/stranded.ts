@@ -7,7 +7,7 @@ import { requirementsOf } from "./requirements.ts";
 import { VolumePlacement } from "./volumes.ts";
 
 /** Free resources and ports are left out: they may be free when the service wakes. */
-const LASTING = filters.filter(({ name, stable }) => stable || name === "volume");
+const LASTING = filters.filter(({ name, stable }) => stable || name === "volume" || name === "disk");
 
 /** A sleeping service for which no node is left. */
 export interface Stranded {

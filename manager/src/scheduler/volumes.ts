@@ -30,6 +30,7 @@ import {
   stackOf,
   type TaskRecord,
 } from "../store/mod.ts";
+import { nodeOfDataDisk } from "./data-disks.ts";
 import { fitsSpec } from "./filters.ts";
 import { ownerOf, placesForNewMember } from "./members.ts";
 import { commonNodes, NodePathPlacement, nodeOfAnonymousVolumes } from "./node-paths.ts";
@@ -62,18 +63,19 @@ export class VolumePlacement {
   nodesFor(task: TaskRecord): DataNodes | undefined {
     const service = this.#view.service(task.serviceId);
     const isNew = dataVolumes(this.#view, task).some((name) => this.#copiesOf(name).length === 0);
-    return commonNodes([
+    const recorded = commonNodes([
       this.#nodesOfVolumes(task),
       service && this.#paths.nodesFor(service, task),
       folderNodes(this.#view, task),
       isNew && task.nodeId === "" ? nodeOfAnonymousVolumes(this.#view, task) : undefined,
     ]);
+    return recorded ?? (service && nodeOfDataDisk(this.#view, service, task));
   }
 
   /** Whether the task mounts its stack's data in a folder of a node, or a folder that a restore concerns. */
   hasNodePaths(task: TaskRecord): boolean {
     const service = this.#view.service(task.serviceId);
-    if (folderNodes(this.#view, task)) return true;
+    if (folderNodes(this.#view, task) || (service && nodeOfDataDisk(this.#view, service, task))) return true;
     return service !== undefined && nodePathsOf(this.#view, service, task.spec).length > 0;
   }
 

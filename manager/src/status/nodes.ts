@@ -4,9 +4,11 @@ import type { Subject, Tally } from "@creel/shared/api/status";
 import { isTooOld } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { placeText } from "@creel/shared/places";
 import { tooOldError } from "@creel/shared/version";
 import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
+import { diskProblems } from "../locations/places.ts";
 import {
   hasLeft,
   isDown,
@@ -25,6 +27,9 @@ const ALERT_DELAY_MS = 5_000;
 const HANDOVER_MS = 60_000;
 /** For a manager that Raft misses while its node is not down: it may be restarting. */
 const MANAGER_ALERT_DELAY_MS = 60_000;
+
+/** A disk that is mounted a little after the boot raises no alert. */
+const LATE_DISK_MS = 30_000;
 
 /** What a manager knows of the Raft group besides the store. */
 export interface RaftFacts {
@@ -51,7 +56,7 @@ export function clusterSubject(view: StoreView): Subject {
   return { Kind: "cluster", ID: view.cluster().id, Name: clusterName(view) };
 }
 
-/** Nodes that are down or too old, or whose disk is nearly full. One that has left, or was drained, may be switched off. */
+/** Nodes that are down or too old, or whose disks are full or have failed. One that has left, or was drained, may be switched off. */
 export function nodeFindings(facts: Facts): Finding[] {
   const { view, now } = facts;
   return view.nodes().flatMap((node): Finding[] => {
@@ -97,22 +102,40 @@ export function nodeFindings(facts: Facts): Finding[] {
         ],
       });
     }
-    const disk = node.description?.fullDisk;
-    if (disk) {
-      findings.push({
-        ID: `disk/${node.id}`,
+    return [...findings, ...diskFindings(view, node)];
+  });
+}
+
+function diskFindings(view: StoreView, node: Node): Finding[] {
+  const { failed, full } = diskProblems(view, node);
+  const name = hostnameOf(node);
+  const common = { Subject: nodeSubject(node), ...(isDown(node) && { CausedBy: nodeDownId(node.id) }) };
+  return [
+    ...failed.map(
+      (place): Finding => ({
+        ...common,
+        ID: `disk-failed/${node.id}/${place.name}`,
+        Kind: "disk-failed",
+        Severity: "critical",
+        Summary: `${place.name || "the data root"} is unavailable on ${name}`,
+        since: place.since,
+        alertDelay: place.condition === "missing" ? LATE_DISK_MS : 0,
+        causes: () => [placeText(place, name)],
+      }),
+    ),
+    ...full.map(
+      (disk): Finding => ({
+        ...common,
+        ID: `disk/${node.id}${disk === node.description?.fullDisk ? "" : disk.path}`,
         Kind: "disk-full",
         Severity: disk.percent >= 98 ? "critical" : "warning",
-        Subject,
-        Summary: `the disk of ${Subject.Name} is nearly full`,
+        Summary: `the disk of ${name} is nearly full`,
         since: disk.since,
         alertDelay: 0,
         causes: () => [fullDiskText(disk)],
-        ...(isDown(node) && { CausedBy: nodeDownId(node.id) }),
-      });
-    }
-    return findings;
-  });
+      }),
+    ),
+  ];
 }
 
 /** The managers, and those of them that take part. */

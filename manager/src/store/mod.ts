@@ -17,6 +17,7 @@ export { addressedTasks, hasMemberCheck, hasMembers, passingMembers } from "./me
 export {
   acceptsTasks,
   canAskTasks,
+  hasFailedDisk,
   hasLeft,
   isAwaited,
   isDown,

@@ -1,9 +1,10 @@
 import type { Millis } from "@creel/shared";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DATA_ROOT, placeOn } from "@creel/shared/places";
 
-/** Whether the node's tasks have to run elsewhere: it is removed, down, drained or shutting down. */
+/** Whether the node's tasks have to run elsewhere: it is removed, down, drained, shutting down or cannot write. */
 export function isUnavailable(node: Node | undefined): boolean {
-  return isDown(node) || isDrained(node) || isShuttingDown(node);
+  return isDown(node) || isDrained(node) || isShuttingDown(node) || hasFailedDisk(node);
 }
 
 /** Whether the node is removed or down. */
@@ -42,10 +43,18 @@ export function isPaused(node: Node | undefined): boolean {
   return node?.spec?.availability === Availability.AVAILABILITY_PAUSE;
 }
 
+/** Whether the node reports a problem with its data root. A full or slow disk is none. */
+export function hasFailedDisk(node: Node | undefined): boolean {
+  return placeOn(node, DATA_ROOT) !== undefined;
+}
+
 /** Whether the node is ready and active. */
 export function acceptsTasks(node: Node): boolean {
   return (
-    isReady(node) && !isShuttingDown(node) && node.spec?.availability === Availability.AVAILABILITY_ACTIVE
+    isReady(node) &&
+    !isShuttingDown(node) &&
+    !hasFailedDisk(node) &&
+    node.spec?.availability === Availability.AVAILABILITY_ACTIVE
   );
 }
 

@@ -1,12 +1,24 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
+import { PLACES, requireFeatures } from "@creel/shared/features";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { placeOn } from "@creel/shared/places";
 import { isTemplate, policyOf } from "@creel/shared/policy";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { requireIdle } from "../backups/requests.ts";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
-import { createdOn, hasUnreportedVolumes, Locations, newCopy, putVolume, stateOf } from "../locations/mod.ts";
-import { isDown, occupiesNode, type StoreView } from "../store/mod.ts";
+import {
+  createdOn,
+  hasUnreportedVolumes,
+  Locations,
+  newCopy,
+  nodePathsOf,
+  putVolume,
+  stateOf,
+} from "../locations/mod.ts";
+import { servicesWriting } from "../locations/places.ts";
+import { isDown, isReady, occupiesNode, type StoreView } from "../store/mod.ts";
 
 /**
  * Takes the user's word that a node's volume has the data, or that it may be empty. It replaces the copies that are missing or
@@ -16,6 +28,7 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
   requireIdle(view, name);
+  if (isFolder(name)) return adoptDirectory(view, name, node);
   const locations = Locations.of(view);
   const copies = locations.copiesOf(name);
   if (copies.length === 0 && locations.servicesOf(name).length === 0 && createdOn(node, name) === undefined)
@@ -48,6 +61,22 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
     id: name,
     warnings: [],
   };
+}
+
+/** Only checks the request, since a directory's disk is recorded by its node. */
+function adoptDirectory(view: StoreView, path: string, node: Node): Proposal {
+  requireFeatures([PLACES], [node]);
+  if (!isReady(node)) throw invalid(`${hostnameOf(node)} is not connected`);
+  const services = servicesWriting(view, path);
+  if (!placeOn(node, path)) {
+    if (services.length === 0) throw invalid(`no service writes to ${path}`);
+    for (const { nodePath, users, path: inFile } of services.flatMap((service) => nodePathsOf(view, service)))
+      if (nodePath === path && !Object.values(users).includes(node.id))
+        throw invalid(
+          `its stack has ${path} on another node: to move it, run creel up --reset-path ${inFile}`,
+        );
+  }
+  return { actions: [], id: path, warnings: [] };
 }
 
 /** What a user should know about the volumes of a spec, without what applied to the service's `existing` spec already. */

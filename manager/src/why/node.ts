@@ -2,9 +2,11 @@ import type { Millis, Why, WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { Availability, type FullDisk, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { placeText } from "@creel/shared/places";
 import type { Facts } from "../causes/finding.ts";
 import { failureText, newCause, stopText, taskName } from "../causes/format.ts";
 import { unavailableText } from "../causes/placement.ts";
+import { diskProblems } from "../locations/places.ts";
 import { SlotFinder } from "../loops/slots.ts";
 import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../scheduler/mod.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
@@ -17,7 +19,7 @@ export function whyNode({ view, now, sources }: Facts, node: Node): Why {
   const live = tasks.filter(isLive);
   const causes = [
     ...stateCauses(node),
-    ...diskCauses(node),
+    ...diskCauses(view, node),
     ...availabilityCauses(view, node, live),
     ...movedTasks(view, node),
     ...failures(view, tasks, now),
@@ -46,9 +48,12 @@ function stateCauses({ status, meta }: Node): WhyCause[] {
   }
 }
 
-function diskCauses({ description }: Node): WhyCause[] {
-  const disk = description?.fullDisk;
-  return disk ? [newCause("disk-full", disk.since, fullDiskText(disk))] : [];
+function diskCauses(view: StoreView, node: Node): WhyCause[] {
+  const { failed, full } = diskProblems(view, node);
+  return [
+    ...failed.map((place) => newCause("disk-failed", place.since, placeText(place, hostnameOf(node)))),
+    ...full.map((disk) => newCause("disk-full", disk.since, fullDiskText(disk))),
+  ];
 }
 
 export function fullDiskText({ path, percent, inodes }: FullDisk): string {

@@ -10,6 +10,7 @@ export type ProblemKind =
   | "node-too-old"
   | "wrong-clock"
   | "disk-full"
+  | "disk-failed"
   | "address-lost"
   | "unencrypted-traffic"
   | "replicas-missing"

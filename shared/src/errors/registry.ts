@@ -411,6 +411,7 @@ export const ERRORS = {
     ...PRECONDITION,
     text: "the cluster has no repository for backups: run creel backup init",
   },
+  place_unavailable: { ...PRECONDITION, text: "{message}" },
   volume_data_missing: {
     ...PRECONDITION,
     text: "the data of volume {name} is missing on this node: the volume was removed, or created again",

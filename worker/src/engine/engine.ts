@@ -16,7 +16,6 @@ import { dataMounts, MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 import { exec } from "./exec.ts";
-import { DiskWatch } from "./full-disk.ts";
 import { latestListeners } from "./host-listeners.ts";
 import { RecentOomKills } from "./oom-kills.ts";
 import { isDataUnchanged } from "./unchanged-data.ts";
@@ -38,6 +37,7 @@ export interface NodeFacts {
   clusterPlugins?(): Promise<NodePlugin[]>;
   /** An address of this node that its machine does not have. */
   lostAddress?(): LostAddress | undefined;
+  disks(): Pick<NodeDescription, "places" | "fullDisk">;
   publicAddresses?(): Pick<NodeDescription, "publicIpv4" | "publicIpv6">;
   /** TCP port on which this node serves other nodes. */
   port: number;
@@ -59,7 +59,6 @@ export function workerEngine(
   logger: Logger,
 ): Engine {
   const { engine, containers, networks } = client;
-  const disk = new DiskWatch();
   const oomKills = new RecentOomKills(clock);
   const findVolume: Engine["findVolume"] = (name) =>
     client.volumes.inspect({ name }).catch(unless("no_such_volume"));
@@ -107,7 +106,7 @@ export function workerEngine(
         clusterPlugins: clusterPlugins.length > 0 ? { plugins: clusterPlugins } : undefined,
         ...certificateFields(),
         port: facts.port,
-        fullDisk: disk.check(info.dataRoot, clock.now()),
+        ...facts.disks(),
         oomKills: oomKills.list(),
         damagedTasks: await damagedTasks(info.damagedContainers),
         lostAddress: facts.lostAddress?.(),

@@ -4,6 +4,7 @@ import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_dr
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import type { TemplateContext } from "@creel/shared/task-template";
 import type { Engine, FileWriter, HostPaths, HttpProxy } from "../dependencies.ts";
+import type { Places } from "../places/places.ts";
 import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
@@ -16,6 +17,7 @@ export interface TaskEnvironment {
   engine: Engine;
   files?: FileWriter | undefined;
   hostPaths?: HostPaths | undefined;
+  places?: Pick<Places, "require"> | undefined;
   proxy?: HttpProxy | undefined;
   clock: Clock;
   logger: Logger;

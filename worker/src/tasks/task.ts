@@ -8,6 +8,7 @@ import { CONTAINER_GONE, type End, failed, interrupted, shutdownBefore, type Tro
 import type { RunnerEnvironment } from "./environment.ts";
 import { ListenerWatch } from "./listeners.ts";
 import { watchMember } from "./member-check.ts";
+import { placeProblem } from "./places.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
@@ -17,6 +18,7 @@ import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
 
 /** How often a task looks whether the previous user of its volume has ended. */
 const VOLUME_POLL_MS = 100;
+const DISK_POLL_MS = 1_000;
 /** How long the report of a failure may wait for a look at the task's data. */
 const DATA_SCAN_MS = 3_000;
 
@@ -197,6 +199,8 @@ export class TaskRunner {
     const throttled = <T>(step: () => Promise<T>) =>
       this.#isUnwanted ? step() : this.#env.throttle.run(this.#task, step, this.#unwanted.signal);
     let needsStart = neverStarted(existing);
+    // an earlier release has not recorded the disks of a running task
+    if (!needsStart && !this.hadEnded && this.#hasPlaces) void this.#placeProblem();
     const prepare = async (): Promise<End | undefined> => {
       const end = await this.#prepare();
       if (end || this.#awaitsManagers || this.#writesVolumes) return end;
@@ -270,6 +274,8 @@ export class TaskRunner {
     this.#report(TaskState.TASK_STATE_ACCEPTED, "accepted");
     this.#report(TaskState.TASK_STATE_PREPARING, "preparing");
     try {
+      // creating the container creates a missing directory
+      if (this.#hasPlaces && !(await this.#waitForDisks())) return shutdownBefore("prepared");
       const id = await this.#preparation.container(this.#isReused ? this.#containerId : undefined);
       if (id === undefined) return shutdownBefore("prepared");
       this.#containerId = id;
@@ -281,7 +287,7 @@ export class TaskRunner {
       return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", trouble };
     } finally {
       // The managers have to know of a new or missing volume before they learn the task's state.
-      if (this.#task.spec?.container?.mounts.some(isNamedVolume))
+      if (this.#hasPlaces || this.#task.spec?.container?.mounts.some(isNamedVolume))
         await calls.retry(() => this.#env.describeNode()).catch(() => {});
     }
     this.#report(TaskState.TASK_STATE_READY, "prepared");
@@ -296,6 +302,7 @@ export class TaskRunner {
     const needsAdmission = this.#env.admit && this.#task.spec.container.mounts.length > 0;
     let attempts = 0;
     try {
+      if (this.#hasPlaces && !(await this.#waitForDisks())) return shutdownBefore("started");
       if (sent) await this.#preparation.fillVolumes(this.#containerId, { dryRun: false });
       if (needsAdmission) await this.#waitForLease();
       if (this.#isUnwanted) return shutdownBefore("started");
@@ -322,6 +329,25 @@ export class TaskRunner {
         return failed("starting", { code: TaskError.TASK_ERROR_NOT_STARTED, text: messageOf(error) });
     }
     return undefined;
+  }
+
+  get #hasPlaces(): boolean {
+    return this.#env.places !== undefined && Boolean(this.#task.spec?.container?.mounts.length);
+  }
+
+  #placeProblem(): Promise<string | undefined> {
+    return placeProblem(this.#env, this.#task.spec.container.mounts, this.#task);
+  }
+
+  /** False if the task was stopped in the meantime. */
+  async #waitForDisks(): Promise<boolean> {
+    for (; !this.#isUnwanted; await sleep(this.#env.clock, DISK_POLL_MS)) {
+      const text = await this.#env.calls.retry(() => this.#placeProblem());
+      if (text === undefined) return true;
+      if (text !== this.#status?.err)
+        this.#report(this.#state, "waiting for a disk", { code: TaskError.TASK_ERROR_VOLUME_IN_USE, text });
+    }
+    return false;
   }
 
   /** Resolves when the container may write to its volumes, or when the task is stopped. */

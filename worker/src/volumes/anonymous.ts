@@ -1,7 +1,8 @@
 import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { SERVICE_LABEL } from "@creel/shared/task-template";
+import { hasContent } from "../places/content.ts";
 import type { StepContext } from "./environment.ts";
-import { hasContent, isActive } from "./volume.ts";
+import { isActive } from "./volume.ts";
 
 /** The volumes without a name that this node's running tasks can write to. Their specs do not show those of their images. */
 export async function listAnonymous({ engine }: StepContext): Promise<AnonymousVolume[]> {
@@ -14,7 +15,7 @@ export async function listAnonymous({ engine }: StepContext): Promise<AnonymousV
         serviceId: spec?.labels[SERVICE_LABEL] ?? "",
         nodeId: "",
         target,
-        hasContent: hasContent({ mountpoint: source }),
+        hasContent: hasContent(source),
       })),
   );
 }

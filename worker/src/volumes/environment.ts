@@ -3,10 +3,12 @@ import type { DockerResult, DockerStep } from "@creel/shared/gen/cluster/v1/dock
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { IdentitySource } from "@creel/shared/tls";
 import type { EngineClient } from "../engine/client.ts";
+import type { Places } from "../places/places.ts";
 
 /** What a node needs for backups, restores and moves of volumes. */
 export interface VolumeEnvironment {
   engine: EngineClient;
+  places: Places;
   /** The path of creel-engine, which is also the relay of moves. */
   engineBinary: string;
   /** Where a dockerd of this node would listen, and where creeld does. The first may be a link to the second. */

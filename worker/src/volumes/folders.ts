@@ -5,13 +5,15 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import { removeTree, removeTreeSync } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
+import { hasContent } from "../places/content.ts";
 import { failure, type StepContext } from "./environment.ts";
 import { DATA } from "./mirror.ts";
 import { isMountPoint, isOwnEntry } from "./mount-points.ts";
-import { dataVolume, hasContent, move, type Place, requireUnused } from "./volume.ts";
+import { dataVolume, move, type Place, requireUnused } from "./volume.ts";
 
 /** The folder, or the volume that was created at this time (0: at any). */
 export async function placeNamed(context: StepContext, name: string, createdAt: number): Promise<Place> {
+  await context.places.require(name, "read");
   return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
 }
 
@@ -69,7 +71,7 @@ function exchange(path: string, stage: string): void {
   if (!fs.existsSync(from)) return;
   if (!isMountPoint(path)) {
     const stats = fs.statSync(path, { throwIfNoEntry: false });
-    if (stats && (!stats.isDirectory() || hasContent({ mountpoint: path }))) move(path, kept);
+    if (hasContent(path)) move(path, kept);
     else if (stats) fs.rmdirSync(path);
     move(from, path);
     return;

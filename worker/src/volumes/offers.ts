@@ -41,6 +41,7 @@ export class Offers {
 
   /** Returns the ticket with which the node reads the volume, and what it has to know for this pass. */
   async add(context: StepContext, offer: Offer): Promise<Offered> {
+    await context.places.require(offer.volume, "read");
     const volume = await dataVolume(context, offer.volume, offer.createdAt);
     const path = volume.mountpoint;
     requireProgram("rsync");

@@ -6,6 +6,7 @@ import type { Install, Release, StepResult, Tidy } from "@creel/shared/gen/clust
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, REPLACED_LABEL, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
+import { hasContent } from "../places/content.ts";
 import { removeRestoreContainer } from "./dump.ts";
 import { failure, type StepContext, type VolumeEnvironment } from "./environment.ts";
 import { hasBegunExchange, installFolder, resolved, tidyFolder } from "./folders.ts";
@@ -15,7 +16,6 @@ import {
   creationTime,
   dataVolume,
   findVolume,
-  hasContent,
   isActive,
   move,
   removeVolume,
@@ -44,6 +44,7 @@ export async function scratchFor(
  * and cover the new one when it is mounted again.
  */
 export async function requireExchangeable(context: StepContext, name: string): Promise<void> {
+  await context.places.require(name, "restore");
   const place = isFolder(name) ? name : (await findVolume(context, name))?.mountpoint;
   if (place === undefined || !existsSync(place)) return;
   const path = resolved(place);
@@ -75,6 +76,7 @@ export async function install(context: StepContext, request: Install): Promise<P
     const where = isFolder(name)
       ? await installFolder(context, name, request.suffix, taken)
       : await installVolume(context, name, request, taken);
+    await context.places.accept(name);
     if (where !== "") kept[name] = where;
     if (!isFolder(name)) numbers[name] = creationTime(await dataVolume(context, name, 0));
   }
@@ -117,7 +119,9 @@ async function installVolume(
     const { [FOR]: _, [REPLACED_LABEL]: __, ...labels } = scratch.labels;
     await create(context, name, { ...request.labels, ...labels });
     const volume = await dataVolume(context, name, 0);
-    const keep = hasContent(volume) ? await create(context, keptName, { [REPLACED_LABEL]: name }) : undefined;
+    const keep = hasContent(volume.mountpoint)
+      ? await create(context, keptName, { [REPLACED_LABEL]: name })
+      : undefined;
     await requireUnused(context, volume);
     await requireUnused(context, scratch);
     context.signal.throwIfAborted();

@@ -13,6 +13,7 @@ import {
 import { removeTree } from "@creel/shared/remove-tree";
 import type { ClusterServer } from "@creel/shared/tls";
 import { tooOldError } from "@creel/shared/version";
+import { acceptPlace } from "./accept.ts";
 import { listAnonymous } from "./anonymous.ts";
 import { backUpVolumes } from "./backup.ts";
 import { removeSnapshots } from "./btrfs.ts";
@@ -177,6 +178,8 @@ class Steps {
       case "removeVolume":
         await removeVolume(context, kind.value);
         return void context.describeNode();
+      case "acceptPlace":
+        return void (await acceptPlace(context, kind.value));
       case "openRepository":
         return { message: await openRepository(context, repository(), kind.value) };
       case "listSnapshots": {

@@ -13,6 +13,7 @@ import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
+import { hasContent } from "../places/content.ts";
 import { downloadLog, replayLog } from "./continuous/replay.ts";
 import { DUMP_FILE, readDump, removeRestoreContainer, restorerOf } from "./dump.ts";
 import { failure, type StepContext } from "./environment.ts";
@@ -23,7 +24,6 @@ import { isAtLeast, restic } from "./restic.ts";
 import { withinRoom } from "./room.ts";
 import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { STATE_FILE } from "./state.ts";
-import { hasContent } from "./volume.ts";
 
 /** Fills the operation's scratch volume from a snapshot. restic reads each file again, and compares it with the snapshot. */
 export function unpack(outer: StepContext, repository: Repository, request: Unpack): Promise<void> {
@@ -86,7 +86,8 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
         );
       context.progress("running the restore command");
       await readDump(context, dump, path, scratch, trial);
-      if (!hasContent(scratch)) throw failure(`the restore command has written nothing to ${dump.target}`);
+      if (!hasContent(scratch.mountpoint))
+        throw failure(`the restore command has written nothing to ${dump.target}`);
       rmSync(path);
     }
     if (!trial) await flush(context, target);

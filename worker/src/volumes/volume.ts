@@ -1,5 +1,5 @@
 // A node's volumes, the containers that use them, and the room for them.
-import { closeSync, existsSync, fsyncSync, opendirSync, openSync, renameSync } from "node:fs";
+import { closeSync, fsyncSync, openSync, renameSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { unless } from "@creel/shared";
@@ -68,17 +68,6 @@ export async function requireUnused(context: WithEngine, volume: Place): Promise
   const user = (await usersOf(context, volume)).find(isActive);
   if (user)
     throw failure(`container ${user.name} on ${hostname()} uses volume ${volume.name}: stop it first`);
-}
-
-/** Whether the volume has any file. */
-export function hasContent({ mountpoint }: Pick<Place, "mountpoint">): boolean {
-  if (!existsSync(mountpoint)) return false;
-  const folder = opendirSync(mountpoint);
-  try {
-    return folder.readSync() !== null;
-  } finally {
-    folder.closeSync();
-  }
 }
 
 /** Renames, and writes that to the disk. */

@@ -31,7 +31,7 @@ const SILENCE_MS = 120_000;
 export function restore(command: Command, bind: Bind): void {
   followOptions(command)
     .argument("[volume]", "volume name or directory path", dataName)
-    .option("--snapshot <id>", "snapshot ID from creel backup ls (default: latest)")
+    .option("--snapshot <id>", 'snapshot ID from creel backup ls, or "standby" (default: latest)')
     .option(
       "--time <time>",
       'target for point-in-time recovery, such as "2027-03-02 14:05" (in the backup time zone)',

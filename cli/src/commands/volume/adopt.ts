@@ -1,3 +1,4 @@
+import { isFolder } from "@creel/shared/volume-mounts";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -14,6 +15,8 @@ export function adopt(command: Command, bind: Bind): void {
           params: { name },
           body: { Node: ID },
         });
+        if (isFolder(name))
+          return context.print(`Services now use ${name} on ${Description.Hostname} as it is`);
         context.print(
           `Services now use volume ${name} on ${Description.Hostname}; if it does not exist, an empty one is created`,
         );
@@ -27,5 +30,5 @@ export function adopt(command: Command, bind: Bind): void {
             );
       }),
     );
-  examples(command, "creel volume adopt db-data node2");
+  examples(command, "creel volume adopt db-data node2", "creel volume adopt /mnt/data node2");
 }

@@ -3,6 +3,8 @@ import { CreelError, isCreelError, isNonEmpty, messageOf, type NonEmpty } from "
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { BackupRecord, type Failure, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { allows, placeOn, placeText } from "@creel/shared/places";
+import { hasShrunk, SHRINK } from "@creel/shared/shrink";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { ended } from "../../locations/mod.ts";
 import { chainFor } from "../continuous/streams.ts";
@@ -24,8 +26,6 @@ const METHODS: Record<string, string> = {
   pause: "with a pause of its tasks",
   idle: "while nothing wrote to it",
 };
-/** A volume is nearly empty if it had at least so many bytes, and has less than this share of them. */
-const SHRINK = { bytes: 4 << 20, share: 0.1, regrown: 0.5 };
 
 /** Carries out a backup, a verification or a prune, and records the result with the end of the operation. */
 export async function runAndRecord(work: Work): Promise<void> {
@@ -88,6 +88,8 @@ async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome>
   const recordOf = ({ series }: Holding) => work.view.of(BACKUP_RECORDS).get(series);
   for (const { name, state, hostname, nodeId: other } of holdings) {
     if (other !== nodeId) throw failure(`${holdingText(name)} has moved meanwhile`);
+    const place = placeOn(work.view.node(nodeId), name);
+    if (place && !allows(place, "read")) throw failure(placeText(place, hostname));
     if (isFolder(name) && ["missing", "node removed"].includes(state))
       throw new CreelError("operation_failed", {
         message: `the data of ${name} was on ${hostname}, whose disk is no longer in the cluster: run creel backup restore ${name}, or accept the loss with creel backup run --accept ${name}`,
@@ -158,7 +160,5 @@ export function shrinkOf(record: BackupRecord | undefined, next: RepositorySnaps
   const from = record?.shrink?.from ?? record?.last;
   if (!from || !hasSize(next) || (from.method === "dump") !== (next.method === "dump")) return record?.shrink;
   if (record?.shrink) return next.bytes < SHRINK.regrown * from.bytes ? record.shrink : undefined;
-  return from.bytes >= SHRINK.bytes && next.bytes < SHRINK.share * from.bytes
-    ? { at: next.time, from }
-    : undefined;
+  return hasShrunk(from.bytes, next.bytes) ? { at: next.time, from } : undefined;
 }

@@ -22,20 +22,23 @@ export interface StandbySource {
   contested: string[];
 }
 
-/** Undefined unless the request is for the newest data of a lost volume, and a node can restore its copy. */
+/** Undefined unless the request is for the copy or for the newest data of a lost volume, and a node can restore the copy. */
 export function standbyFor(
   view: StoreView,
   request: RestoreVolumeRequest,
   time: Millis,
 ): StandbySource | undefined {
   const { Volume: name, To, Snapshot, From, Node: nodeId } = request;
-  if (Snapshot || time || (To && To !== name)) return undefined;
+  const isChosen = Snapshot === "standby";
+  if ((Snapshot && !isChosen) || time || (To && To !== name)) return undefined;
   const [lost, other] = holdingsNamed(view, name).filter(
     (each) => !From || From === each.hostname || From === each.nodeId,
   );
-  const copy = lost && !other && lost.state !== "present" ? standbyOf(view, lost) : undefined;
+  const copy = lost && !other && (isChosen || lost.state !== "present") ? standbyOf(view, lost) : undefined;
   if (!copy || !isReady(view.node(copy.nodeId)) || (nodeId && nodeId !== copy.nodeId)) return undefined;
   const all = allHoldings(view).filter((each) => isCopyOf(copy, each));
+  if (isChosen)
+    return { copy, holdings: all.filter((each) => !request.Only || each.name === name), contested: [] };
   // the others would have to leave their node, and lose their newer data
   if (all.some(({ state }) => state === "present")) return undefined;
   const holdings = all.filter((each) => !request.Only || each.name === name);

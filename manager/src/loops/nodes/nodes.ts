@@ -3,6 +3,7 @@ import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ChangeSet,
+  hasFailedDisk,
   inBatches,
   isDown,
   isDrained,
@@ -61,11 +62,15 @@ function stopTasks(
     } else if (isDrained(node)) {
       const cause = newCause(CauseKind.CAUSE_NODE_DRAINED, { subject: node.id });
       append(actions, moveTasks(view, finder, view.recordsOnNode(node.id), cause, context, wake));
-    } else if (isShuttingDown(node)) {
-      append(
-        actions,
-        moveTasks(view, finder, tasksToHandOver(view, node.id, context.now), downCause(node), context, wake),
-      );
+    } else if (isShuttingDown(node) || hasFailedDisk(node)) {
+      const cause = isShuttingDown(node)
+        ? downCause(node)
+        : newCause(CauseKind.CAUSE_NODE_UNFIT, {
+            subject: node.id,
+            detail: "its node cannot write to its disk",
+          });
+      const stateless = tasksToHandOver(view, node.id, context.now);
+      append(actions, moveTasks(view, finder, stateless, cause, context, wake));
     }
   }
   for (const task of misplaced) {

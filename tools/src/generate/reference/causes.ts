@@ -39,6 +39,7 @@ export const CAUSES: Record<WhyCode | "endpoint" | "endpoint-closed", string> = 
   "node-state": "since when the node is down, and whether it has an image that tasks cannot get",
   availability: "the node is drained or paused",
   "half-there": "which network connections to other nodes are [broken](../cluster/node-failure.md)",
+  "disk-failed": "a disk of the node is missing, read-only or has I/O errors",
   "disk-full": "the node's disk is nearly full",
   resources: "the node's reserved resources",
   avoided: "a service has failed on the node repeatedly, so other nodes are preferred",

@@ -128,8 +128,12 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a node's clock differs from the others by 30 s or more ([clocks](failure-handling.md#clock-changes))",
     "about 30 s",
   ],
+  "disk-failed": [
+    "a disk with data is [missing, replaced, read-only or has I/O errors](../data/disks.md)",
+    "at once; 30 s for a missing one",
+  ],
   "disk-full": [
-    "90 % of the bytes or inodes of a node's data root are used; until it is below 85 %",
+    "90 % of the bytes or inodes of a disk with the data root, a volume or a host directory are used; until it is below 85 %",
     "at once",
   ],
   "unencrypted-traffic": [

@@ -48,6 +48,7 @@ export const OTHER_VARIABLES = [
     "SSH_CONNECTION",
     "LISTEN_PID",
     "LISTEN_FDS",
+    "STATE_DIRECTORY",
     "MALLOC_ARENA_MAX",
   ],
   ...["CREEL_CLIENT"],

@@ -50,10 +50,11 @@ export async function capture(
     PURPOSE,
   );
   const captured = Captured.fromPartial({ fingerprint, delay, version: await versionOf(context, copy) });
-  for (const path of paths) {
-    const { dir } = new Mirror(context, path, PURPOSE);
+  for (const { name, mountpoint } of places) {
+    const { dir } = new Mirror(context, mountpoint, PURPOSE);
     const changes = await changesOf(context, dir, { changedSince: copy.offeredAt, last: true });
-    captured.offers.push({ ...changes, ...offers.addFolder(dir, copy.nodeId) });
+    const history = context.places.historyOf(name, copy.offeredAt);
+    captured.offers.push({ ...changes, ...history, ...offers.addFolder(dir, copy.nodeId) });
   }
   return captured;
 }

@@ -5,7 +5,7 @@ import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { invalid } from "@creel/shared";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { Copy, type StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { Copy, type Offered, type StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder, REPLACED_LABEL } from "@creel/shared/volume-mounts";
@@ -18,6 +18,7 @@ import { withinRoom } from "../room.ts";
 import { rsync } from "../rsync.ts";
 import { requireExchangeable, scratchFor } from "../scratch.ts";
 import { move } from "../volume.ts";
+import { bytesIn, findEmptied, type SourceChange } from "./emptied.ts";
 
 /** So much of the disk stays free for the node's own tasks. */
 const RESERVE = { share: 0.1, maxBytes: 10e9 };
@@ -66,10 +67,30 @@ export async function receive(
   };
   try {
     await watched(outer, ROOM_CHECK_MS, () => requireSpace(outer), transfer);
+    if (copy.generation) await refuseEmptied(outer, copy, folder, offers);
   } catch (error) {
     await removeTree(folder);
     throw error;
   }
+}
+
+async function refuseEmptied(
+  context: StepContext,
+  copy: StandbyCopy,
+  next: string,
+  offers: Offered[],
+): Promise<void> {
+  const last = folderOf(context, copy.id, copy.generation);
+  const changes: SourceChange[] = [];
+  for (const [i, offered] of offers.entries()) {
+    const before = await bytesIn(context, join(last, String(i)));
+    changes.push({ ...offered, before, after: await bytesIn(context, join(next, String(i))) });
+  }
+  const name = copy.sources[findEmptied(changes)]?.name;
+  if (name !== undefined)
+    throw failure(
+      `${name} has been emptied, so the previous copy is kept: restore it with creel backup restore ${name} --snapshot standby, or accept the change with creel volume adopt ${name} ${copy.sourceNodeId}`,
+    );
 }
 
 /** Removes all but the recorded generation, and returns whether that one is there. */

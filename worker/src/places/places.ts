@@ -1,0 +1,175 @@
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { type Clock, CreelError, type Logger, type Millis, messageOf } from "@creel/shared";
+import { isWithin } from "@creel/shared/data-files";
+import type { NodeDescription, Place } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Access, allows, DATA_ROOT, placeText } from "@creel/shared/places";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { type CheckResult, DiskCheck } from "./check.ts";
+import { hasContent } from "./content.ts";
+import { type Disk, diskOf, writeCondition } from "./disk.ts";
+import { type PlaceRecord, PlaceRecords } from "./records.ts";
+
+const MAX_WRITERS = 20;
+
+export interface PlacesOptions {
+  dataRoot: string;
+  /** The disk of the data root when creeld started. */
+  rootDisk: Disk;
+  /** Called when a place is found on its disk, at first or again. */
+  onMount?(mountPoint: string): void;
+  clock: Clock;
+  logger: Logger;
+}
+
+/** A task that is about to start on a place. */
+export interface PlaceUser {
+  serviceId: string;
+  hasStandby: boolean;
+}
+
+/** Records the disk of each place when it is first used, and checks it from then on. shared/src/places.ts has the table. */
+export class Places {
+  readonly #options: PlacesOptions;
+  readonly #records: PlaceRecords;
+  readonly #checks = new Map<string, DiskCheck>();
+  readonly #polls = new Map<DiskCheck, Promise<unknown>>();
+  readonly #creations = new Map<string, Promise<PlaceRecord>>();
+  readonly #latest = new Map<string, Place>();
+
+  constructor(options: PlacesOptions) {
+    this.#options = options;
+    this.#records = new PlaceRecords(join(options.dataRoot, "places.json"), options.logger);
+  }
+
+  /** Throws `place_unavailable` unless the place allows the access. */
+  async require(name: string, access: Access, user?: PlaceUser): Promise<void> {
+    let record = await this.#recordOf(name);
+    if (record.disk) {
+      const place = this.#observe(name, record, await this.#checkOf(record.disk).verify(record.path));
+      if (!allows(place, access))
+        throw new CreelError("place_unavailable", { message: placeText(place, hostname()) });
+    }
+    record = this.#records.get(name) ?? record;
+    if (user && access === "write") record = this.#withWriter(record, user);
+    if (record.disk || record.emptyAt) this.#records.set(name, record);
+    await this.#records.save();
+  }
+
+  /** Records the place as it is now. */
+  async accept(name: string, serviceIds: string[] = []): Promise<void> {
+    const now = this.#now();
+    const writers = {
+      ...this.#records.get(name)?.writers,
+      ...Object.fromEntries(serviceIds.map((id) => [id, now])),
+    };
+    const record = { ...(await this.#newRecord(name)), writers, acceptedAt: now };
+    this.#records.set(name, record);
+    this.#latest.delete(name);
+    if (record.disk) this.#observe(name, record, { condition: "ok" });
+    await this.#records.save();
+  }
+
+  /** What has happened to the place's content since a time. */
+  historyOf(name: string, since: Millis): { wasAccepted: boolean; startedEmpty: boolean } {
+    const { acceptedAt = 0, emptyAt = 0 } = this.#records.get(name) ?? {};
+    return { wasAccepted: acceptedAt > since, startedEmpty: emptyAt > since };
+  }
+
+  /** Checks all places. A slow disk keeps its last condition, and does not delay the checks of others. */
+  async poll(): Promise<void> {
+    const { dataRoot: path, rootDisk: disk, logger } = this.#options;
+    const root: [string, PlaceRecord] = [DATA_ROOT, { path, disk, wasWritable: true, writers: {} }];
+    const groups = Map.groupBy(
+      [root, ...this.#records.entries()],
+      ([, { disk }]) => disk && this.#checkOf(disk),
+    );
+    for (const [check, entries] of groups) {
+      if (!check || this.#polls.has(check)) continue;
+      const done = this.#pollDisk(check, entries)
+        .catch((error: unknown) => logger.warn({ error: messageOf(error) }, "cannot check a disk"))
+        .finally(() => this.#polls.delete(check));
+      this.#polls.set(check, done);
+    }
+    await Promise.all(this.#polls.values());
+  }
+
+  /** The results of the last checks. Managers of earlier releases read only `fullDisk`. */
+  describe(): Pick<NodeDescription, "places" | "fullDisk"> {
+    const root = this.#latest.get(DATA_ROOT);
+    const places = [...this.#latest.values()]
+      .map((place) => ({
+        ...place,
+        full: place.mountPoint === root?.mountPoint ? undefined : place.full,
+        writers: this.#records.get(place.name)?.writers ?? {},
+      }))
+      .filter(
+        ({ condition, full, writers }) => condition !== "ok" || full || Object.keys(writers).length > 0,
+      );
+    return { fullDisk: root?.full, places: places.length > 0 ? { places } : undefined };
+  }
+
+  async #pollDisk(check: DiskCheck, entries: [string, PlaceRecord][]): Promise<void> {
+    const results = await check.poll(entries.map(([, { path }]) => path));
+    for (const [i, [name, record]] of entries.entries()) {
+      const isCurrent = name === DATA_ROOT || this.#records.get(name)?.disk === record.disk;
+      if (isCurrent && results[i]) this.#observe(name, record, results[i]);
+    }
+    if (entries[0]?.[0] === DATA_ROOT) await this.#records.save();
+  }
+
+  #observe(name: string, { disk, wasWritable, writers }: PlaceRecord, result: CheckResult): Place {
+    const condition = result.condition === "read-only" && !wasWritable ? "ok" : result.condition;
+    const before = this.#latest.get(name);
+    const since = before?.condition === condition ? before.since : this.#now();
+    const place = { name, condition, since, mountPoint: disk?.mountPoint ?? "", full: result.full, writers };
+    this.#latest.set(name, place);
+    if (before?.condition === condition) return place;
+    if (condition === "ok") this.#options.onMount?.(place.mountPoint);
+    else this.#options.logger.warn({}, placeText(place, hostname()));
+    return place;
+  }
+
+  #checkOf(disk: Disk): DiskCheck {
+    return this.#checks.getOrInsertComputed(
+      JSON.stringify(disk),
+      () => new DiskCheck(disk, this.#options.clock),
+    );
+  }
+
+  async #recordOf(name: string): Promise<PlaceRecord> {
+    const stored = this.#records.get(name);
+    if (stored?.disk) return stored;
+    const create = (): Promise<PlaceRecord> =>
+      this.#newRecord(name).finally(() => this.#creations.delete(name));
+    const record = { ...stored, ...(await this.#creations.getOrInsertComputed(name, create)) };
+    if (record.disk || stored) this.#records.set(name, record);
+    return record;
+  }
+
+  async #newRecord(name: string): Promise<PlaceRecord> {
+    const { dataRoot, rootDisk } = this.#options;
+    const path = isFolder(name) ? name : join(dataRoot, "volumes", name, "_data");
+    const disk = await diskOf(path);
+    if (isWithin(dataRoot, path) && disk.mountPoint === rootDisk.mountPoint)
+      return { path, wasWritable: true, writers: {} };
+    return { path, disk, wasWritable: (await writeCondition(path)) !== "read-only", writers: {} };
+  }
+
+  #withWriter(record: PlaceRecord, { serviceId, hasStandby }: PlaceUser): PlaceRecord {
+    const { disk, path } = record;
+    const isDataDisk = disk && disk.uuid !== "" && !disk.isShared;
+    const others = Object.entries(record.writers).filter(([id]) => id !== serviceId);
+    return {
+      ...record,
+      ...(isDataDisk && {
+        writers: Object.fromEntries([...others, [serviceId, this.#now()]].slice(-MAX_WRITERS)),
+      }),
+      ...(hasStandby && !hasContent(path, "lost+found") && { emptyAt: this.#now() }),
+    };
+  }
+
+  #now(): Millis {
+    return Math.floor(this.#options.clock.now());
+  }
+}

@@ -1,0 +1,15 @@
+import { isCreelError } from "@creel/shared";
+import type { AcceptPlace } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { StepContext } from "./environment.ts";
+import { requireUnused } from "./volume.ts";
+
+/** The node's part of `creel volume adopt`. */
+export async function acceptPlace(context: StepContext, { name, serviceIds }: AcceptPlace): Promise<void> {
+  await context.places.require(name, "read").catch((error: unknown) => {
+    if (!isCreelError(error, "place_unavailable")) throw error;
+    // A running container would keep writing to the previous disk.
+    return requireUnused(context, { name, mountpoint: name });
+  });
+  await context.places.accept(name, serviceIds);
+  context.describeNode();
+}

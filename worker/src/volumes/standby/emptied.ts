@@ -1,0 +1,36 @@
+// An emptied source must not replace the last good copy.
+import type { Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { hasShrunk, SHRINK } from "@creel/shared/shrink";
+import { failure, type StepContext } from "../environment.ts";
+import { lastLines, runProgram } from "../programs.ts";
+
+/** The bytes of one source in the last generation and in the new one. */
+export interface SourceChange extends Pick<Offered, "wasAccepted" | "startedEmpty"> {
+  before: number;
+  after: number;
+}
+
+/** The index of a source that has lost its data, or -1. A small directory beside the main one, such as a spool, may run empty. */
+export function findEmptied(sources: SourceChange[]): number {
+  return sources.findIndex(({ before, after, wasAccepted, startedEmpty }) => {
+    const matters = before >= SHRINK.bytes || sources.every((other) => other.before <= before);
+    if (wasAccepted || before === 0 || !matters) return false;
+    return after === 0 || startedEmpty === true || hasShrunk(before, after);
+  });
+}
+
+/** The total size of the regular files below a path. */
+export async function bytesIn(context: StepContext, path: string): Promise<number> {
+  let total = 0;
+  let partial = "";
+  const onOutput = (text: string): void => {
+    const lines = (partial + text).split("\n");
+    partial = lines.pop() ?? "";
+    for (const line of lines) total += Number(line);
+  };
+  const { code, errors } = await runProgram(context, ["find", path, "-type", "f", "-printf", "%s\\n"], {
+    onOutput,
+  });
+  if (code !== 0) throw failure(`cannot measure the copy: ${lastLines(errors)}`);
+  return total;
+}

@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createLogger, systemClock } from "@creel/shared";
+import { removeTreeSync } from "@creel/shared/remove-tree";
+import { diskOf, Places } from "../src/mod.ts";
+
+describe("the check of a place, on real disks", () => {
+  let dir: string;
+  let path: string;
+  let places: Places;
+  const sh = (script: string) => execFileSync("sh", ["-ec", script], { cwd: dir, stdio: "pipe" });
+  const restart = async () => {
+    places = new Places({
+      dataRoot: join(dir, "root"),
+      rootDisk: await diskOf(dir),
+      clock: systemClock,
+      logger: createLogger("error"),
+    });
+  };
+  const reported = async () => {
+    await places.poll();
+    return places.describe().places?.places.find(({ name }) => name === path);
+  };
+  beforeEach(async () => {
+    dir = mkdtempSync(join(tmpdir(), "creel-places-"));
+    path = join(dir, "my disk/db");
+    sh(
+      "mkdir root 'my disk' other; mkfs.ext4 -q -N 64 a 8M; mkfs.ext4 -q b 8M; mount -o loop a my*; mkdir 'my disk/db'",
+    );
+    await restart();
+    await places.require(path, "write", { serviceId: "db", hasStandby: true });
+  });
+  afterEach(() => {
+    for (const name of ["my disk", "other"]) spawnSync("umount", [join(dir, name)]);
+    removeTreeSync(dir);
+  });
+
+  it("refuses an absent disk after a restart, and accepts its snapshot under another device number", async () => {
+    sh("umount my*; cp a snapshot; mount -o loop b other");
+    await restart();
+    assert.equal((await reported())?.condition, "missing");
+    for (const access of ["read", "write", "restore"] as const)
+      await assert.rejects(places.require(path, access), /is not mounted/);
+    sh("mount -o loop snapshot my*");
+    assert.equal((await reported())?.condition, "ok");
+    await places.require(path, "write");
+  });
+
+  it("allows only a restore on another disk, until that is accepted", async () => {
+    sh("umount my*; mount -o loop b my*");
+    await assert.rejects(places.require(path, "read"), /no longer on the disk/);
+    await places.require(path, "restore");
+    await places.accept(path);
+    await restart();
+    await places.require(path, "write");
+  });
+
+  it("notices a disk that covers the data, and a link whose disk is absent", async () => {
+    sh("ln -s 'my disk/db' link");
+    for (const name of ["link", "other"]) await places.require(join(dir, name), "write");
+    sh("umount my*; mount -o loop b other");
+    await assert.rejects(places.require(join(dir, "link"), "read"), /is not mounted/);
+    await assert.rejects(places.require(join(dir, "other"), "read"), /no longer on the disk/);
+  });
+
+  it("lets a read-only disk be read, and accepts one that never was writable", async () => {
+    sh("mount -o remount,ro 'my disk'");
+    await assert.rejects(places.require(path, "write"), /read-only/);
+    await places.require(path, "read");
+    await places.require(join(dir, "my disk"), "write");
+  });
+
+  for (const [inodes, fill] of [
+    [false, "cat /dev/zero > full"],
+    [true, "touch $(seq 99)"],
+  ] as const)
+    it(`reports a disk without ${inodes ? "inodes" : "space"} as full, and not as failed`, async () => {
+      sh(`cd my*; ${fill} || true`);
+      const { condition, full } = (await reported())!;
+      assert.deepEqual([condition, full?.percent, full?.inodes], ["ok", 100, inodes]);
+      await places.require(path, "write");
+    });
+
+  it("allows a directory to be deleted on its disk, and remembers a start on nothing", async () => {
+    sh("rmdir my*/db");
+    const since = Date.now();
+    assert.equal(places.historyOf(path, since).startedEmpty, false);
+    await places.require(path, "write", { serviceId: "db", hasStandby: true });
+    assert.equal(places.historyOf(path, since - 1).startedEmpty, true);
+  });
+});
