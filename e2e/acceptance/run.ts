@@ -118,7 +118,12 @@ export async function createWorld(
   const { app, nodes } = options;
   const images = await app.images();
   options.signal?.throwIfAborted();
-  const { lab, remove } = await startLab({ nodes, installation, flags: [NO_REGISTRIES] });
+  const { lab, remove } = await startLab({
+    nodes,
+    installation,
+    diskMegabytes: 20_000,
+    flags: [NO_REGISTRIES],
+  });
   cleanup.defer(remove);
   const { dir } = lab;
   weighContainers(lab, TYPICAL_CONTAINERS);

@@ -265,6 +265,12 @@ export class World {
     this.#project = this.#isolateNodes();
   }
 
+  /** Takes back a node that an event has started itself. */
+  booted(node: string): void {
+    this.#project = this.#isolateNodes();
+    this.avoided.delete(node);
+  }
+
   /** Nodes reach no other network, and do not see the checkout. A reboot undoes both. */
   #isolateNodes(): Project {
     takeOffline(this.lab);

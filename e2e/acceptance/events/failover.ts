@@ -23,13 +23,13 @@ interface Plan {
 /** Follows docs/networking/dns-failover.md and docs/data/failover.md, and loses each node in turn. */
 export async function loseEachNode(world: World, death: Death): Promise<void> {
   world.followsDns = true;
-  await setLabels(world, true);
+  await setFailover(world, true);
   for (const { name } of world.lab.nodes) await loseNode(world, name, death);
-  await setLabels(world, false);
+  await setFailover(world, false);
   world.followsDns = false;
 }
 
-async function setLabels(world: World, isOn: boolean): Promise<void> {
+export async function setFailover(world: World, isOn: boolean): Promise<void> {
   const { app, lab } = world;
   const volumes = await lab.rest(world.node()).get<{ Services: string[] }[]>("/creel/volumes");
   for (const service of new Set(
@@ -53,7 +53,7 @@ async function loseNode(world: World, node: string, death: Death): Promise<void>
   const diedAt = Date.now();
   timeline.print(`  ${death} ${node}`);
   world.avoided.add(node);
-  if (death === "kill") await lab.kill(node);
+  if (death === "kill") await lab.cutPower(node);
   else if (death === "cut") lab.cut(node);
   else setFrozen(lab, node, true);
   const goneAt = Date.now();

@@ -1,7 +1,7 @@
 // Reboots, failures and upgrades of nodes.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -11,7 +11,7 @@ import { FolderRepository } from "../../src/database/backups.ts";
 import { leader, nodeState } from "../../src/faults.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
-import { dataRoot, shutDown, slowDisk } from "../machines.ts";
+import { shutDown, slowDisk } from "../machines.ts";
 import type { World } from "../world.ts";
 import { backUp, restore, WAL_LOSS_MS } from "./data.ts";
 import { interruptedRelease } from "./releases.ts";
@@ -61,15 +61,20 @@ export async function leaderOf(world: World): Promise<string> {
   return (await leader(world.lab, world.node())) ?? assert.fail("the cluster has no leader");
 }
 
-async function powerOff(world: World, node: string): Promise<void> {
+export async function powerOff(world: World, node: string): Promise<void> {
   world.timeline.print(`  ${node} loses power`);
   world.avoided.add(node);
-  await world.lab.kill(node);
+  await world.lab.cutPower(node);
 }
 
 /** Boots machines with empty disks in place of lost ones. */
 async function replace(world: World, ...nodes: string[]): Promise<void> {
-  for (const node of nodes) await rm(dataRoot(world.lab, node), { recursive: true });
+  for (const node of nodes) {
+    const disk = world.lab.disk(node);
+    disk.mount();
+    for (const name of readdirSync(disk.mountPoint))
+      await rm(join(disk.mountPoint, name), { recursive: true });
+  }
   await world.boot(...nodes);
   for (const node of nodes) await world.load(node, world.images);
 }

@@ -5,6 +5,14 @@ import type { Application } from "../application.ts";
 import type { Disruption } from "../invariants.ts";
 import type { World } from "../world.ts";
 import { backUp, backUpAndRestore, drain, moveVolume, stopDatabase, unreachableRepository } from "./data.ts";
+import {
+  lateAddresses,
+  lateDataDisk,
+  lateDataRoot,
+  powerCutAfterUp,
+  readOnlyDisk,
+  vpnStopsFirst,
+} from "./disks.ts";
 import { preview, staging } from "./environments.ts";
 import { loseEachNode } from "./failover.ts";
 import { hungryBuild } from "./memory.ts";
@@ -130,6 +138,14 @@ export function eventsFor(app: Application, nodes: number): Event[] {
       applies: several,
     })),
     { name: "lose-cluster", run: loseCluster, disruption: NODE_DOWN, weight: 0.5 },
+    ...[
+      { name: "read-only-disk", run: readOnlyDisk, applies: several },
+      { name: "late-data-disk", run: lateDataDisk, applies: several },
+      { name: "late-data-root", run: lateDataRoot },
+      { name: "late-address", run: lateAddresses, applies: several },
+      { name: "vpn-stops-first", run: vpnStopsFirst, applies: several },
+      { name: "power-cut-after-up", run: powerCutAfterUp },
+    ].map((event) => ({ ...event, disruption: NODE_DOWN, weight: 0.25 })),
     { name: "slow-disk", run: (world) => slowDisks(world, 200), breaks: true, overlap: "background" },
     { name: "stalled-disk", run: (world) => slowDisks(world, 2500), breaks: true, weight: 0.5 },
     // Only ever the first event: the cluster then starts on the last release.
