@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Messages that are also saved on disk, as JSON.
-const STORED: [&str; 24] = [
+const STORED: [&str; 25] = [
     "Plugin",
     "PluginProcess",
     "Volume",
@@ -20,6 +20,7 @@ const STORED: [&str; 24] = [
     "BlkioDevice",
     "Security",
     "NetworkAttachment",
+    "OwnService",
     "PortBinding",
     "Dns",
     "LogConfig",

@@ -33,4 +33,5 @@ pub use types::model::{
     Backend, Balancer, BridgeSpec, DnsConfig, Endpoint, ExternalLink, ExternalSpec, HostConfig, IngressPort,
     Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer, Protocol, PublishedPort, Update,
 };
+pub use types::own_service::{OwnService, Resolution};
 pub use types::peer_keys::{PresharedKey, PublicKey};

@@ -42,6 +42,7 @@ impl Containers {
             return Err(EngineError::new(ErrorCode::Conflict, text));
         }
         let attachment = NetworkAttachment {
+            service: None,
             network: record.id.clone(),
             address: request.address,
             aliases: request.aliases,

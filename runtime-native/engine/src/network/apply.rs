@@ -78,6 +78,7 @@ fn ingress_port(given: &proto::PublishedPort) -> Result<IngressPort> {
         published: port(given.published_port)?,
         target: port(given.target_port)?,
         protocol: protocol(&given.protocol)?,
+        ipv6: given.ipv6(),
         address: match given.address.as_str() {
             "" => None,
             address => Some(parse_address(address)?),

@@ -156,6 +156,26 @@ impl Networks {
         }
     }
 
+    /// The endpoints that a container's host name resolves to. Servers bind the first, so private ones come last. The ingress
+    /// network and the gateway bridge only count if there is nothing else, because other containers cannot connect there.
+    pub fn hostname_endpoints(&self, endpoints: &[Endpoint], wanted: &[NetworkAttachment]) -> Vec<Endpoint> {
+        let is_infrastructure = |e: &Endpoint| {
+            e.network_name == GATEWAY_BRIDGE || self.find(&e.network_id).is_ok_and(|n| n.record.ingress)
+        };
+        let is_private = |e: &Endpoint| {
+            let attachment = wanted
+                .iter()
+                .find(|a| a.network == e.network_id || a.network == e.network_name);
+            attachment
+                .and_then(|a| a.service.as_ref())
+                .is_some_and(|service| service.private)
+        };
+        let (infrastructure, mut own): (Vec<_>, Vec<_>) =
+            endpoints.iter().cloned().partition(is_infrastructure);
+        own.sort_by_key(is_private);
+        if own.is_empty() { infrastructure } else { own }
+    }
+
     /// Stops resolving the names of an ended container at once, as its sandbox is deleted later.
     pub async fn withdraw_names(&self, sandbox: &str, endpoints: &[Endpoint]) -> Result<()> {
         let has_names = |e: &Endpoint| self.find(&e.network_id).is_ok_and(|entry| entry.has_names());

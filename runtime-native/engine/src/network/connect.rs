@@ -9,9 +9,9 @@ use creel_net::{DnsConfig, Mac};
 
 use super::addresses::Addresses;
 use super::drivers::NewEndpoint;
-use super::endpoint::{bound_ports, describe, links, published};
+use super::endpoint::{bound_ports, describe, links, own_service, published};
 use super::interface::{Interface, Sysctl, set_sysctls};
-use super::{Entry, Networks, net_error};
+use super::{Entry, GATEWAY_BRIDGE, Networks, net_error};
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
@@ -120,6 +120,7 @@ impl Networks {
                 published: if plan.published { ports } else { Vec::new() },
                 dns_names: names(request, plan),
                 dns_links,
+                service: wanted.service.as_ref().map(own_service),
                 external,
             };
             self.configure(self.connect_endpoint(endpoint).await?, interface.sysctls)
@@ -206,6 +207,12 @@ impl Networks {
 pub(super) fn names(request: &AttachRequest, plan: &PlannedEndpoint) -> Vec<String> {
     if plan.hidden || !plan.entry.has_names() {
         return Vec::new();
+    }
+    // Tasks of all stacks are on these two networks, where they cannot connect to each other. A host name there would hide the
+    // same name on a network where they can. They keep only the container's unique name, for reverse lookups.
+    let network = &plan.entry.record;
+    if network.ingress || network.name == GATEWAY_BRIDGE {
+        return vec![request.container_name.clone()];
     }
     let mut names = vec![
         request.container_name.clone(),

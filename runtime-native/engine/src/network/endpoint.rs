@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use creel_net::PublishedPort;
+use creel_net::{OwnService, PublishedPort, Resolution};
 
 use super::addresses::{prefix_in, prefix_of};
 use super::apply::{port, protocol};
 use super::{HOST_BINDING, parse_link, protocol_name};
 use crate::error::{EngineError, Result};
-use crate::proto::{BoundPort, Endpoint, Network, PortBinding};
+use crate::proto::{self, BoundPort, Endpoint, Network, PortBinding};
 
 /// The addresses of an endpoint, with its network.
 pub fn addresses_of(endpoint: &Endpoint) -> impl Iterator<Item = (String, IpAddr)> {
@@ -35,6 +35,19 @@ pub(super) fn links(links: &[String]) -> Result<BTreeMap<String, String>> {
         .collect()
 }
 
+pub(super) fn own_service(service: &proto::OwnService) -> OwnService {
+    OwnService {
+        balancer_id: service.balancer_id.clone(),
+        resolution: match service.resolution.as_str() {
+            "replicas" => Resolution::Replicas,
+            "balanced" => Resolution::Balanced,
+            "fallback" => Resolution::Fallback,
+            _ => Resolution::Unchanged,
+        },
+        private: service.private,
+    }
+}
+
 /// The ports to publish; those without a host address get the network's default.
 pub(super) fn published(ports: &[PortBinding], network: &Network) -> Result<Vec<PublishedPort>> {
     let default = network.options.get(HOST_BINDING).map_or("", String::as_str);
@@ -49,6 +62,7 @@ pub(super) fn published(ports: &[PortBinding], network: &Network) -> Result<Vec<
         };
         Ok(PublishedPort {
             host_ip,
+            ipv6: binding.ipv6(),
             host_port: port(binding.host_port)?,
             host_port_end: port(binding.host_port_end)?,
             container_port: port(binding.container_port)?,
@@ -58,12 +72,11 @@ pub(super) fn published(ports: &[PortBinding], network: &Network) -> Result<Vec<
     ports.iter().map(to_published).collect()
 }
 
-/// The published ports of an endpoint. One without a host address is published for both versions of IP, if the container has
-/// both.
+/// The published ports of an endpoint. One without a host address is listed for each version of IP that it serves.
 pub(super) fn bound_ports(endpoint: &creel_net::Endpoint) -> Vec<BoundPort> {
     let any4 = (!endpoint.no_ipv4).then_some(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-    let any6 = endpoint.address6.map(|_| IpAddr::V6(Ipv6Addr::UNSPECIFIED));
     let bound = |port: &PublishedPort| {
+        let any6 = (port.ipv6 || endpoint.address6.is_some()).then_some(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
         let hosts: Vec<IpAddr> = match port.host_ip {
             Some(ip) => vec![ip],
             None => any4.into_iter().chain(any6).collect(),

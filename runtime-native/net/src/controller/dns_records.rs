@@ -1,7 +1,7 @@
 //! Keeps the DNS server informed about networks and sandboxes.
 
 use crate::controller::Controller;
-use crate::dns::{Names, SandboxView, Upstream, VisibleNetwork};
+use crate::dns::{Names, SandboxView, ServiceAddresses, Upstream, VisibleNetwork};
 use crate::networks::network::Network;
 use crate::types::address::Family;
 use crate::types::error::Result;
@@ -62,12 +62,7 @@ impl Controller {
         if sandbox.sockets.is_some() && !needed {
             return Ok(());
         }
-        let networks = sandbox
-            .record
-            .endpoints
-            .iter()
-            .map(|e| VisibleNetwork::new(&e.network_id, &e.dns_links))
-            .collect();
+        let networks = sandbox.record.endpoints.iter().map(VisibleNetwork::new).collect();
         let (servers, options) = (
             sandbox.record.resolvers.clone(),
             sandbox.record.dns.options.clone(),
@@ -125,6 +120,23 @@ fn balancer_names(network: &Network, silent: &BTreeSet<Ipv4Addr>) -> Names {
             let each = format!("tasks.{name}");
             balancer.backends.iter().for_each(|b| add(&each, b.address));
         }
+    }
+    let spec = &network.record.spec;
+    for balancer in network.balancers(silent) {
+        let service = ServiceAddresses {
+            names: balancer
+                .names
+                .iter()
+                .map(|name| name.to_ascii_lowercase())
+                .collect(),
+            vips: balancer.vip.iter().flat_map(|vip| spec.addresses(*vip)).collect(),
+            backends: balancer
+                .backends
+                .iter()
+                .flat_map(|b| spec.addresses(b.address))
+                .collect(),
+        };
+        names.services.insert(balancer.id.clone(), service);
     }
     names
 }

@@ -336,6 +336,7 @@ impl Controller {
             vips.extend(spec.vips_of_families(&network.vips_of(own, &self.silent_nodes)));
         }
         sandbox.table.rebuild(families, &vips, &ingress)?;
+        sandbox.redirect_to_listeners(&networks)?;
         if let Some(network) = networks.iter().find(|n| n.record.spec.is_ingress()) {
             sandbox.guard_ingress(network)?;
             sandbox.answer_by_mark(network)?;

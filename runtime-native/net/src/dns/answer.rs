@@ -86,7 +86,10 @@ fn records(query: &Query, tables: &Tables, view: &SandboxView, rotation: usize) 
         return Some(vec![record(RData::PTR(PTR(name)))]);
     }
     let name = query.name.to_ascii().trim_end_matches('.').to_ascii_lowercase();
-    let addresses = tables.addresses(view, &name)?;
+    let (addresses, rotation) = match tables.own_addresses(view, &name) {
+        Some(ordered) => (ordered, 0),
+        None => (tables.addresses(view, &name)?, rotation),
+    };
     let wanted = addresses
         .iter()
         .filter_map(|address| match (address, query.query_type) {

@@ -3,10 +3,12 @@
 mod answer;
 mod forward;
 mod names;
+mod own_names;
 pub(crate) mod redirect;
 mod resolv_conf;
 mod server;
 
 pub(crate) use names::{Names, SandboxView, Upstream, VisibleNetwork};
+pub(crate) use own_names::ServiceAddresses;
 pub use resolv_conf::ResolvFile;
 pub(crate) use server::{Dns, DnsSockets};

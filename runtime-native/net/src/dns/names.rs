@@ -1,8 +1,11 @@
 //! The DNS names of each network, and the networks that each sandbox sees.
 
+use super::own_names::ServiceAddresses;
 use super::resolv_conf::ResolvConf;
 use crate::kernel::netns::Netns;
-use std::collections::{BTreeMap, HashMap};
+use crate::types::model::Endpoint;
+use crate::types::own_service::OwnService;
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -41,6 +44,8 @@ impl NetworkNames {
 pub(crate) struct Names {
     forward: HashMap<String, Vec<IpAddr>>,
     reverse: HashMap<IpAddr, String>,
+    /// By the ids of their balancers.
+    pub(crate) services: HashMap<String, ServiceAddresses>,
 }
 
 impl Names {
@@ -64,15 +69,21 @@ pub(crate) struct VisibleNetwork {
     id: String,
     /// Names that this sandbox alone sees: names on the network by aliases, in lower case.
     links: HashMap<String, String>,
+    /// The sandbox's own addresses and service.
+    addresses: Vec<IpAddr>,
+    service: Option<OwnService>,
 }
 
 impl VisibleNetwork {
-    pub(crate) fn new(id: &str, links: &BTreeMap<String, String>) -> Self {
-        let lower = links
+    pub(crate) fn new(endpoint: &Endpoint) -> Self {
+        let lower = endpoint
+            .dns_links
             .iter()
             .map(|(alias, name)| (alias.to_ascii_lowercase(), name.to_ascii_lowercase()));
         Self {
-            id: id.into(),
+            id: endpoint.network_id.clone(),
+            addresses: endpoint.addresses().collect(),
+            service: endpoint.service.clone(),
             links: lower.collect(),
         }
     }
@@ -135,6 +146,36 @@ impl Tables {
             .or_else(|| visible().find_map(|(_, n)| n.addresses(on_network(n)?)))
     }
 
+    /// The ordered addresses of a name of the sandbox's own service; none if [`Self::addresses`] applies. A server is reachable
+    /// from more networks on an address that is not private, so that is preferred.
+    pub(crate) fn own_addresses(&self, view: &SandboxView, name: &str) -> Option<Vec<IpAddr>> {
+        if view.networks.iter().any(|seen| seen.links.contains_key(name)) {
+            return None;
+        }
+        let answers = self.visible_to(view).filter_map(|(seen, network)| {
+            let own = seen.service.as_ref()?;
+            let service = network.balancers.services.get(&own.balancer_id)?;
+            let in_stack = seen.links.get("*").map(|domain| format!("{name}.{domain}"));
+            let on_network = name
+                .strip_suffix(&network.domain)
+                .and_then(|rest| rest.strip_suffix('.'));
+            let mut spellings = [in_stack.as_deref(), Some(name), on_network]
+                .into_iter()
+                .flatten();
+            let known = spellings.find(|spelling| service.names.iter().any(|each| each == spelling))?;
+            let usual = network
+                .balancers
+                .forward
+                .get(known)
+                .map_or(&[][..], Vec::as_slice);
+            Some((
+                own.private,
+                service.answer(own.resolution, &seen.addresses, usual),
+            ))
+        });
+        answers.min_by_key(|(private, _)| *private)?.1
+    }
+
     /// The name of an address: `NAME.NETWORK`.
     pub(crate) fn name(&self, view: &SandboxView, address: IpAddr) -> Option<String> {
         self.visible_to(view)
@@ -150,7 +191,10 @@ impl SandboxView {
         Self {
             networks: networks
                 .iter()
-                .map(|n| VisibleNetwork::new(n, &BTreeMap::new()))
+                .map(|n| VisibleNetwork {
+                    id: (*n).into(),
+                    ..VisibleNetwork::default()
+                })
                 .collect(),
             upstream: None,
         }

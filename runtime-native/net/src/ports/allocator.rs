@@ -2,7 +2,7 @@
 
 use crate::inspect::host_listeners::{HostListener, host_listeners};
 use crate::kernel::netns::Netns;
-use crate::ports::loopback_proxy::{LoopbackProxy, ProxiedPort};
+use crate::ports::ipv6_proxy::{Ipv6Proxy, ProxiedPort, Scope};
 use crate::tables::host_table::host_addresses;
 use crate::types::address::Family;
 use crate::types::error::{Error, Kind, Result};
@@ -13,16 +13,18 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
 const ATTEMPTS: usize = 16;
+/// A proxied connection is probed after this idle time, so that vanished clients do not use up the port's limit.
+const KEEPALIVE_SECONDS: i32 = 60;
 
 const LOOPBACK6: IpAddr = IpAddr::V6(Ipv6Addr::LOCALHOST);
 
-/// Bound sockets. Only those for `::1` receive packets; the others' are translated before.
+/// Bound sockets. Only those of the proxy receive packets; the others' are translated before.
 pub(crate) struct PortAllocator {
     published: HashMap<(String, String), Reservation>,
     ingress: HashMap<(Family, Protocol, u16), OwnedFd>,
     /// None: the port could not be bound there.
-    ingress_on_loopback: HashMap<(Protocol, u16), Option<ProxiedPort>>,
-    proxy: LoopbackProxy,
+    proxied_ingress: HashMap<(Protocol, u16, Scope), Option<ProxiedPort>>,
+    proxy: Ipv6Proxy,
 }
 
 /// The ports of an endpoint.
@@ -37,8 +39,8 @@ impl PortAllocator {
         Ok(Self {
             published: HashMap::new(),
             ingress: HashMap::new(),
-            ingress_on_loopback: HashMap::new(),
-            proxy: LoopbackProxy::start(host)?,
+            proxied_ingress: HashMap::new(),
+            proxy: Ipv6Proxy::start(host)?,
         })
     }
 
@@ -54,10 +56,11 @@ impl PortAllocator {
             for port in &mut published {
                 let mut sockets = reserve_port(port, endpoint)?;
                 let targets = targets_of(endpoint, port.container_port);
-                let on_loopback = loopback_socket(port, endpoint, &mut sockets);
+                let proxied = proxy_socket(port, endpoint, &mut sockets);
+                port.ipv6 = matches!(proxied, Some((_, Scope::Everyone)));
                 reserved
                     .proxied
-                    .extend(on_loopback.and_then(|socket| serve(proxy, port.protocol, socket, targets)));
+                    .extend(proxied.and_then(|socket| serve(proxy, port.protocol, socket, targets)));
                 reserved.sockets.extend(sockets);
             }
             Ok(reserved)
@@ -105,25 +108,27 @@ impl PortAllocator {
         families: &[Family],
         ports: &[IngressPort],
     ) -> Result<Vec<HostListener>> {
-        // An ingress network with IPv6 serves `::1` in the kernel.
+        // An ingress network with IPv6 is served by the kernel.
         let proxied = ports
             .iter()
             .filter(|p| p.address.is_none() && families == [Family::V4]);
-        let mut proxied: HashSet<_> = proxied.map(|p| (p.protocol, p.published)).collect();
-        self.ingress_on_loopback.retain(|key, _| proxied.remove(key));
+        let mut proxied: HashSet<_> = proxied
+            .map(|p| (p.protocol, p.published, Scope::of(p.ipv6)))
+            .collect();
+        self.proxied_ingress.retain(|key, _| proxied.remove(key));
         let listeners = self.bind_ingress(host, families, ports)?;
-        proxied.retain(|&(protocol, port)| self.ingress.contains_key(&(Family::V4, protocol, port)));
+        proxied.retain(|&(protocol, port, _)| self.ingress.contains_key(&(Family::V4, protocol, port)));
         if !proxied.is_empty() {
             let proxy = &self.proxy;
-            let served = |&(protocol, port): &(Protocol, u16)| {
-                let socket = bind(protocol, LOOPBACK6, port).ok();
+            let served = |&(protocol, port, scope): &(Protocol, u16, Scope)| {
+                let socket = bind_proxy(protocol, port, scope);
                 let targets = vec![(Ipv4Addr::LOCALHOST, port).into()];
                 (
-                    (protocol, port),
-                    socket.and_then(|(socket, _)| serve(proxy, protocol, socket, targets)),
+                    (protocol, port, scope),
+                    socket.and_then(|socket| serve(proxy, protocol, socket, targets)),
                 )
             };
-            self.ingress_on_loopback
+            self.proxied_ingress
                 .extend(host.run(|| proxied.iter().map(served).collect::<Vec<_>>())?);
         }
         Ok(listeners)
@@ -181,7 +186,7 @@ fn program_on(host: &Netns, ports: &[PublishedPort]) -> Option<String> {
     Some(listener.program)
 }
 
-/// Where connections to `::1` are copied to.
+/// Where proxied connections are copied to.
 fn targets_of(endpoint: &Endpoint, port: u16) -> Vec<SocketAddr> {
     endpoint
         .addresses()
@@ -197,36 +202,52 @@ fn bound_addresses(endpoint: &Endpoint, port: &PublishedPort) -> Vec<IpAddr> {
     }
 }
 
-/// The socket that gets a port's packets on `::1`: the last of those that are bound, or a new one. None if the port is
+/// The socket on which the proxy serves a port: the last of those that are bound, or a new one. None if the port is
 /// published elsewhere, the node has no IPv6, or a program listens there.
-fn loopback_socket(port: &PublishedPort, endpoint: &Endpoint, bound: &mut Vec<OwnedFd>) -> Option<OwnedFd> {
+fn proxy_socket(
+    port: &PublishedPort,
+    endpoint: &Endpoint,
+    bound: &mut Vec<OwnedFd>,
+) -> Option<(OwnedFd, Scope)> {
     let is_there = |ip: IpAddr| ip == LOOPBACK6 || ip == Ipv6Addr::UNSPECIFIED;
     if port.protocol == Protocol::Sctp || !port.host_ip.is_none_or(is_there) {
         return None;
     }
     match bound_addresses(endpoint, port).last()? {
-        IpAddr::V6(_) => bound.pop(),
-        IpAddr::V4(_) => Some(bind(port.protocol, LOOPBACK6, port.host_port).ok()?.0),
+        IpAddr::V6(_) => Some((bound.pop()?, Scope::Loopback)),
+        IpAddr::V4(_) => bind_proxy(port.protocol, port.host_port, Scope::of(port.ipv6)),
     }
 }
 
+/// Falls back to `::1` if a program of the host has the port on another IPv6 address.
+fn bind_proxy(protocol: Protocol, port: u16, scope: Scope) -> Option<(OwnedFd, Scope)> {
+    if scope == Scope::Everyone
+        && let Ok((socket, _)) = bind(protocol, Family::V6.unspecified(), port)
+    {
+        return Some((socket, scope));
+    }
+    Some((bind(protocol, LOOPBACK6, port).ok()?.0, Scope::Loopback))
+}
+
 fn serve(
-    proxy: &LoopbackProxy,
+    proxy: &Ipv6Proxy,
     protocol: Protocol,
-    socket: OwnedFd,
+    (socket, scope): (OwnedFd, Scope),
     targets: Vec<SocketAddr>,
 ) -> Option<ProxiedPort> {
     match protocol {
         Protocol::Sctp => return None,
-        Protocol::Udp => {}
+        Protocol::Udp => set_option(&socket, libc::IPPROTO_IPV6, libc::IPV6_RECVPKTINFO, true).ok()?,
         Protocol::Tcp => {
+            set_option(&socket, libc::SOL_SOCKET, libc::SO_KEEPALIVE, true).ok()?;
+            set_option(&socket, libc::IPPROTO_TCP, libc::TCP_KEEPIDLE, KEEPALIVE_SECONDS).ok()?;
             // Its connections inherit this, so that the port can be bound again while they end.
             set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, true).ok()?;
             // SAFETY: a system call on an owned descriptor.
             (unsafe { libc::listen(socket.as_raw_fd(), libc::SOMAXCONN) } == 0).then_some(())?;
         }
     }
-    Some(proxy.serve(protocol, socket, targets))
+    Some(proxy.serve(protocol, socket, scope, targets))
 }
 
 /// Binds a port on the addresses of both families.
@@ -346,8 +367,8 @@ fn is_unsupported(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::EPROTONOSUPPORT)
 }
 
-fn set_option(socket: &OwnedFd, level: i32, option: i32, on: bool) -> io::Result<()> {
-    let value = libc::c_int::from(on);
+fn set_option(socket: &OwnedFd, level: i32, option: i32, value: impl Into<libc::c_int>) -> io::Result<()> {
+    let value: libc::c_int = value.into();
     let length = size_of::<libc::c_int>() as libc::socklen_t;
     // SAFETY: an integer and its size.
     match unsafe {

@@ -1,4 +1,5 @@
 //! Reserves published ports, and serves those on `::1`.
 
 pub(crate) mod allocator;
-pub(crate) mod loopback_proxy;
+mod datagram;
+pub(crate) mod ipv6_proxy;

@@ -5,6 +5,7 @@ use crate::kernel::link::Links;
 use crate::kernel::netns::Netns;
 use crate::kernel::nft::Nft;
 use crate::kernel::sysctl;
+use crate::tables::listener_redirect::Redirect;
 use crate::tables::sandbox_table::SandboxTable;
 use crate::types::error::Result;
 use crate::types::model::{DnsConfig, Endpoint};
@@ -47,6 +48,8 @@ pub(crate) struct Sandbox {
     pub(crate) netns: Netns,
     pub(crate) links: Links,
     pub(crate) table: SandboxTable,
+    /// Those that this process has written.
+    pub(crate) redirects: Vec<Redirect>,
     /// The sockets of the DNS server, until it takes them.
     pub(crate) sockets: Option<DnsSockets>,
 }
@@ -126,6 +129,7 @@ impl Sandbox {
             netns,
             links: netlink.links,
             table,
+            redirects: Vec::new(),
             sockets: Some(sockets),
         }
     }

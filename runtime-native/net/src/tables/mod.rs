@@ -5,6 +5,7 @@ pub(crate) mod host_table;
 pub(crate) mod ingress_filter;
 pub(crate) mod ingress_guard;
 pub(crate) mod ingress_rules;
+pub(crate) mod listener_redirect;
 pub(crate) mod nft_balancer;
 pub(crate) mod sandbox_table;
 pub(crate) mod shared_balancer;

@@ -3,4 +3,5 @@
 pub(crate) mod address;
 pub(crate) mod error;
 pub(crate) mod model;
+pub(crate) mod own_service;
 pub(crate) mod peer_keys;

@@ -1,6 +1,7 @@
 //! The data types of this crate's API: networks, endpoints, peers and balancers.
 
 use crate::types::address::{Family, Mac, Prefix, Subnet};
+use crate::types::own_service::OwnService;
 use crate::types::peer_keys::{PresharedKey, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -215,6 +216,9 @@ impl Protocol {
 pub struct PublishedPort {
     /// The node's address; none or unspecified: all addresses.
     pub host_ip: Option<IpAddr>,
+    /// Whether "all addresses" includes those of IPv6 if the endpoint has none. Cleared if they cannot be bound.
+    #[serde(default)]
+    pub ipv6: bool,
     /// The node's port; 0: a free port is allocated.
     pub host_port: u16,
     /// The end of the range from `host_port` in which a free port is allocated; 0: `host_port` only.
@@ -261,6 +265,9 @@ pub struct Endpoint {
     /// Further DNS names of other endpoints on the network, which this sandbox alone sees: names by aliases.
     #[serde(default)]
     pub dns_links: BTreeMap<String, String>,
+    /// The service that the sandbox provides on this network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<OwnService>,
     /// The interface, on a network of another program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<ExternalLink>,
@@ -328,6 +335,9 @@ pub struct IngressPort {
     /// The only address of the node on which the port is published; none: all.
     #[serde(default)]
     pub address: Option<Ipv4Addr>,
+    /// Whether "all" includes the node's IPv6 addresses if the ingress network has no IPv6.
+    #[serde(default)]
+    pub ipv6: bool,
 }
 
 /// A load balancer: a virtual address, or only DNS names, for several backends.

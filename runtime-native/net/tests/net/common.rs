@@ -211,12 +211,14 @@ pub fn endpoint(sandbox: &str, network: &str, ifname: &str, address: Ipv4Addr) -
         published: Vec::new(),
         dns_names: Vec::new(),
         dns_links: BTreeMap::new(),
+        service: None,
         external: None,
     }
 }
 
 pub fn publish(host_port: u16, container_port: u16, protocol: Protocol) -> PublishedPort {
     PublishedPort {
+        ipv6: false,
         host_ip: None,
         host_port,
         host_port_end: 0,

@@ -43,6 +43,7 @@ fn assert_new_connections_survive(node: &Node, client: &Netns, address: Ipv4Addr
     });
     let serve_by = |n| {
         let published = IngressPort {
+            ipv6: false,
             published: 8080,
             target: 80,
             protocol: Protocol::Tcp,

@@ -26,6 +26,7 @@ fn only_published_ports_pass_between_tasks() {
     }
     serve_udp(&server, 80, "server");
     let port = |target, address| IngressPort {
+        ipv6: false,
         published: 8000 + target,
         target,
         protocol: Protocol::Tcp,

@@ -17,6 +17,7 @@ fn task(n: u32) -> Ipv4Addr {
 
 fn web(tasks: impl Iterator<Item = u32>) -> Vec<Balancer> {
     let port = IngressPort {
+        ipv6: false,
         published: PORT,
         target: 80,
         protocol: Protocol::Tcp,

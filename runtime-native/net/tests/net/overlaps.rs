@@ -33,6 +33,7 @@ fn the_ingress_network_hides_nothing_of_the_same_subnet() {
         tasks.push(task);
     }
     let port = |published, target, protocol| IngressPort {
+        ipv6: false,
         published,
         target,
         protocol,
@@ -108,6 +109,7 @@ fn an_upgrade_takes_the_subnet_from_the_node_and_keeps_connections() {
         .unwrap();
     serve_tcp(&task, 80, "task");
     let port = IngressPort {
+        ipv6: false,
         published: 8080,
         target: 80,
         protocol: Protocol::Tcp,

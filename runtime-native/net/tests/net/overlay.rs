@@ -267,6 +267,7 @@ fn a_node_that_does_not_answer_gets_no_new_connections() {
             (1..=3).map(move |n| peer(of(n + offset), machine_address(n), false))
         };
         let port = IngressPort {
+            ipv6: false,
             published: 8080,
             target: 80,
             protocol: Protocol::Tcp,
@@ -359,6 +360,7 @@ fn any_node_answers_and_the_client_keeps_its_address() {
         tasks.push(netns);
     }
     let port = |published, protocol| IngressPort {
+        ipv6: false,
         address: None,
         published,
         target: if published == 8090 { 90 } else { 80 },

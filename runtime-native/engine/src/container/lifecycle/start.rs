@@ -308,6 +308,7 @@ impl Containers {
                     ports.push(crate::proto::PortBinding {
                         container_port,
                         protocol,
+                        ipv6: definition.spec.publish_all_ipv6,
                         ..Default::default()
                     });
                 }
@@ -368,7 +369,9 @@ impl Containers {
         let files = EtcFiles {
             hostname: &definition.merged.hostname,
             domainname: &definition.spec.domainname,
-            endpoints: &state.endpoints,
+            endpoints: &self
+                .networks
+                .hostname_endpoints(&state.endpoints, &state.networks),
             extra_hosts: &definition.spec.extra_hosts,
             links: &self.link_hosts(container),
             host_gateway: gateway.as_deref().unwrap_or("127.0.0.1"),

@@ -70,6 +70,12 @@ pub(crate) enum Expr {
     SetDestinationMac {
         from: u32,
     },
+    /// Overwrites the destination address, and leaves the checksums as they are.
+    SetDestination {
+        from: u32,
+    },
+    /// Ends the rule unless a socket would receive the packet. Overwrites register 0.
+    HasSocket,
     Payload {
         base: u32,
         offset: u32,
@@ -158,7 +164,11 @@ impl Expr {
     pub(crate) fn write(&self, m: &mut Message, family: Family) {
         let name = match self {
             Self::Meta { .. } | Self::SetMeta { .. } => "meta",
-            Self::Payload { .. } | Self::SetTransport { .. } | Self::SetDestinationMac { .. } => "payload",
+            Self::Payload { .. }
+            | Self::SetTransport { .. }
+            | Self::SetDestinationMac { .. }
+            | Self::SetDestination { .. } => "payload",
+            Self::HasSocket => "socket",
             Self::Compare { .. } => "cmp",
             Self::Mask { .. } | Self::SetBits { .. } => "bitwise",
             Self::Lookup { .. } | Self::LookupVerdict { .. } => "lookup",
@@ -192,6 +202,19 @@ impl Expr {
             }
             Self::SetDestinationMac { from } => {
                 m.be32(2, 0).be32(3, 0).be32(4, 6).be32(5, register(*from));
+            }
+            Self::SetDestination { from } => {
+                const NETWORK: u32 = 1;
+                let offset = if family == Family::V4 { 16 } else { 24 };
+                m.be32(2, NETWORK)
+                    .be32(3, offset)
+                    .be32(4, family.bytes())
+                    .be32(5, register(*from));
+            }
+            Self::HasSocket => {
+                // Any key would do, but this one exists for sockets in every state.
+                const TRANSPARENT: u32 = 0;
+                m.be32(1, TRANSPARENT).be32(2, register(0));
             }
             Self::SetBits { register: at, bits } => {
                 m.be32(1, register(*at)).be32(2, register(*at)).be32(3, 4);

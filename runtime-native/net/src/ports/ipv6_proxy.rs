@@ -1,8 +1,9 @@
-//! Serves published ports on `::1`, which `localhost` often means. The kernel cannot translate IPv6 to IPv4, nor route
-//! packets from `::1` to a bridge, so a thread copies the bytes.
+//! Serves published ports on `::1`, and on the node's other IPv6 addresses for targets that have only IPv4. The kernel cannot
+//! translate IPv6 to IPv4, nor route packets from `::1` to a bridge, so a thread copies the bytes.
 
 use crate::kernel::background::BackgroundThread;
 use crate::kernel::netns::Netns;
+use crate::ports::datagram::{self, Flow, receive};
 use crate::types::error::{Context, Result};
 use crate::types::model::Protocol;
 use std::collections::HashMap;
@@ -17,7 +18,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 /// Of one port; more connections wait, and datagrams of more clients are dropped.
-const MAX_CLIENTS: usize = 1024;
+const MAX_CLIENTS: usize = 4096;
 /// A load balancer may hold the connection until it has a backend.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 /// A UDP client is forgotten after so long without an answer.
@@ -28,8 +29,25 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Targets = Arc<Mutex<Vec<SocketAddr>>>;
 
+/// Which clients a port accepts.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Scope {
+    Loopback,
+    Everyone,
+}
+
+impl Scope {
+    pub(crate) fn of(is_public: bool) -> Self {
+        if is_public { Self::Everyone } else { Self::Loopback }
+    }
+
+    fn admits(self, client: SocketAddr) -> bool {
+        self == Self::Everyone || client.ip() == Ipv6Addr::LOCALHOST
+    }
+}
+
 /// The thread for all ports.
-pub(crate) struct LoopbackProxy {
+pub(crate) struct Ipv6Proxy {
     runtime: Handle,
     _thread: BackgroundThread,
 }
@@ -41,15 +59,14 @@ pub(crate) struct ProxiedPort {
     closed: mpsc::Receiver<()>,
 }
 
-impl LoopbackProxy {
+impl Ipv6Proxy {
     pub(crate) fn start(host: &Netns) -> Result<Self> {
-        let what = || "start the thread for ports on ::1".into();
+        let what = || "start the thread for ports on IPv6".into();
         let runtime = Builder::new_current_thread().enable_all().build().context(what)?;
         let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
         let handle = runtime.handle().clone();
         // A new thread has the namespace of the one that starts it.
-        let spawn =
-            || BackgroundThread::spawn("creel-loopback", stop, move || drop(runtime.block_on(stopped)));
+        let spawn = || BackgroundThread::spawn("creel-ipv6", stop, move || drop(runtime.block_on(stopped)));
         Ok(Self {
             runtime: handle,
             _thread: host.run(spawn)?.context(what)?,
@@ -57,16 +74,22 @@ impl LoopbackProxy {
     }
 
     /// Serves a socket that is bound and, for TCP, listens. Clients are connected to the first target that accepts them.
-    pub(crate) fn serve(&self, protocol: Protocol, socket: OwnedFd, targets: Vec<SocketAddr>) -> ProxiedPort {
+    pub(crate) fn serve(
+        &self,
+        protocol: Protocol,
+        socket: OwnedFd,
+        scope: Scope,
+        targets: Vec<SocketAddr>,
+    ) -> ProxiedPort {
         let targets = Arc::new(Mutex::new(targets));
         let (open, closed) = mpsc::channel();
-        let served = (serve(protocol, socket, targets.clone()), open);
+        let served = (serve(protocol, socket, scope, targets.clone()), open);
         let task = self.runtime.spawn(async move {
             // Dropped in this order, also if the task has not begun: the socket is closed before that is reported.
             let served = served;
             let _open = served.1;
             if let Err(error) = served.0.await {
-                tracing::warn!(%error, "cannot serve a published port on ::1");
+                tracing::warn!(%error, "cannot serve a published port on IPv6");
             }
         });
         ProxiedPort {
@@ -96,11 +119,11 @@ fn current(targets: &Targets) -> Vec<SocketAddr> {
     targets.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-async fn serve(protocol: Protocol, socket: OwnedFd, targets: Targets) -> io::Result<()> {
+async fn serve(protocol: Protocol, socket: OwnedFd, scope: Scope, targets: Targets) -> io::Result<()> {
     if protocol == Protocol::Udp {
         let socket = std::net::UdpSocket::from(socket);
         socket.set_nonblocking(true)?;
-        return serve_udp(UdpSocket::from_std(socket)?, targets).await;
+        return serve_udp(UdpSocket::from_std(socket)?, scope, targets).await;
     }
     let listener = std::net::TcpListener::from(socket);
     listener.set_nonblocking(true)?;
@@ -109,7 +132,7 @@ async fn serve(protocol: Protocol, socket: OwnedFd, targets: Targets) -> io::Res
         tokio::select! {
             Some(_) = clients.join_next() => {}
             accepted = listener.accept(), if clients.len() < MAX_CLIENTS => match accepted {
-                Ok((client, from)) if from.ip() == Ipv6Addr::LOCALHOST => drop(clients.spawn(copy(client, current(&targets)))),
+                Ok((client, from)) if scope.admits(from) => drop(clients.spawn(copy(client, current(&targets)))),
                 Ok(_) => {}
                 Err(_) => sleep(RETRY).await,
             }
@@ -118,7 +141,7 @@ async fn serve(protocol: Protocol, socket: OwnedFd, targets: Targets) -> io::Res
 }
 
 async fn copy(mut client: TcpStream, targets: Vec<SocketAddr>) -> io::Result<()> {
-    const BUFFER: usize = 32 << 10;
+    const BUFFER: usize = 16 << 10;
     let copied = async {
         let mut server = timeout(CONNECT_TIMEOUT, TcpStream::connect(&targets[..])).await??;
         client.set_nodelay(true)?;
@@ -133,24 +156,25 @@ async fn copy(mut client: TcpStream, targets: Vec<SocketAddr>) -> io::Result<()>
 }
 
 /// Each client has a socket of its own to the target, by which answers find it.
-async fn serve_udp(socket: UdpSocket, targets: Targets) -> io::Result<()> {
-    let mut clients: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
-    let (answer, mut answers) = tokio::sync::mpsc::channel::<(Vec<u8>, SocketAddr)>(64);
+async fn serve_udp(socket: UdpSocket, scope: Scope, targets: Targets) -> io::Result<()> {
+    let mut clients: HashMap<Flow, Arc<UdpSocket>> = HashMap::new();
+    let (answer, mut answers) = tokio::sync::mpsc::channel::<(Vec<u8>, Flow)>(64);
     let mut readers = JoinSet::new();
     loop {
         tokio::select! {
             Some(Ok(client)) = readers.join_next() => drop(clients.remove(&client)),
-            Some((bytes, client)) = answers.recv() => drop(socket.send_to(&bytes, client).await),
-            received = receive(&socket) => {
+            // A reply that cannot be sent is lost, as any datagram may be.
+            Some((bytes, client)) = answers.recv() => drop(datagram::reply(&socket, &bytes, client).await),
+            received = datagram::receive_request(&socket) => {
                 let (bytes, client) = received?;
                 if !clients.contains_key(&client)
                     && clients.len() < MAX_CLIENTS
-                    && client.ip() == Ipv6Addr::LOCALHOST
+                    && scope.admits(client.remote.into())
                     && let Ok(server) = connect_udp(current(&targets)).await
                 {
                     let (server, answer) = (clients.entry(client).or_insert(Arc::new(server)).clone(), answer.clone());
                     readers.spawn(async move {
-                        while let Ok(Ok((bytes, _))) = timeout(UDP_IDLE, receive(&server)).await {
+                        while let Ok(Ok(bytes)) = timeout(UDP_IDLE, receive(&server)).await {
                             let _ = answer.send((bytes, client)).await;
                         }
                         client
@@ -160,18 +184,6 @@ async fn serve_udp(socket: UdpSocket, targets: Targets) -> io::Result<()> {
                     let _ = server.send(&bytes).await;
                 }
             }
-        }
-    }
-}
-
-/// Has no buffer while it waits: a range of ports has thousands of sockets.
-async fn receive(socket: &UdpSocket) -> io::Result<(Vec<u8>, SocketAddr)> {
-    loop {
-        socket.readable().await?;
-        let mut bytes = Vec::with_capacity(u16::MAX.into());
-        match socket.try_recv_buf_from(&mut bytes) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            received => return received.map(|(_, from)| (bytes, from)),
         }
     }
 }
