@@ -89,6 +89,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.addresses": ["10.0.0.9"],
   "creel.anonymous": ["/data"],
   "creel.cluster": ["main"],
+  "creel.compose-name": ["shop-web-1"],
   "creel.container-name": ["web"],
   "creel.continuous-backup": ["true"],
   "creel.copy": ["true"],
@@ -104,7 +105,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
 
 /** Not taken from the table, so that giving deployers a label takes two edits. */
 const ADMIN_ONLY =
-  /^creel\.(stacks|public-address|addresses|cluster|continuous-backup|copy|replaced|scratch-for|ssh)$/;
+  /^creel\.(stacks|public-address|addresses|cluster|compose-name|continuous-backup|copy|replaced|scratch-for|ssh)$/;
 const PLACES = ["service", "container"] as const;
 type Place = (typeof PLACES)[number];
 

@@ -11,6 +11,54 @@ socket.on("message", (answer) => { console.log(String(answer)); process.exit(); 
 socket.bind(5000, () => socket.connect(port, address, () => socket.send("?")));
 setTimeout(() => process.exit(1), 3000);`;
 
+describe("published ports of containers without IPv6", () => {
+  const fixture = useLab({ nodes: 2, managers: 1 });
+  const succeeds = (node: string, line: string) => fixture.lab.exec(node, ["sh", "-ec", line]).code === 0;
+  const answers = (host: string, port: number) => succeeds("node2", `curl -gfsm3 http://${host}:${port}/`);
+  const run = (line: string) => creel(fixture.lab).ok(...line.split(" "));
+
+  it("serve TCP and UDP on each IPv6 address of the node, unless they name 0.0.0.0", async () => {
+    const { lab } = fixture;
+    await loadTestImages(lab);
+    for (const [node, address] of [
+      ["node1", "fd77::1"],
+      ["node1", "fd77::11"],
+      ["node2", "fd77::2"],
+    ] as const)
+      assert.ok(
+        succeeds(
+          node,
+          `echo 0 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip address add ${address}/64 dev eth0 nodad`,
+        ),
+      );
+    const create = "service create -q --update-monitor=1ms --constraint";
+    await run(
+      `${create} node.hostname==node2 --name web -p 8080:8080 -p 8080:8080/udp -p 0.0.0.0:9080:8080 whoami`,
+    );
+    await run(`${create} node.hostname==node1 --name local -p mode=host,published=8081,target=8080 whoami`);
+    await run("run -d --name single -p 8082:8080 -p 0.0.0.0:9082:8080 whoami");
+    assert.match(await run("port single"), /\[::\]:8082/);
+    const check = async () => {
+      for (const address of ["fd77::1", "fd77::11"]) {
+        for (const port of [8080, 8081, 8082])
+          await until(`${address} ${port}`, async () => answers(`[${address}]`, port));
+        await until(`UDP to ${address}`, async () =>
+          succeeds("node2", `${process.execPath} -e '${ASK_UDP}' ${address} 8080`),
+        );
+      }
+      for (const port of [9080, 9082]) {
+        await until(`port ${port}`, async () => answers(lab.node("node1").address, port));
+        assert.ok(!answers("[fd77::1]", port));
+      }
+    };
+    await check();
+    await killProgram(lab, "node1", "engine");
+    await check();
+    await run("service update -d --publish-rm 8080 --publish-add [::]:9080:8080 web");
+    await until("the port opens", async () => answers("[fd77::1]", 9080));
+  });
+});
+
 describe("IPv6 in a cluster", () => {
   const fixture = useLab({ nodes: 3, managers: 1 });
   const on = (node: string) => docker(fixture.lab, node);

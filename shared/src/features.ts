@@ -46,6 +46,9 @@ export const GUARDED_UPDATES: Feature = { what: "guarding an update", level: 4 }
 /** Proxies that know of tasks without traffic. */
 export const STANDBY: Feature = { what: "a task on standby", level: 4, everywhere: true };
 
+/** `PortConfig.ipv6` */
+export const IPV6_PORTS: Feature = { what: "publishing ports on IPv6", level: 5 };
+
 /** Leases that keep a service awake. */
 export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
 

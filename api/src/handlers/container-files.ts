@@ -2,6 +2,7 @@ import { invalid } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 
 import type { FastifyReply } from "fastify";
+import { resolveComposeName } from "../compose-names.ts";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive } from "../http/archive.ts";
 import { checkPath, flag, text, texts } from "../http/query.ts";
@@ -36,7 +37,8 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
     "HEAD /containers/:id/archive",
     { access: "admin:container", forwarded: true },
     async ({ params, query }, reply) => {
-      await stat({ id: params.id, path: checkPath("path", text(query, "path")) }, reply);
+      const id = await resolveComposeName(context, params.id);
+      await stat({ id, path: checkPath("path", text(query, "path")) }, reply);
       return reply.code(200).send();
     },
   );
@@ -45,7 +47,8 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
     "GET /containers/:id/archive",
     { access: "admin:container", forwarded: true },
     async ({ params, query }, reply) => {
-      const path = { id: params.id, path: checkPath("path", text(query, "path")) };
+      const id = await resolveComposeName(context, params.id);
+      const path = { id, path: checkPath("path", text(query, "path")) };
       await stat(path, reply);
       await sendArchive(reply, (options) => containers.readArchive(path, options));
     },
@@ -57,7 +60,7 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
     async ({ params, query, raw }, reply) => {
       const progress = containers.writeArchive(
         {
-          id: params.id,
+          id: await resolveComposeName(context, params.id),
           path: checkPath("path", text(query, "path")),
           keepKind: flag(query, "noOverwriteDirNonDir"),
           containerOwner: flag(query, "copyUIDGID"),

@@ -1,5 +1,6 @@
 import { isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ContainerStats } from "@creel/shared/gen/engine/v1/container.ts";
+import { resolveComposeName } from "../compose-names.ts";
 import type { ApiContext } from "../context.ts";
 import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
@@ -19,7 +20,7 @@ export function containerStatsHandlers(rest: RestTable, context: ApiContext): vo
       const { query } = request;
       const signal = disconnectSignal(reply.raw);
       const pause = () => sleep(context.clock, INTERVAL_MS, signal);
-      const first = await containers.stats({ id: request.params.id });
+      const first = await containers.stats({ id: await resolveComposeName(context, request.params.id) });
       const { id } = first;
       if (text(query, "stream") !== "" && !flag(query, "stream")) {
         if (flag(query, "one-shot") || !first.running) return toStats(first, undefined);

@@ -4,6 +4,7 @@ import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts"
 import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyReply } from "fastify";
 import { callerOf } from "../access.ts";
+import { resolveComposeName } from "../compose-names.ts";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
@@ -82,7 +83,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
   });
 
   rest.add("GET /containers/:id/json", { access: "read:container", forwarded: true }, async (request) => {
-    const container = await containers.inspect({ id: request.params.id });
+    const container = await containers.inspect({ id: await resolveComposeName(context, request.params.id) });
     return { ...toInspect(container), ...(flag(request.query, "size") && (await sizeOf(container))) };
   });
 
@@ -92,7 +93,8 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
   );
 
   rest.add("GET /containers/:id/logs", "read:container", async (request, reply) => {
-    const { socket, raw } = await containers.logs(logsRequest(request.params.id, request.query));
+    const id = await resolveComposeName(context, request.params.id);
+    const { socket, raw } = await containers.logs(logsRequest(id, request.query));
     const type = raw || isBefore(versionOf(request.raw), "1.42") ? RAW_STREAM : MULTIPLEXED_STREAM;
     await sendStream(reply, type, await connectStreamSocket(socket));
   });
@@ -102,7 +104,8 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
     // rows are chosen by the column PID, so another column of that name would show the node's processes
     if (callerOf(request).via === "task" && /^[^=]*=.*PID/s.test(psArgs))
       throw invalid("no other column of ps can be named PID");
-    const { titles, processes } = await containers.top({ id: request.params.id, psArgs });
+    const id = await resolveComposeName(context, request.params.id);
+    const { titles, processes } = await containers.top({ id, psArgs });
     return { Titles: titles, Processes: processes.map(({ fields }) => fields) };
   });
 

@@ -3,6 +3,7 @@ import { ExecCreateSchema, ExecStartSchema } from "@creel/shared/api/container-c
 import type { Static } from "@creel/shared/api/schema";
 import type { Exec } from "@creel/shared/gen/engine/v1/container.ts";
 import { callerOf } from "../access.ts";
+import { resolveComposeName } from "../compose-names.ts";
 import type { ApiContext } from "../context.ts";
 import { withEndMark } from "../http/end-mark.ts";
 import { headerRead } from "../http/header-read.ts";
@@ -63,7 +64,7 @@ export function execHandlers(rest: RestTable, context: ApiContext): void {
         });
       }
       const { id } = await containers.execCreate({
-        containerId: request.params.id,
+        containerId: await resolveComposeName(context, request.params.id),
         cmd,
         env: body.Env ?? [],
         workingDir: body.WorkingDir ?? "",

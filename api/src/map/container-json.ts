@@ -2,6 +2,7 @@ import { basename } from "node:path";
 import type * as Api from "@creel/shared/api/containers";
 import { humanDuration } from "@creel/shared/duration";
 import type { Container, ContainerState, Endpoint, Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { GATEWAY_BRIDGE } from "@creel/shared/owners";
 import { fromNanos, nanosToSeconds } from "../http/time.ts";
 import { isAddress, macOrEmpty } from "./addresses.ts";
 import type { AtLeast } from "./at-least.ts";
@@ -166,7 +167,9 @@ function toMountPoint(mount: Mount, requested: string, mode: string | undefined)
 
 /** `NetworkSettings.Networks`: connected networks, and those to connect at the next start, which have no addresses. */
 function networksOf(container: Container): Record<string, Api.Endpoint> {
-  const { endpoints, networks } = container;
+  // Docker hides its gateway bridge too: other containers cannot connect to that address
+  const endpoints = container.endpoints.filter(({ networkName }) => networkName !== GATEWAY_BRIDGE);
+  const networks = container.networks.filter(({ network }) => network !== GATEWAY_BRIDGE);
   const isConnected = (name: string) =>
     endpoints.some((end) => end.networkName === name || end.networkId.startsWith(name));
   return Object.fromEntries([

@@ -84,6 +84,7 @@ export function toContainerSpec(body: CreateContainer, inherited: Mount[]): Cont
     sysctls: host.Sysctls ?? {},
     devices: (host.Devices ?? []).map(toDevice),
     files: [],
+    publishAllIpv6: true,
     publishAll: host.PublishAllPorts ?? false,
     consoleSize: toConsoleSize(host.ConsoleSize),
     shell: body.Shell ?? [],

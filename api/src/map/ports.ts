@@ -24,6 +24,7 @@ export function parseBindings(bindings: Bindings): PortBinding[] {
     const { port, protocol } = parsePort(key);
     return (hosts?.length ? hosts : [{ HostIp: "", HostPort: "" }]).map((host) => ({
       hostIp: host.HostIp ?? "",
+      ipv6: true,
       ...hostPorts(host.HostPort ?? ""),
       containerPort: port,
       protocol,

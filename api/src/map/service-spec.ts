@@ -96,6 +96,7 @@ function endpointOf(spec: ServiceBody["EndpointSpec"]): EndpointSpec | undefined
       publishedPort: port.PublishedPort ?? 0,
       publishMode: port.PublishMode || "ingress",
       hostIp: port.HostIP ?? "",
+      ipv6: port.IPv6 ?? undefined,
     })),
   };
 }

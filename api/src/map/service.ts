@@ -167,7 +167,8 @@ function toUpdateConfig(
 }
 
 function toEndpointSpec(endpoint: EndpointSpec | undefined): Api.Service["Endpoint"]["Spec"] {
-  return { Mode: endpoint?.mode || "vip", Ports: nonEmpty((endpoint?.ports ?? []).map(toPort)) };
+  const ports = (endpoint?.ports ?? []).map((port) => ({ ...toPort(port), IPv6: port.ipv6 }));
+  return { Mode: endpoint?.mode || "vip", Ports: nonEmpty(ports) };
 }
 
 /** A published port in Docker's format. */

@@ -314,6 +314,7 @@ function inPort(scope: Scope, port: PortConfig, existing: ServiceSpec | undefine
     targetPort: true,
     publishMode: true,
     hostIp: true,
+    ipv6: true,
     publishedPort: check,
     awaitedPort: check,
   });

@@ -61,7 +61,10 @@ export class Recorder {
             if (name === "events") return untilAborted(options.signal!);
             this.#calls.push([service, name, request]);
             // ends the stream of statistics
-            if (name === "stats" && this.#calls.length > 2)
+            if (
+              name === "stats" &&
+              this.#calls.filter((call) => Array.isArray(call) && call[1] === name).length > 2
+            )
               return Promise.reject(new CreelError("no_such_container"));
             if (method.responseStream) return (async function* () {})();
             const empty = () => method.responseDeserialize(Buffer.alloc(0));

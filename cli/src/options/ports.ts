@@ -80,3 +80,14 @@ function parsePort(text: string, invalidPort: () => Error): number {
   if (!/^\d+$/.test(text) || value > 65535) throw invalidPort();
   return value;
 }
+
+/** The API's fields for the address of a service's port: `0.0.0.0` means only IPv4, and `::` also IPv6. */
+export function addressFields(hostIp = ""): { HostIP?: string; IPv6?: boolean } {
+  if (isWildcard(hostIp)) return hostIp === "" ? {} : { IPv6: hostIp === "::" };
+  return { HostIP: hostIp };
+}
+
+/** Whether a port's address means more than one address of the node. */
+export function isWildcard(hostIp = ""): boolean {
+  return ["", "0.0.0.0", "::"].includes(hostIp);
+}

@@ -4,6 +4,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { DaemonError, unlessOlderDaemon } from "../error.ts";
 import type { Client } from "../rest/client.ts";
 import type { NameKind } from "./arguments.ts";
+import { findByComposeName } from "./compose-name.ts";
 import { ScopedClient } from "./lists.ts";
 import type { Access, Scope } from "./scope.ts";
 
@@ -24,6 +25,7 @@ export async function resolveName(
     case "container":
       return (
         ownService(scope, name) ??
+        (await findByComposeName(client, name, scope.stack))?.reference ??
         (await container(client, scope, name)) ??
         (await resolveName(client, scope, "service", name, access))
       );

@@ -165,7 +165,7 @@ describe("docker's flags for containers", () => {
       assert.match((await run("fourth")).stderr, /18080-18082 failed: all ports are allocated/);
       await cli.ok("rm", "-f", "second", "third", "fourth");
       const udp = await cli.ok("run", "-d", "-p", "17000-17002:7000-7002/udp", "busybox", "sleep", "1000");
-      assert.equal((await cli.ok("port", udp)).split("\n").length, 3);
+      assert.equal((await cli.ok("port", udp)).match(/0\.0\.0\.0/g)?.length, 3);
       await cli.ok("rm", "-f", udp);
     });
 

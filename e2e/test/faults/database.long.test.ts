@@ -75,7 +75,7 @@ describe(`PostgreSQL behind nginx and an application (seed ${SEED})`, () => {
       "ledger_app",
     );
     await ledger.verify();
-    const answer = await creel(fixture.lab).ok("exec", "ledger_app", "nslookup", "-type=a", "app.");
+    const answer = await creel(fixture.lab).ok("exec", "ledger_web", "nslookup", "-type=a", "app.");
     assert.deepEqual(answer.match(/(?<=^Name:.*\nAddress: )\S+/gm), [vip.split("/")[0]]);
   });
 

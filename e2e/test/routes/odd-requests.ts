@@ -1,4 +1,5 @@
 // The same odd requests go to Creel's proxy and to HAProxy, in front of the same task. The proxy's README explains the differences.
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,6 +10,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { docker } from "../../src/cli.ts";
 import type { Fixture } from "../../src/fixture.ts";
+import { gatewayAddress } from "../../src/gateway-address.ts";
 import { ask, everywhere, proxiesOf, type Seen, seen } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 
@@ -150,12 +152,7 @@ export function oddRequests(fixture: Fixture, ca: () => string): void {
     it("are refused or made plain, mostly as by HAProxy", async () => {
       const { lab } = fixture;
       const id = await docker(lab, "node2").ok("ps", "-q", "--filter", "name=shop");
-      const task = await docker(lab, "node2").ok(
-        "inspect",
-        "-f",
-        "{{.NetworkSettings.Networks.creel_gwbridge.IPAddress}}",
-        id,
-      );
+      const task = await gatewayAddress(docker(lab, "node2"), id);
       const config = join(lab.dir, "node2", "haproxy.cfg");
       const timeouts = ["client", "server", "connect"].map((name) => `timeout ${name} 60s\n`).join("");
       writeFileSync(

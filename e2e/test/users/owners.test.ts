@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { type Cli, cliWithConfig, docker } from "../../src/cli.ts";
+import { gatewayAddress } from "../../src/gateway-address.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { LegacyPlugin } from "../../src/plugins.ts";
 import { TestRegistry } from "../../src/registry.ts";
@@ -72,7 +73,7 @@ describe("what belongs to a stack", () => {
     const addressOf = (id: string, network: string) =>
       admin.ok("inspect", "--format", `{{.NetworkSettings.Networks.${network}.IPAddress}}`, id);
     const task = await admin.ok("ps", "-q", "--filter", "name=blog_web");
-    const [ingress, gateway] = [await addressOf(task, "ingress"), await addressOf(task, "creel_gwbridge")];
+    const [ingress, gateway] = [await addressOf(task, "ingress"), await gatewayAddress(admin, task)];
     const published = `${lab.node("node2").address}:8080`;
     const closed = [`${ingress}:81`, `${gateway}:81`, await addressOf(plain, "bridge")];
     const script = `${closed.map((each) => `${knock(each)} &`).join(" ")} wait; echo end`;

@@ -1,3 +1,4 @@
+import { replicaName } from "@creel/shared/compose-names";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { stackDomain } from "@creel/shared/stack";
 import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
@@ -14,4 +15,11 @@ export function aliasNames(view: StoreView, service: Service, networkId: string,
   const inStack = aliases.map((alias) => `${alias}.${stackDomain(stack)}`);
   const isGuest = isPreview(view, stack) && stackOf(view.network(networkId)) !== stack;
   return isGuest ? inStack : [...aliases, ...inStack];
+}
+
+/** The DNS names that Compose gives one replica, such as `shop-web-1`. */
+export function replicaNames(service: Service, slot: number): string[] {
+  const stack = stackOf(service);
+  const name = replicaName({ serviceName: service.spec.name, serviceLabels: service.spec.labels, slot });
+  return stack && name ? [name, `${name}.${stackDomain(stack)}`] : [];
 }

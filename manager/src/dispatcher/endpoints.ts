@@ -28,7 +28,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
-import { aliasNames } from "./aliases.ts";
+import { aliasNames, replicaNames } from "./aliases.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 import { isFenced } from "./leases.ts";
 import { memberBackends } from "./member-names.ts";
@@ -336,7 +336,9 @@ function balancerOf(service: Service, networkId: string, serving: TaskRecord[], 
   const backends: Backend[] = [];
   for (const task of serving) {
     const address = task.attachments().find((at) => at.networkId === networkId)?.address;
-    if (address && isAddress(address)) backends.push({ address, names: ingress ? [] : ownNames(task, view) });
+    if (!address || !isAddress(address)) continue;
+    const names = ingress ? [] : [...ownNames(task, view), ...replicaNames(service, task.slot)];
+    backends.push({ address, names });
   }
   backends.sort((a, b) => (a.address < b.address ? -1 : 1));
   return {
@@ -352,10 +354,11 @@ function balancerOf(service: Service, networkId: string, serving: TaskRecord[], 
 function publishedPorts(service: Service): PublishedPort[] {
   return service.ports
     .filter((port) => port.publishMode !== "host" && port.publishedPort !== 0)
-    .map(({ publishedPort, targetPort, protocol, hostIp }) => ({
+    .map(({ publishedPort, targetPort, protocol, hostIp, ipv6 }) => ({
       publishedPort,
       targetPort,
       protocol: protocol || "tcp",
       address: hostIp,
+      ...(ipv6 && { ipv6 }),
     }));
 }

@@ -18,7 +18,8 @@ export function withRequestedPorts(spec: ServiceSpec): ServiceSpec {
 
 /** The part of the published ports that tasks are created with: host-mode ports, and whether to join the ingress network. */
 export function taskPorts(ports: PortConfig[]): { host: PortConfig[]; ingress: boolean } {
-  const host = ports.filter((port) => !isIngress(port));
+  // `ipv6` replaces no task: earlier releases do not store it, so it also appears when an unchanged file is deployed again
+  const host = ports.filter((port) => !isIngress(port)).map(({ ipv6: _, ...port }) => port);
   return { host, ingress: host.length < ports.length };
 }
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Node, NodeDescription, type PortConfig, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fullNetworks } from "../../src/status/full-networks.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aPort, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
@@ -44,6 +44,28 @@ describe("allocator", () => {
     sim.service("b", aServiceSpec("b", 0, { endpoint: { mode: "vip", ports: [aPort(81), aPort(80)] } }));
     sim.settle();
     assert.deepEqual(ports(), [30_003, 30_002]);
+  });
+
+  it("opens new ports on IPv6, but those from an earlier release only on request", () => {
+    const sim = new Sim();
+    sim.apply(putNode(Node.fromPartial({ ...aNode("n1"), manager: {} })));
+    const runLevel = (featureLevel: number) =>
+      sim.setNode("n1", undefined, NodeDescription.fromPartial({ featureLevel }));
+    const publish = (name: string, ...ports: PortConfig[]) => {
+      sim.service(name, aServiceSpec(name, 0, { endpoint: { mode: "vip", ports } }));
+      sim.settle();
+      return sim.view.service(name)?.ports.map(({ ipv6 }) => ipv6 === true);
+    };
+    sim.apply(putNetwork(aNetwork("w0", "ingress", true)));
+    runLevel(4);
+    assert.deepEqual(publish("old", aPort(80, 8080)), [false]);
+    runLevel(5);
+    assert.deepEqual(publish("old", aPort(80, 8080), aPort(81)), [false, false]);
+    assert.deepEqual(publish("old", aPort(80, 8081)), [false]);
+    assert.deepEqual(publish("old", { ...aPort(80, 8081), ipv6: true }), [true]);
+    assert.deepEqual(publish("new", aPort(80), { ...aPort(81, 9000), ipv6: false }), [true, false]);
+    // Docker's client drops the field
+    assert.deepEqual(publish("new", aPort(80), aPort(81, 9000), aPort(82, 82, "host")), [true, false, true]);
   });
 
   it("allocates no VIP for dnsrr services, and sets the aliases of tasks", () => {

@@ -162,6 +162,7 @@ export const ServiceSpecSchema = Type.Object({
             PublishedPort: maybe(Port),
             PublishMode: Text,
             HostIP: Text,
+            IPv6: maybe(Type.Boolean()),
           }),
         ),
       ),

@@ -280,6 +280,12 @@ export const INTERNAL_LABELS = {
     adminOnly: true,
     meaning: "On the cluster: the name that `creel cluster create` has given it.",
   },
+  "creel.compose-name": {
+    value: text,
+    on: ["container"],
+    adminOnly: true,
+    meaning: "On a task's container: its `container_name`, or a name such as `shop-web-1`.",
+  },
   "creel.container-name": { value: text, serviceLevel: true, meaning: "On a service: its `container_name`." },
   "creel.continuous-backup": {
     value: text,

@@ -1,3 +1,4 @@
+import { groupingLabels } from "@creel/shared/compose-names";
 import { isDeviceKind, isDeviceName } from "@creel/shared/devices";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
@@ -13,8 +14,8 @@ import {
   type TemplateContext,
   taskName,
 } from "@creel/shared/task-template";
-import { ownHostEntries } from "./health.ts";
 import type { NetworkKinds } from "./networks.ts";
+import { ownService, replicaLinks } from "./own-service.ts";
 import { type Expanded, expandTemplates } from "./templates.ts";
 
 export { GATEWAY_BRIDGE };
@@ -82,6 +83,7 @@ export function containerSpec(
     stdinOnce: options?.startedByClient,
     openStdin: container.openStdin,
     labels: {
+      ...(task.isCompose && groupingLabels(task)),
       ...container.labels,
       "com.docker.swarm.node.id": context.nodeId,
       [SERVICE_LABEL]: task.serviceId,
@@ -147,12 +149,13 @@ export function containerSpec(
       .filter((port) => port.publishMode === "host" && !task.spec?.hostNetwork)
       .map((port) => ({
         hostIp: port.hostIp,
+        ipv6: port.ipv6,
         hostPort: port.publishedPort,
         containerPort: port.targetPort,
         protocol: port.protocol,
       })),
     dns: container.dns,
-    extraHosts: [...container.hosts.flatMap(hostEntries), ...ownHostEntries(task)],
+    extraHosts: container.hosts.flatMap(hostEntries),
     log: { driver: task.spec?.logDriver?.name ?? "", options: task.spec?.logDriver?.options ?? {} },
     init: container.init,
     sysctls: container.sysctls,
@@ -191,10 +194,11 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
     return NetworkAttachment.fromPartial({
       network: networkId,
       address,
-      links: ingress.has(networkId) ? [] : links,
+      links: ingress.has(networkId) ? [] : [...replicaLinks(task, networkId), ...links],
       mac: driverOptions[MAC_ADDRESS],
       linkLocal: driverOptions[LINK_LOCAL_ADDRESSES]?.split(","),
       driverOptions,
+      service: ownService(task, networkId),
     });
   });
   const own = task.attachments.filter(({ networkId }) => !ingress.has(networkId));

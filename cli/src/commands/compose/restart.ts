@@ -1,4 +1,5 @@
 import type { Service } from "@creel/shared/api/services";
+import { COMPOSE_NAME_LABEL } from "@creel/shared/compose-names";
 import { invalid } from "@creel/shared/errors";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
@@ -6,6 +7,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { GRACE_PERIOD } from "../../options/compose-flags.ts";
+import { findByComposeName } from "../../scope/compose-name.ts";
 import { type StopOptions, sendToEach, stopOptions } from "../container/lifecycle.ts";
 import { inspectContainer } from "../container/locate.ts";
 import { restartServices } from "../service/restart.ts";
@@ -41,14 +43,20 @@ async function run(context: Context, names: string[], o: StopOptions): Promise<v
   await restartStack(context, keys, { deps: true });
 }
 
-/** The service with exactly this name, unless a container has it. */
+/** The service with exactly this name, or whose only replica has it under Compose, unless a container has it. */
 async function serviceNamed({ client }: Context, name: string): Promise<Service | undefined> {
   const isFree = await inspectContainer(client, name).then(
-    () => false,
+    ({ Name, Config }) => Name !== `/${name}` && Config.Labels?.[COMPOSE_NAME_LABEL] === name,
     (error: unknown) => error instanceof DaemonError && error.status === 404,
   );
   if (!isFree) return undefined;
   // without such a service, the restart reports the missing container
   const service = await client.call("GET /services/:id", { params: { id: name } }).catch(() => undefined);
-  return service?.Spec.Name === name ? service : undefined;
+  if (service?.Spec.Name === name) return service;
+  const replica = await findByComposeName(client, name);
+  if (!replica) return undefined;
+  const { Name, Mode } = replica.service.Spec;
+  if (replica.reference === Name || (replica.reference === `${Name}.1` && Mode?.Replicated?.Replicas === 1))
+    return replica.service;
+  throw invalid(`${name} is one replica: restart its service with creel restart ${Name}`);
 }

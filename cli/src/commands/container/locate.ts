@@ -4,6 +4,7 @@ import { SERVICE_LABEL } from "@creel/shared/task-template";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
+import { findByComposeName } from "../../scope/compose-name.ts";
 import { keepAwakeByName, refuseSleeper } from "../../sleep/wake.ts";
 
 const LOOKUP_MS = 5_000;
@@ -18,14 +19,15 @@ export interface Located {
 
 /**
  * Finds a container by its name: one of this node, or else that of a running task on any node, by the name of its service
- * (`web`), of the task (`web.2`), or by the task's id. Requests about it have to use the returned client.
+ * (`web`), of the task (`web.2`), by the task's id, or by its name under Compose. Requests about it have to use the returned client.
  * `wakes`: its service is woken, and stays awake until the command exits.
  */
 export async function locateContainer(
-  { client }: Context,
+  context: Context,
   name: string,
   { wakes = true } = {},
 ): Promise<Located> {
+  const { client } = context;
   try {
     const service = (await inspectContainer(client, name)).Config.Labels?.[SERVICE_LABEL];
     // not awaited: a node's own containers can be entered without a leader
@@ -33,6 +35,8 @@ export async function locateContainer(
     return { client, container: name };
   } catch (error) {
     if (!(error instanceof DaemonError) || error.status !== 404) throw error;
+    const replica = await findByComposeName(client, name);
+    if (replica) return await locateContainer(context, replica.reference, { wakes });
     const serviceName = name.replace(/\.\d+$/, "");
     const service = wakes ? await keepAwakeByName(client, serviceName) : undefined;
     const task = await findTask(client, name);
@@ -49,6 +53,7 @@ export async function locateContainer(
 /** The other started replicas, if `name` is that of the located container's service. */
 export async function otherReplicas(client: Client, name: string, { task }: Located): Promise<Located[]> {
   if (!task || name.endsWith(`.${task.Slot}`) || task.ID.startsWith(name)) return [];
+  if (await findByComposeName(client, name)) return [];
   const filters = JSON.stringify({ service: [task.ServiceID], "desired-state": ["running"] });
   return (await client.call("GET /tasks", { query: { filters } })).flatMap((each) => {
     const container = firstStarted([each])?.Status.ContainerStatus?.ContainerID;
@@ -69,7 +74,8 @@ export async function inspectContainer(
   if (found?.Name === `/${name}`) return found;
   // a node that is no manager knows no services
   const service = await client.call("GET /services/:id", { params }).catch(() => undefined);
-  if (service?.Spec.Name === name) throw new DaemonError(404, `service ${name} has no running task`);
+  if (service?.Spec.Name === name || (await findByComposeName(client, name)))
+    throw new DaemonError(404, `service ${name} has no running task`);
   return await inspecting;
 }
 
@@ -84,7 +90,8 @@ export function firstStarted(tasks: Task[], slot?: number): Task | undefined {
   return first("running") ?? first("starting");
 }
 
-async function findTask(client: Client, name: string): Promise<Task | undefined> {
+/** The started task that `web`, `web.2` or an id means. */
+export async function findTask(client: Client, name: string): Promise<Task | undefined> {
   const find = async (filters: Record<string, string[]>, slot?: number) => {
     const query = { filters: JSON.stringify({ ...filters, "desired-state": ["running"] }) };
     // a node that is no manager knows no tasks

@@ -6,8 +6,10 @@ import { DaemonError } from "../../error.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery, searchOptions } from "../../options/logs.ts";
 import { logOutput } from "../../output/log-output.ts";
+import type { Client } from "../../rest/client.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
-import { inspectContainer } from "./locate.ts";
+import { findByComposeName } from "../../scope/compose-name.ts";
+import { findTask, inspectContainer } from "./locate.ts";
 
 export function logs(command: Command, bind: Bind): void {
   busFlags(
@@ -27,16 +29,12 @@ export function logs(command: Command, bind: Bind): void {
       const found = await inspectContainer(client, name).catch(async (error: unknown) => {
         const isMissing = error instanceof DaemonError && error.status === 404;
         // without such a service or task, the error about the container stands
-        const service =
-          isMissing &&
-          (await client
-            .call("GET /services/:id", { params: { id: name } })
-            .catch(() => client.call("GET /tasks/:id", { params: { id: name } }))
-            .catch(() => {}));
-        if (!service) throw error;
+        const source = isMissing && (await serviceOrTask(client, name));
+        if (!source) throw error;
+        return source;
       });
-      if (!found)
-        return (await import("../service/logs.ts")).printLogs(context, name, {
+      if (typeof found === "string")
+        return (await import("../service/logs.ts")).printLogs(context, found, {
           ...o,
           trunc: true,
           resolve: true,
@@ -58,4 +56,16 @@ export function logs(command: Command, bind: Bind): void {
     "creel logs --since 10m -t web",
     "creel logs --bus nats://10.0.0.5:4222 -f SERVICE",
   );
+}
+
+/** The name or id by which the cluster knows the service or task. */
+async function serviceOrTask(client: Client, name: string): Promise<string | undefined> {
+  const replica = await findByComposeName(client, name);
+  const id = replica?.reference ?? name;
+  const exists = await client
+    .call("GET /services/:id", { params: { id } })
+    .catch(() => client.call("GET /tasks/:id", { params: { id } }))
+    // the caller reports the missing container
+    .catch(() => undefined);
+  return exists ? id : (await findTask(client, id))?.ID;
 }

@@ -8,7 +8,7 @@ import type {
 import { ALL_DEVICES, isDeviceKind } from "@creel/shared/devices";
 import { invalid } from "@creel/shared/errors";
 import { keyValues } from "../../options/key-values.ts";
-import type { PublishedPort } from "../../options/ports.ts";
+import { addressFields, type PublishedPort } from "../../options/ports.ts";
 import { changedByKey, changedList, changedMap, merge, merged } from "./changes.ts";
 import { changedReferences } from "./references.ts";
 import { container } from "./spec-container.ts";
@@ -192,7 +192,7 @@ export function portConfigs(ports: PublishedPort[]): PortConfig[] {
     TargetPort: port.target,
     ...(port.published > 0 && { PublishedPort: port.published }),
     PublishMode: port.mode,
-    ...(port.hostIp !== "" && { HostIP: port.hostIp }),
+    ...addressFields(port.hostIp),
   }));
 }
 

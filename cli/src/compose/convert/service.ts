@@ -1,6 +1,7 @@
 import { byOption, type OptionFields } from "@creel/shared/api/service-options";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { defined } from "@creel/shared/objects";
+import { addressFields } from "../../options/ports.ts";
 import { parseDevice, securityFields } from "../../options/security.ts";
 import type { FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
 import { bytes, nanoseconds } from "../read/values.ts";
@@ -288,6 +289,7 @@ interface PortSpec {
   PublishedPort?: number;
   PublishMode: string;
   HostIP?: string;
+  IPv6?: boolean;
 }
 
 function portOf({ target, published, protocol = "tcp", mode = "ingress", host_ip }: Port): PortSpec {
@@ -296,7 +298,7 @@ function portOf({ target, published, protocol = "tcp", mode = "ingress", host_ip
     TargetPort: target,
     ...(published !== undefined && { PublishedPort: published }),
     PublishMode: mode,
-    ...(host_ip !== undefined && { HostIP: host_ip }),
+    ...addressFields(host_ip),
   };
 }
 

@@ -1,4 +1,4 @@
-import { parsePorts } from "../../options/ports.ts";
+import { isWildcard, parsePorts } from "../../options/ports.ts";
 import type { Port } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
 import { integer, object, oneOf, optional, type Reader, type Scope, text } from "./schema.ts";
@@ -21,7 +21,11 @@ const longFormSchema = object<Port & { app_protocol?: string; name?: string }>(
 export const ports: Reader<Port[]> = (node, scope) => {
   if (node.kind !== "list") return scope.fail(node, "must be a list");
   const all = node.items.flatMap((item, i) => scope.child(i, item.position).read(readPorts, item) as Port[]);
-  return [...new Map(all.map((each) => [JSON.stringify(each), each])).values()];
+  const repeats = Map.groupBy(all, ({ host_ip, ...rest }) =>
+    JSON.stringify([rest, isWildcard(host_ip) || host_ip]),
+  );
+  // of `0.0.0.0` and `::`, the latter includes both
+  return [...repeats.values()].map((same) => same.find(({ host_ip }) => host_ip !== "0.0.0.0") ?? same[0]);
 };
 
 function readPorts(node: Node, scope: Scope): Port[] {
@@ -36,7 +40,7 @@ function readPorts(node: Node, scope: Scope): Port[] {
       target,
       ...(published > 0 && { published }),
       protocol,
-      ...(isSingleAddress(hostIp) && { host_ip: hostIp }),
+      ...(hostIp !== "" && { host_ip: hostIp }),
     }));
   } catch {
     scope.fail(
@@ -57,11 +61,7 @@ function readLongForm(node: Node, scope: Scope): Port[] {
       mode: "ingress",
       protocol: "tcp",
       ...found,
-      ...(host_ip && isSingleAddress(host_ip) ? { host_ip } : {}),
+      ...(host_ip ? { host_ip } : {}),
     },
   ];
-}
-
-function isSingleAddress(address: string | undefined): boolean {
-  return !["", "0.0.0.0", "::", undefined].includes(address);
 }

@@ -1,3 +1,4 @@
+import { IPV6_PORTS, nodesWithout } from "@creel/shared/features";
 import type { PortConfig, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isIngress, type StoreView } from "../../store/mod.ts";
 
@@ -38,7 +39,23 @@ export class PortPool {
       if (publishedPort === undefined) return undefined;
       ports.push({ ...port, publishedPort });
     }
-    return ports;
+    return ports.map((port) => {
+      const ipv6 = port.ipv6 ?? this.servesIpv6(service, port);
+      return ipv6 === undefined ? port : { ...port, ipv6 };
+    });
+  }
+
+  /**
+   * The default for a port: an existing one stays as it is. A new one serves IPv6, unless the service has ports from an earlier
+   * release, whose firewall rules may cover only IPv4. So no update or rollback opens those.
+   */
+  private servesIpv6({ ports }: Service, port: PortConfig): boolean | undefined {
+    const existing = ports.find(
+      ({ publishedPort, protocol }) => publishedPort === port.publishedPort && protocol === port.protocol,
+    );
+    if (existing) return existing.ipv6;
+    if (ports.some(({ ipv6 }) => ipv6 === undefined)) return undefined;
+    return nodesWithout(IPV6_PORTS, this.view.nodes()).length === 0 ? true : undefined;
   }
 
   private take(protocol: string): number | undefined {

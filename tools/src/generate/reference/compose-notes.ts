@@ -29,7 +29,8 @@ export const SERVICE_NOTES: Record<string, Note> = {
   cgroup_parent: HOST_ACCESS,
   cgroupns_mode: "The same as `cgroup`.",
   configs: FILE_USE,
-  container_name: "Becomes a network alias of the service. Tasks have names such as `shop_web.1`.",
+  container_name:
+    "Becomes a network alias of the service. Like `shop-web-1`, it works with `creel exec`, `logs`, `cp`, `top` and `restart`. On the task's node it also works with `docker exec`, `logs`, `cp`, `top`, `stats` and `inspect`. Lists show names such as `shop_web.1`.",
   cpu_count: FOR_WINDOWS,
   cpu_percent: FOR_WINDOWS,
   cpu_period: "With `cpu_quota`, another way to write `cpus`.",
@@ -67,7 +68,8 @@ export const SERVICE_NOTES: Record<string, Note> = {
   pid: SHARES,
   ports: "Published on every node; with `mode: host`, on the nodes that run a task.",
   "ports.app_protocol": ONLY_DESCRIBES,
-  "ports.host_ip": "As in `127.0.0.1:8085:80`: published only on this address of each node.",
+  "ports.host_ip":
+    "As in `127.0.0.1:8085:80`: published only on this address of each node. `0.0.0.0` leaves out IPv6.",
   "ports.name": ONLY_DESCRIBES,
   post_start:
     "Runs in each container after it starts, and again if creeld restarts during the hook. The task is running once its hooks finish. It fails if a hook fails, or after 30 minutes. `privileged` in a hook needs host access.",
