@@ -48,7 +48,7 @@ import { serveMetrics } from "./metrics/server.ts";
 import { measureOwnFiles } from "./own-files.ts";
 import { writePidfile } from "./pidfile.ts";
 import { ProxySupervisor } from "./proxy/supervisor.ts";
-import { isSystemService } from "./systemd.ts";
+import { isSystemService, mountOrder } from "./systemd.ts";
 import { UserPort } from "./users/port.ts";
 
 /** A running daemon. */
@@ -86,7 +86,13 @@ export async function startDaemon(
     await requireDataRoot(config, logger, signal);
     const facts = readFacts(config, random);
     const rootDisk = await recordDataRoot(config.dataRoot, facts.id, logger);
-    const places = new Places({ dataRoot: config.dataRoot, rootDisk, clock, logger });
+    const places = new Places({
+      dataRoot: config.dataRoot,
+      rootDisk,
+      onMount: mountOrder(logger),
+      clock,
+      logger,
+    });
     void places.poll();
     const engine = connectEngine(config.engineSocket);
     cleanups.push(() => engine.close());

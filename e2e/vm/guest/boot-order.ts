@@ -115,9 +115,9 @@ const lateDisk: Check = {
   async check() {
     await siteAnswers();
     const reason = async () => {
-      const { stdout } = await run("creel", "status");
-      assert.match(stdout, new RegExp(`${MOUNT}.*not mounted`));
-      return stdout;
+      const problems = JSON.stringify((await api<{ Problems: unknown }>("GET", "/creel/status")).Problems);
+      assert.match(problems, new RegExp(`${MOUNT}.*not mounted`));
+      return problems;
     };
     note(await until("the status names the disk", reason, WAIT_SECONDS));
     assert.equal(await docker("ps", "-q", "--filter", "name=writer"), "");
