@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { buildImage } from "../../../tools/src/image.ts";
@@ -17,10 +18,9 @@ function traefikImage(): Promise<Buffer> {
     const options = ["-qy", "--no-deps", "-p", join(folder, "env"), "-c", "conda-forge"];
     execFileSync("micromamba", ["create", ...options, `traefik=${VERSION}`]);
   });
-  const program = join(conda, "env/bin/traefik");
-  const files = withLibraries(program).map((file) =>
-    file.path.endsWith("/traefik") ? { ...file, path: "traefik" } : file,
-  );
+  const program = { path: "traefik", content: readFileSync(join(conda, "env/bin/traefik")), mode: 0o755 };
+  // it needs the dynamic loader, although ldd lists nothing
+  const files = [program, ...withLibraries("/bin/true")];
   return buildImage({ tag: "traefik:3", files, entrypoint: ["/traefik"] });
 }
 
