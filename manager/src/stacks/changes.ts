@@ -17,24 +17,16 @@ import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-config
 import { isJob, type StoreView } from "../store/mod.ts";
 import { composeKeys } from "./compose-keys.ts";
 import { updatedNetwork } from "./networks.ts";
-import { rerunsOf } from "./reruns.ts";
-import { hasFailedRun } from "./runs.ts";
+import { hasFailedRun, rerunsOf } from "./reruns.ts";
+import type { Round } from "./round.ts";
 import { dataOf, type NewValues, targetOf } from "./target.ts";
 
 /** The detail of a change that gives a secret or config another value. */
 export const NEW_VALUE = "value";
 
-/** A deployment's objects beside the cluster. Each step that describes itself adds what it has found. */
-export interface Comparison {
-  view: StoreView;
-  deployment: Deployment;
-  content: StackContent;
-  readValue(id: string): Buffer;
-  /** The new values of secrets and configs, by kind and name. */
-  values: Map<string, Buffer>;
-  steps: DeploymentStep[];
-  warnings: string[];
-}
+type Subject = Pick<Round, "view" | "deployment" | "content">;
+type Work = Pick<Deployment, "changes" | "steps" | "warnings">;
+type ReadValue = (id: string) => Buffer;
 
 /** The secrets and configs of a stack, each with its kind. */
 export function filesOf(
@@ -50,17 +42,18 @@ export function valuesOf(content: StackContent): string[] {
   return [...new Set([...filesOf(content).map(({ file }) => file.value), ...sent])];
 }
 
-/** What happens to the networks, secrets and configs. */
-export function objectChanges({
-  view,
-  deployment,
-  content,
-  readValue,
-  values,
-  warnings,
-}: Comparison): StackChange[] {
-  const changes: StackChange[] = [];
-  const add = (change: Partial<StackChange>) => changes.push(StackChange.fromPartial(change));
+/** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
+export function workOf(subject: Subject, readValue: ReadValue): Work {
+  const work: Work = { changes: [], steps: [], warnings: [] };
+  const newValues = addObjects(work, subject, readValue);
+  addServices(work, subject, newValues);
+  return work;
+}
+
+/** Adds what happens to the networks, secrets and configs. */
+function addObjects(work: Work, { view, deployment, content }: Subject, readValue: ReadValue): NewValues {
+  const values: NewValues = new Map();
+  const add = (change: Partial<StackChange>) => work.changes.push(StackChange.fromPartial(change));
   for (const spec of content.networks) {
     const { name } = spec;
     const updated = updatedNetwork(view, spec);
@@ -77,7 +70,7 @@ export function objectChanges({
     const data = readValue(file.value);
     const differs = !dataOf(existing)?.equals(data);
     const origin = differs && kind === SECRETS ? originOf(view, deployment, existing, file) : "deployed";
-    if (origin !== "deployed") warnings.push(ROTATION_WARNINGS[origin](name));
+    if (origin !== "deployed") work.warnings.push(ROTATION_WARNINGS[origin](name));
     const isNew = differs && origin !== "rotated";
     if (isNew) values.set(`${kind.name} ${name}`, data);
     const details = [
@@ -87,38 +80,26 @@ export function objectChanges({
     if (details.length > 0)
       add({ kind: kind.name, name, action: "update", details, fromRevision: isNew ? existing.revision : 0 });
   }
-  return changes;
+  return values;
 }
 
-/** What happens to the services of the content. */
-export function serviceChanges({
-  view,
-  deployment,
-  content,
-  values,
-  steps,
-  warnings,
-}: Comparison): StackChange[] {
-  const newValues: NewValues = (kind, name) => values.get(`${kind.name} ${name}`);
+/** Adds what happens to the services, including those that are removed. */
+function addServices(work: Work, { view, deployment, content }: Subject, newValues: NewValues): void {
+  const { changes, steps, warnings } = work;
   const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
   const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
   const reruns = rerunsOf(view, services, (spec) => isRecreated(spec) || getsNewTasks(view, spec, newValues));
-  return services.flatMap((service) => {
+  for (const service of services) {
     const reason = isRecreated(service.spec) ? "is recreated" : reruns.get(service.spec.name);
     const { step, change } = stepOf(view, service, newValues, steps, reason);
     steps.push(step);
     const current = view.serviceByName(step.service)?.spec ?? service.spec;
     if (!deployment.rollbackTo)
       append(warnings, withRuledReplicas(service.spec, current, "declared").warnings);
-    return change ? StackChange.fromPartial({ kind: "service", name: step.service, ...change }) : [];
-  });
-}
-
-/** The services that go. */
-export function removals({ view, deployment }: Comparison): StackChange[] {
-  return deployment.remove
-    .filter((name) => view.serviceByName(name))
-    .map((name) => StackChange.fromPartial({ kind: "service", name, action: "remove" }));
+    if (change) changes.push(StackChange.fromPartial({ kind: "service", name: step.service, ...change }));
+  }
+  for (const name of deployment.remove.filter((each) => view.serviceByName(each)))
+    changes.push(StackChange.fromPartial({ kind: "service", name, action: "remove" }));
 }
 
 const ROTATION_WARNINGS = {
@@ -144,11 +125,6 @@ function originOf(
   return deployed.includes(file.value) ? "rotated" : "unknown";
 }
 
-/** The spec with this count of forced updates. */
-export function withForceUpdate(spec: ServiceSpec, forceUpdate: number): ServiceSpec {
-  return { ...spec, task: { ...spec.task, forceUpdate } };
-}
-
 const replacesTasks = (differences: string[]): boolean =>
   differences.some(
     (field) =>
@@ -158,9 +134,7 @@ const replacesTasks = (differences: string[]): boolean =>
 function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {
   const current = view.serviceByName(spec.name);
   if (!current) return true;
-  return replacesTasks(
-    targetOf(view, withForceUpdate(spec, current.spec.task.forceUpdate), current, newValues).differences,
-  );
+  return replacesTasks(targetOf(view, spec, current, newValues).differences);
 }
 
 /** `reason`: why the service gets new tasks even if it has not changed. */
@@ -175,12 +149,7 @@ function stepOf(
   const step = DeploymentStep.fromPartial({ service: spec.name, state: "waiting", changes: true });
   if (!current) return { step, change: { action: "create" } };
   step.forceUpdate = current.spec.task.forceUpdate;
-  const { spec: target, differences } = targetOf(
-    view,
-    withForceUpdate(spec, step.forceUpdate),
-    current,
-    newValues,
-  );
+  const { spec: target, differences } = targetOf(view, spec, current, newValues);
   const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule(spec)];
   const runsOnce = wantsJob || spec.task.restart?.condition === "none";
   const restarted = dependsOn.filter(

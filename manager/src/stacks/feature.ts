@@ -1,8 +1,9 @@
 import { CANCELLING } from "@creel/shared/features";
 import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import { withWrites } from "../control/proposal.ts";
 import type { ManagerFeature } from "../feature.ts";
 import { cancelDeployments } from "./cancel.ts";
-import { cleanup } from "./deployments/cleanup.ts";
+import { cleanup, leftovers } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
 import { changeStackEnv } from "./env.ts";
 import { exitedServerFindings } from "./exited-servers.ts";
@@ -10,8 +11,8 @@ import { keptImages } from "./kept-images.ts";
 import { recordManualChange } from "./manual-changes.ts";
 import { compareVolumes, findPaths } from "./node-resources.ts";
 import { probes } from "./probes/controller.ts";
-import { RemoteNodes } from "./probes/nodes.ts";
-import { stackRecords, withRecord } from "./records.ts";
+import { remoteNodes } from "./probes/nodes.ts";
+import { recordWrites, stackRecords } from "./records.ts";
 import { deploy, forgetStack, storeStackValue } from "./requests.ts";
 import { deploymentFindings } from "./status.ts";
 import { deploymentCauses } from "./why.ts";
@@ -24,7 +25,7 @@ export const stacks = {
         let proposal = deploy(request, context);
         for (const each of context.checks)
           proposal = each.extendDeployment?.(proposal, request, context) ?? proposal;
-        return withRecord(proposal, request, context.view);
+        return withWrites(proposal, recordWrites(request, context.view));
       },
       retries: true,
     },
@@ -35,13 +36,14 @@ export const stacks = {
   },
   afterRequest: recordManualChange,
   firstLoops: (options) => [
+    { name: "deployment leftovers", run: leftovers(options) },
     { name: "deployments", run: deployments(options) },
     ...(options.planning ? [] : [{ name: "deployment history", run: cleanup() }]),
   ],
   loops: () => [{ name: "stack records", run: stackRecords }],
   controllers: ({ peers }) => ({
     "kept images": keptImages(peers),
-    probations: probes(({ clock, logger }) => new RemoteNodes({ peers, clock, logger })),
+    probations: probes(({ clock, logger }) => remoteNodes({ peers, clock, logger })),
   }),
   serviceCauses: deploymentCauses,
   firstFindings: deploymentFindings,

@@ -1,6 +1,9 @@
-import { backoff, type Millis, messageOf } from "@creel/shared";
+import { backoff, type Millis } from "@creel/shared";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import {
+  type StackResourcesServer,
+  StackResourcesService,
+} from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import {
   type Deployment,
   type NodeStacksServer,
@@ -10,14 +13,14 @@ import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { policyOf } from "@creel/shared/policy";
 import { pinnedImages, serviceImages } from "@creel/shared/stack";
 import type { NodeConnector } from "@creel/shared/tls";
-import type { Controller, ControllerContext } from "../controllers/controller.ts";
-import { nodeAddress, openNode } from "../grpc/addresses.ts";
+import type { Controller } from "../controllers/controller.ts";
+import { nodeAddress } from "../grpc/addresses.ts";
 import { changesOf, isReady, type StoreView } from "../store/mod.ts";
-import { removeOldImages } from "./node-resources.ts";
+import { nodeCaller } from "./node-resources.ts";
 
 /** On how many nodes each image is kept. */
 const COPIES = 3;
-const TIMEOUT_MS = 60 * 60_000;
+const TIMEOUT_MS = { keep: 60 * 60_000, remove: 10 * 60_000 };
 /** The first and the longest pause before images are asked for again. Even those that are kept may have been pruned since. */
 const PAUSE_MS = { first: 10_000, longest: 60 * 60_000 };
 
@@ -29,20 +32,6 @@ export function keptImages(peers: NodeConnector): Controller {
   let failures = 0;
   /** Whether a node may have images that it need not keep. */
   let isUsed = false;
-
-  /** Whether the node has them all. */
-  async function ask({ logger, signal }: ControllerContext, node: Node, images: string[]): Promise<boolean> {
-    using peer = openNode<NodeStacksServer>(peers, NodeStacksService, node, TIMEOUT_MS);
-    try {
-      return (await peer.calls.keepImages({ images }, { signal })).missing.length === 0;
-    } catch (error) {
-      logger.debug(
-        { node: node.id, error: messageOf(error) },
-        "a node could not keep the images of deployments",
-      );
-      return false;
-    }
-  }
 
   return {
     concerns(changes) {
@@ -69,11 +58,15 @@ export function keptImages(peers: NodeConnector): Controller {
         .nodes()
         .filter((node) => isReady(node) && nodeAddress(node) !== "")
         .sort((a, b) => Number(!a.manager) - Number(!b.manager) || a.meta!.createdAt - b.meta!.createdAt);
-      const areKept = (
-        await Promise.all(nodes.slice(0, COPIES).map((node) => ask(context, node, images)))
-      ).every(Boolean);
-      if (areKept) await Promise.all(nodes.slice(COPIES).map((node) => ask(context, node, [])));
-      await removeOldImages(context.view(), peers, historiesOf(context.view()), context.signal);
+      const { logger, signal } = context;
+      const call = nodeCaller<NodeStacksServer>({ peers, logger }, NodeStacksService, TIMEOUT_MS.keep);
+      const keep = (on: Node[], images: string[]) =>
+        Promise.all(on.map((node) => call(node, (calls) => calls.keepImages({ images }, { signal }))));
+      const areKept = (await keep(nodes.slice(0, COPIES), images)).every(
+        (each) => each?.missing.length === 0,
+      );
+      if (areKept) await keep(nodes.slice(COPIES), []);
+      await removeOldImages(context.view(), peers, signal);
       failures = areKept ? Number.POSITIVE_INFINITY : failures + 1;
       return isUsed ? context.clock.now() + backoff(PAUSE_MS.first, PAUSE_MS.longest, failures) : undefined;
     },
@@ -94,10 +87,15 @@ function imagesOf(view: StoreView, deployments: Deployment[]): string[] {
   return pinnedImages(services.map(({ spec }) => spec));
 }
 
-function historiesOf(view: StoreView): ImageHistories {
+/** Tells the nodes which images the stacks still need. One that misses the call catches up with the next. */
+async function removeOldImages(view: StoreView, peers: NodeConnector, signal: AbortSignal): Promise<void> {
   const byStack = Map.groupBy(view.of(DEPLOYMENTS).list(), ({ stack }) => stack);
-  return {
+  const needed = {
     histories: [...byStack].map(([stack, history]) => ({ stack, images: imagesOf(view, history) })),
     inUse: serviceImages(view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec])),
   };
+  const call = nodeCaller<StackResourcesServer>({ peers }, StackResourcesService, TIMEOUT_MS.remove);
+  await Promise.all(
+    view.nodes().map((node) => call(node, (calls) => calls.removeOldImages(needed, { signal }))),
+  );
 }

@@ -2,7 +2,6 @@ import { CreelError } from "@creel/shared";
 import type { Deploy, Deployment, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import type { StoreView } from "../store/mod.ts";
-import { withForceUpdate } from "./changes.ts";
 import { specDifferences } from "./differences.ts";
 import { targetOf } from "./target.ts";
 
@@ -24,7 +23,7 @@ export function unchangedLocked(
     const current = view.serviceByName(name);
     if (wanted && current?.spec?.task) {
       if (before && specDifferences(wanted, before).length === 0) return name;
-      const { differences } = targetOf(view, withForceUpdate(wanted, current.spec.task.forceUpdate), current);
+      const { differences } = targetOf(view, wanted, current);
       if (differences.length === 0) return name;
     }
     throw CreelError.withText("not_allowed", refusal);

@@ -5,7 +5,7 @@ import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { DEPLOYMENTS, deploymentsOf, hasEnded, MANUAL_CHANGES } from "@creel/shared/kinds/deployment";
+import { deploymentsOf, hasEnded, MANUAL_CHANGES } from "@creel/shared/kinds/deployment";
 import { isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { specDifferences } from "./differences.ts";
 
@@ -43,16 +43,4 @@ function changedService({ kind }: ControlRequest, actions: Action[], view: Store
 /** Whether a user has changed the service since the deployment was requested. */
 export function isChangedManually(view: StoreView, { id }: Deployment, service: string): boolean {
   return view.of(MANUAL_CHANGES).get(`${id}/${service}`) !== undefined;
-}
-
-/** Removes the records of deployments that have ended. */
-export function forgetManualChanges(view: StoreView): Action[] {
-  const old = view
-    .of(MANUAL_CHANGES)
-    .list()
-    .filter((change) => {
-      const deployment = view.of(DEPLOYMENTS).get(change.deployment);
-      return !deployment || hasEnded(deployment);
-    });
-  return old.length > 0 ? [write(old.map(({ id }) => MANUAL_CHANGES.remove(id)))] : [];
 }

@@ -1,6 +1,6 @@
+import { type Logger, messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
-  type ImageHistories,
   type StackResourcesServer,
   StackResourcesService,
   type VolumeComparison,
@@ -11,12 +11,32 @@ import {
   NodeStacksService,
   type PathList,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import type { NodeConnector } from "@creel/shared/tls";
+import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
+import type { ServiceDefinition } from "@grpc/grpc-js";
 import { nodeAddress, openNode } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
 
 const QUERY_TIMEOUT_MS = 10_000;
-const REMOVE_TIMEOUT_MS = 10 * 60_000;
+
+type Call<Server, T> = (calls: NodeConnection<Server>["calls"]) => Promise<T>;
+
+/** Calls one of the nodes' services. The result is undefined if the node is down or the call fails. */
+export function nodeCaller<Server>(
+  { peers, logger }: { peers: NodeConnector; logger?: Logger },
+  service: ServiceDefinition,
+  timeoutMs: number,
+): <T>(node: Node | undefined, call: Call<Server, T>) => Promise<T | undefined> {
+  return async (node, call) => {
+    if (!node || isDown(node) || nodeAddress(node) === "") return undefined;
+    try {
+      using peer = openNode<Server>(peers, service, node, timeoutMs);
+      return await call(peer.calls);
+    } catch (error) {
+      logger?.debug({ node: node.id, error: messageOf(error) }, "could not call a node for a deployment");
+      return undefined;
+    }
+  };
+}
 
 /** Which of the paths each node has. */
 export function findPaths(
@@ -24,10 +44,8 @@ export function findPaths(
   peers: NodeConnector,
   paths: string[],
 ): Promise<Map<string, PathList>> {
-  return callNodes(view, async (node) => {
-    using peer = openNode<NodeStacksServer>(peers, NodeStacksService, node, QUERY_TIMEOUT_MS);
-    return await peer.calls.findPaths({ paths, contents: {} });
-  });
+  const call = nodeCaller<NodeStacksServer>({ peers }, NodeStacksService, QUERY_TIMEOUT_MS);
+  return byNode(view, (node) => call(node, (calls) => calls.findPaths({ paths, contents: {} })));
 }
 
 /** How the volumes of these names differ on each node. */
@@ -36,28 +54,17 @@ export function compareVolumes(
   peers: NodeConnector,
   volumes: WantedVolume[],
 ): Promise<Map<string, VolumeComparison[]>> {
-  return callNodes(view, async (node) => {
-    using peer = openNode<StackResourcesServer>(peers, StackResourcesService, node, QUERY_TIMEOUT_MS);
-    return (await peer.calls.compareVolumes({ volumes })).volumes;
-  });
+  const call = nodeCaller<StackResourcesServer>({ peers }, StackResourcesService, QUERY_TIMEOUT_MS);
+  return byNode(view, (node) =>
+    call(node, async (calls) => (await calls.compareVolumes({ volumes })).volumes),
+  );
 }
 
-/** Tells the nodes which images the stacks still need. One that misses the call catches up with the next. */
-export async function removeOldImages(
+/** The results by node id. Nodes without one are missing. */
+async function byNode<T>(
   view: StoreView,
-  peers: NodeConnector,
-  histories: ImageHistories,
-  signal: AbortSignal,
-): Promise<void> {
-  await callNodes(view, async (node) => {
-    using peer = openNode<StackResourcesServer>(peers, StackResourcesService, node, REMOVE_TIMEOUT_MS);
-    await peer.calls.removeOldImages(histories, { signal });
-  });
-}
-
-/** The results by node id. Nodes that are down or whose call fails are missing. */
-async function callNodes<T>(view: StoreView, call: (node: Node) => Promise<T>): Promise<Map<string, T>> {
-  const nodes = view.nodes().filter((node) => !isDown(node) && nodeAddress(node) !== "");
-  const results = await Promise.allSettled(nodes.map(async (node) => [node.id, await call(node)] as const));
-  return new Map(results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : [])));
+  of: (node: Node) => Promise<T | undefined>,
+): Promise<Map<string, T>> {
+  const results = await Promise.all(view.nodes().map(async (node) => [node.id, await of(node)] as const));
+  return new Map(results.flatMap(([id, result]) => (result ? [[id, result]] : [])));
 }

@@ -7,7 +7,6 @@ import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.t
 import { ABSENT, write } from "@creel/shared/kind";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf } from "@creel/shared/owners";
-import { type Proposal, withWrites } from "../control/proposal.ts";
 import { sourceAfter } from "../environments/target.ts";
 import { usersOfPath } from "../locations/mod.ts";
 import type { Loop } from "../loops/mod.ts";
@@ -16,11 +15,7 @@ import { changesOf, type StoreView, stackOf } from "../store/mod.ts";
 const MAX_PATHS = 4_000;
 
 /** Adds what a deployment says of its paths and its source to the stack's record, in one step with it. Throws if it would hide data. */
-export function withRecord(proposal: Proposal, request: Deploy, view: StoreView): Proposal {
-  return withWrites(proposal, recordWrites(request, view));
-}
-
-function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
+export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
   const { stack, record, resetPaths, content } = request;
   if (!record || !content) return [];
   const mounts = content.services.flatMap(({ spec }) => spec?.task?.container?.mounts ?? []);

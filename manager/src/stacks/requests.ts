@@ -32,8 +32,7 @@ import { checkStackCallees } from "../sites/checks.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { checkObjectOwners } from "../users/checks.ts";
 import { cancel } from "./cancel.ts";
-import { filesOf, valuesOf } from "./changes.ts";
-import { workOf } from "./deployments/phases.ts";
+import { filesOf, valuesOf, workOf } from "./changes.ts";
 import { goesFirst, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
 import { isChangedManually } from "./manual-changes.ts";
@@ -76,8 +75,8 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   };
   const used = valuesOf(content);
   used.forEach(readValue);
-  checkPorts(view, content, scope);
   const deployed = content.services.filter((each) => !scope.untouched.includes(nameOf(each)));
+  checkPorts(view, deployed, scope.remove);
   checkStackCallees(
     deployed.flatMap(({ spec }) => spec ?? []),
     view,
@@ -305,12 +304,7 @@ export function inOrder(services: StackService[]): StackService[] {
 }
 
 /** Refuses a port that two services would publish after the deployment. */
-function checkPorts(
-  view: StoreView,
-  { services }: StackContent,
-  { remove, untouched }: Omit<Scope, "content">,
-): void {
-  const deployed = services.filter((each) => !untouched.includes(nameOf(each)));
+function checkPorts(view: StoreView, deployed: StackService[], remove: string[]): void {
   const replaced = new Set([...deployed.map(nameOf), ...remove]);
   const after = view.services().filter((service) => !replaced.has(nameOf(service)));
   for (const { spec, origin } of deployed) {

@@ -2,12 +2,12 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { maxOf } from "@creel/shared";
-import { type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { currentTasks } from "../causes/progress.ts";
-import { isJob, isLive, type StoreView } from "../store/mod.ts";
+import { hasFailed, isJob, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { exitedTasks } from "./exited-servers.ts";
 
 const nameOf = ({ spec }: StackService): string => spec?.name ?? "";
@@ -78,4 +78,18 @@ function dataOf(spec: ServiceSpec | undefined): string[] {
     .filter(({ source, readOnly }) => source !== "" && !readOnly)
     .map(({ source, subpath, target }) => `${source}/${subpath}:${target}`)
     .sort();
+}
+
+/** Whether a task of a service that runs once has failed, and none has done its work since. */
+export function hasFailedRun(view: StoreView, service: Service): boolean {
+  const tasks = currentTasks(view, service);
+  const isMadeUp = (failed: TaskRecord) =>
+    tasks.some(
+      (task) =>
+        task.slot === failed.slot &&
+        (service.spec?.mode?.$case !== "globalJob" || task.nodeId === failed.nodeId) &&
+        (task.state === TaskState.TASK_STATE_COMPLETE ||
+          (isLive(task) && task.state === TaskState.TASK_STATE_RUNNING)),
+    );
+  return tasks.some((task) => hasFailed(task) && !isMadeUp(task));
 }

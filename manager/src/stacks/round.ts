@@ -28,13 +28,19 @@ export interface Round {
   requests: RequestContext;
   /** In a plan nothing fails for tasks that do not run, so that it shows the whole change. */
   planning: boolean;
-  /** Whether an earlier deployment of the stack has not ended. */
-  isBehind: boolean;
   /** Whether a later deployment of the stack waits. */
   isAwaited: boolean;
   actions: Action[];
   warnings: string[];
   wakeAt: Millis;
+}
+
+export type Timer = Pick<Round, "now" | "wakeAt">;
+
+/** Whether it is time; otherwise the loop runs again when it is. */
+export function isDue(timer: Timer, time: Millis): boolean {
+  if (time > timer.now) timer.wakeAt = Math.min(timer.wakeAt, time);
+  return time <= timer.now;
 }
 
 /** What requests need of a loop's context: the time, and bytes for ids. None of a deployment's requests looks at Raft's status. */

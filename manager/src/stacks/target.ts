@@ -18,8 +18,8 @@ const STACK_IMAGE = "com.docker.stack.image";
 const IMAGE_FIELD = "TaskTemplate.ContainerSpec.Image";
 const SENT_FIELD = "TaskTemplate.ContainerSpec.SentFiles";
 
-/** The value that a secret or config is about to get; undefined if it keeps the current one. */
-export type NewValues = (kind: SecretOrConfigKind, name: string) => Buffer | undefined;
+/** The values that secrets and configs are about to get, by kind and name. */
+export type NewValues = Map<string, Buffer>;
 
 /** The spec that a deployment gives a service, and what that changes. */
 export interface Target {
@@ -38,9 +38,11 @@ export function targetOf(
   view: StoreView,
   wanted: ServiceSpec,
   current: Service | undefined,
-  newValues: NewValues = () => undefined,
+  newValues?: NewValues,
+  forceUpdate = (current?.spec ?? wanted).task.forceUpdate,
 ): Target {
-  const linked = withKeptReplicas(withIds(view, wanted), current?.spec);
+  const forced = { ...wanted, task: { ...wanted.task, forceUpdate } };
+  const linked = withKeptReplicas(withIds(view, forced), current?.spec);
   if (!current?.spec) return { spec: linked, differences: [] };
   const spec = withKeptParts(linked, current.spec);
   const fields = [
@@ -107,15 +109,11 @@ function withKeptParts(spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
 }
 
 /** The secrets and configs of which a spec has another value than it should have. */
-export function outdatedValues(
-  view: StoreView,
-  spec: ServiceSpec,
-  newValues: NewValues = () => undefined,
-): string[] {
+export function outdatedValues(view: StoreView, spec: ServiceSpec, newValues?: NewValues): string[] {
   const names = SECRETS_AND_CONFIGS.flatMap((kind) =>
     kind.refs(spec.task).flatMap(({ id, name, revision }) => {
       const object = kind.get(view, id);
-      const wanted = newValues(kind, name) ?? dataOf(object);
+      const wanted = newValues?.get(`${kind.name} ${name}`) ?? dataOf(object);
       return !wanted || dataOf(object, revision)?.equals(wanted) ? [] : `${kind.name} ${name}`;
     }),
   );

@@ -21,17 +21,9 @@ export function deploymentCauses(view: StoreView, service: Service): WhyCause[] 
   const isAffected =
     step.state === "failed" || step.state === "undone" || (step.state === "skipped" && step.changes);
   // somebody may have mended it since
-  if (
-    deployment.state !== "failed" ||
-    !isAffected ||
-    (step.state === "failed" && isChangedSince(view, service, step.taskId))
-  )
-    return [];
+  const isChanged = step.state === "failed" && view.record(step.taskId)?.specVersion !== service.specVersion;
+  if (deployment.state !== "failed" || !isAffected || isChanged) return [];
   const text = `deployment ${number} failed${step.state === "failed" ? "" : ", so it keeps its earlier version"}: ${error}`;
   const failedTaskId = step.taskId || steps.find(({ taskId }) => taskId)?.taskId;
   return [newCause("deployment", endedAt, text, { failedTaskId })];
-}
-
-function isChangedSince(view: StoreView, service: Service, taskId: string): boolean {
-  return view.record(taskId)?.specVersion !== service.specVersion;
 }

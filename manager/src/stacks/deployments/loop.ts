@@ -6,12 +6,8 @@ import type { LoopOptions } from "../../feature.ts";
 import type { Loop, LoopContext, LoopResult } from "../../loops/loop.ts";
 import { workflowLoop } from "../../runner/loop.ts";
 import type { StoreView } from "../../store/mod.ts";
-import { forgetManualChanges } from "../manual-changes.ts";
-import { removeEndedRollouts } from "../rollout/end.ts";
-import { removeEndedWatches } from "../rollout/sites.ts";
 import { type Round, requestContext } from "../round.ts";
 import { cancel, refuse, stepsOf } from "./phases.ts";
-import { removeKilledJobs } from "./queue.ts";
 
 const MAX_WARNINGS = 100;
 
@@ -30,35 +26,18 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
           !hasEnded(each) || each.displaced.length > 0 || each.steps.some(({ mayReturn }) => mayReturn),
       )
       .sort((a, b) => a.number - b.number);
-    const queues = Map.groupBy(open, ({ stack }) => stack);
-    return open.map((stored) => {
-      const queue = queues.get(stored.stack)?.filter((each) => !hasEnded(each)) ?? [];
-      return {
-        ...common,
-        deployment: structuredClone(stored),
-        content: contentOf(view, stored.content),
-        isBehind: stored !== queue[0],
-        isAwaited: queue.some(({ number, cancellation }) => number > stored.number && !cancellation),
-        actions: [],
-        warnings: [],
-        wakeAt: Infinity,
-      };
-    });
+    const queued = open.filter((each) => !hasEnded(each) && !each.cancellation);
+    return open.map((stored) => ({
+      ...common,
+      deployment: structuredClone(stored),
+      content: contentOf(view, stored.content),
+      isAwaited: queued.some(({ stack, number }) => stack === stored.stack && number > stored.number),
+      actions: [],
+      warnings: [],
+      wakeAt: Infinity,
+    }));
   };
-  const run = workflowLoop({ turns, stepsOf, cancel, onError: refuse, record }, checks);
-  return (view, changed, context) => {
-    const ended = removeEndedRollouts(view, context.now);
-    const leftovers = [
-      ...ended.actions,
-      ...removeEndedWatches(view),
-      ...removeKilledJobs(view),
-      ...forgetManualChanges(view),
-    ];
-    const running = run(view, changed, context);
-    const actions = [...leftovers, ...running.actions];
-    const wakeAt = Math.min(running.wakeAt ?? Infinity, planning ? Infinity : ended.wakeAt);
-    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
-  };
+  return workflowLoop({ turns, stepsOf, cancel, onError: refuse, record }, checks);
 }
 
 function record(round: Round): LoopResult {

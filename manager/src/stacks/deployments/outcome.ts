@@ -2,14 +2,13 @@
 import { append } from "@creel/shared";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { isJob } from "../../store/mod.ts";
-import { abortRollout } from "../rollout/end.ts";
 import { mayFixWithout } from "../rollout/sites.ts";
 import { setState } from "../rollout/state.ts";
 import { dependenciesOn, isUpdated, type Round, serviceIn } from "../round.ts";
 import { type Decision, decide, type Failure, type StackConditions } from "./decision.ts";
 import { spreadValues } from "./prepare.ts";
 import { keptWarnings, removeObsolete } from "./removals.ts";
-import { undo, undoStep } from "./undo.ts";
+import { abortRollout, undo, undoStep } from "./undo.ts";
 
 export function decisionFor(round: Round, interruption?: StackConditions["interruption"]): Decision {
   const { steps, immediate } = round.deployment;

@@ -6,10 +6,10 @@ import { write } from "@creel/shared/kind";
 import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { PROGRESS_TIMEOUT_MS } from "../../causes/deadline.ts";
 import type { Step, StepProgress } from "../../runner/workflow.ts";
-import { type Comparison, objectChanges, removals, serviceChanges } from "../changes.ts";
+import { workOf } from "../changes.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { watchSites } from "../rollout/sites.ts";
-import type { Round } from "../round.ts";
+import { isDue, type Round } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
 import { ongoingCrash } from "../unrelated-failures.ts";
 import { watchRollbacks } from "./failed-rollbacks.ts";
@@ -28,19 +28,9 @@ export function stepsOf({ deployment }: Round): Step<Round>[] {
   return steps.map((isOver) => ({ advance: (round) => (isOver(round) ? {} : { waiting: "" }) }));
 }
 
-/** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
-export function workOf(
-  subject: Pick<Comparison, "view" | "deployment" | "content">,
-  readValue: Comparison["readValue"],
-): Comparison & { changes: StackChange[] } {
-  const comparison: Comparison = { ...subject, readValue, values: new Map(), steps: [], warnings: [] };
-  const changes = [objectChanges, serviceChanges, removals].flatMap((compare) => compare(comparison));
-  return { changes, ...comparison };
-}
-
 function awaitTurn(round: Round): boolean {
   const { view, deployment, planning, requests } = round;
-  if (round.isBehind) {
+  if (deploymentsOf(view, deployment.stack).find((each) => !hasEnded(each))?.id !== deployment.id) {
     noteWait(round, deployment.changes);
     return false;
   }
@@ -83,8 +73,7 @@ function limitWait(round: Round, text: string): void {
     deployment.meta?.createdAt ?? now,
   );
   const deadline = since + (deployment.timeout || PROGRESS_TIMEOUT_MS.job);
-  if (now >= deadline) end(round, `it timed out in the queue: ${text}`);
-  else round.wakeAt = Math.min(round.wakeAt, deadline);
+  if (isDue(round, deadline)) end(round, `it timed out in the queue: ${text}`);
 }
 
 /** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. False if it cannot begin. */

@@ -1,8 +1,7 @@
 // Whose turn it is among the deployments of a stack.
 import { CANCELLING, nodesWithout } from "@creel/shared/features";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Deployment, DeploymentWait, StackChange } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { isUnderWay } from "../../loops/jobs/run.ts";
 import type { StoreView } from "../../store/mod.ts";
 import { killCommand, runningJobs } from "../running-jobs.ts";
@@ -46,15 +45,4 @@ export function waitOf(
       text: `a job of deployment ${killer.number} is stopping, for at most its grace period`,
     }
   );
-}
-
-/** Removes the jobs that a user has asked to kill: a task that was only stopped would be replaced. */
-export function removeKilledJobs(view: StoreView): Action[] {
-  const ids = view
-    .of(DEPLOYMENTS)
-    .list()
-    .flatMap(({ killedJobs }) => killedJobs);
-  return [...new Set(ids)]
-    .filter((id) => view.service(id))
-    .map((value) => ({ kind: { $case: "removeService", value } }));
 }

@@ -10,7 +10,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
 import { isDown, isJob, occupiesNode, stackOf, withRequestedPorts } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
-import { actionFor, type Round, request, serviceIn } from "../round.ts";
+import { actionFor, isDue, type Round, request, serviceIn } from "../round.ts";
 import { targetOf } from "../target.ts";
 import { convertedData } from "./converted-data.ts";
 
@@ -66,20 +66,15 @@ export function removeFirst(round: Round, { id, spec }: Service, by: string, wha
 
 /** Whether a service that was removed for this step still has a task, which may yet end in time. */
 export function isStillStopping(round: Round, step: DeploymentStep): boolean {
-  const { view, now, deployment } = round;
+  const { view, deployment } = round;
   const removed = deployment.displaced.filter(({ by }) => by === step.service);
   if (removed.length === 0) return false;
   const grace = maxOf(removed.map(({ spec }) => spec?.task?.container?.stopGracePeriod ?? 0));
   const end = step.appliedAt + STOPPING_MS + grace;
   const isStopping = removed
     .flatMap(({ id }) => (view.service(id) ? [] : view.recordsOfService(id)))
-    .some((task) => {
-      const node = view.node(task.nodeId);
-      return occupiesNode(task) && node !== undefined && !isDown(node);
-    });
-  if (!isStopping || now >= end) return false;
-  round.wakeAt = Math.min(round.wakeAt, end);
-  return true;
+    .some((task) => occupiesNode(task) && !isDown(view.node(task.nodeId)));
+  return isStopping && !isDue(round, end);
 }
 
 const writtenBy = (spec: ServiceSpec | undefined): string[] =>

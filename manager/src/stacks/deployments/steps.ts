@@ -10,7 +10,6 @@ import { factsIn } from "@creel/shared/service-facts";
 import { currentTasks } from "../../causes/progress.ts";
 import { withAwaitedPorts } from "../../control/awaited-ports.ts";
 import { isJob } from "../../store/mod.ts";
-import { withForceUpdate } from "../changes.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { beginForUpdate, beginRollout, rolloutIn } from "../rollout/begin.ts";
 import { conditionsOf, isUnplaced, meets } from "../rollout/conditions.ts";
@@ -157,7 +156,7 @@ export function interrupt(round: Round): void {
 export function targetFor(round: Round, step: DeploymentStep): Target {
   const current = round.view.serviceByName(step.service);
   const forceUpdate = Math.max(step.forceUpdate, current?.spec?.task?.forceUpdate ?? 0);
-  return targetOf(round.view, withForceUpdate(serviceIn(round, step.service).spec, forceUpdate), current);
+  return targetOf(round.view, serviceIn(round, step.service).spec, current, undefined, forceUpdate);
 }
 
 function apply(round: Round, step: DeploymentStep): void {

@@ -84,3 +84,16 @@ function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string 
     return `the rollback failed: ${messageOf(error)}`;
   }
 }
+
+/** Keeps visitors from the new tasks that a failure leaves behind. To be called before the service is rolled back. */
+export function abortRollout({ view, actions }: Round, step: DeploymentStep): void {
+  if (step.state === "running") step.note = "";
+  const service = view.serviceByName(step.service);
+  if (
+    !service ||
+    !updatePlanOf(view, service).isSupervised ||
+    service.spec.update?.failureAction === "continue"
+  )
+    return;
+  append(actions, withdraw(view, service, step.state === "failed" ? "all" : "withheld"));
+}

@@ -1,7 +1,6 @@
 // Records how the old version responds, before any of its tasks is stopped.
 
 import { sleep } from "@creel/shared";
-import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Baseline,
   type Check,
@@ -22,6 +21,7 @@ import type { PageLoader, Site } from "./page.ts";
 import type { ProbeContext } from "./probe.ts";
 import { checkFor, siteOf } from "./site-map.ts";
 import { NO_VISITS, sum } from "./statistics.ts";
+import type { RolloutState } from "./task-check.ts";
 import { visitsOf } from "./visits.ts";
 
 /** How long the visitors of tasks are counted that will be gone when their replacements start. */
@@ -29,21 +29,19 @@ const COUNT_MS = 1_000;
 const PAGE_ATTEMPTS = 3;
 
 /** The old tasks, until they have been probed. */
-export function baselineTasks(view: StoreView, service: Pick<Service, "id">, rollout: Rollout): TaskRecord[] {
+export function baselineTasks(view: StoreView, rollout: Rollout): TaskRecord[] {
   if (!rollout.hasChecks || rollout.baseline) return [];
   const earlier = new Set(rollout.earlier);
   return view
-    .recordsOfService(service.id)
+    .recordsOfService(rollout.id)
     .filter((task) => earlier.has(task.id) && acceptsTraffic(task) && canAskTasks(view.node(task.nodeId)));
 }
 
 export async function takeBaseline(
   { nodes, clock, pages }: ProbeContext,
-  view: StoreView,
-  service: Service,
-  rollout: Rollout,
+  { view, service, rollout }: RolloutState,
 ): Promise<Baseline> {
-  const tasks = baselineTasks(view, service, rollout);
+  const tasks = baselineTasks(view, rollout);
   const { checks } = policyOf(service.spec);
   const baseline: Baseline = { answers: {}, pages: {}, visits: NO_VISITS };
   const takePage = async (check: Check): Promise<void> => {

@@ -1,4 +1,3 @@
-import { messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Answer,
@@ -7,11 +6,10 @@ import {
   NodeChecksService,
   type Visits,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
-import type { NodeConnection } from "@creel/shared/tls";
-import { nodeAddress, openNode } from "../../grpc/addresses.ts";
 import { VISIT_COUNTER } from "../../proxies/counters.ts";
 import { type SamplerIo, sampleProxies } from "../../proxies/sampler.ts";
-import { canAskTasks, isDown } from "../../store/mod.ts";
+import { canAskTasks } from "../../store/mod.ts";
+import { nodeCaller } from "../node-resources.ts";
 
 /** A series takes a second, and its last request may time out by each of two protocols. */
 const ASK_TIMEOUT_MS = 15_000;
@@ -24,40 +22,15 @@ export interface Nodes {
 }
 
 /** Asks the nodes over gRPC. */
-export class RemoteNodes implements Nodes {
-  readonly #io: SamplerIo;
-
-  constructor(io: SamplerIo) {
-    this.#io = io;
-  }
-
-  async ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]> {
-    const request = { taskId, check, count, stopsAtError: true };
-    return (await this.#call(node, (calls) => calls.ask(request)))?.answers ?? [];
-  }
-
-  async countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined> {
-    return node && (await sampleProxies(this.#io, VISIT_COUNTER, [node]))[0]?.value;
-  }
-
-  async whichRun(node: Node | undefined, ids: string[]): Promise<string[] | undefined> {
-    return (await this.#call(node, (calls) => calls.whichRun({ ids })))?.ids;
-  }
-
-  async #call<T>(
-    node: Node | undefined,
-    call: (calls: NodeConnection<NodeChecksServer>["calls"]) => Promise<T>,
-  ): Promise<T | undefined> {
-    if (!node || !canAskTasks(node) || isDown(node) || nodeAddress(node) === "") return undefined;
-    try {
-      using connection = openNode<NodeChecksServer>(this.#io.peers, NodeChecksService, node, ASK_TIMEOUT_MS);
-      return await call(connection.calls);
-    } catch (error) {
-      this.#io.logger.debug(
-        { node: node.id, error: messageOf(error) },
-        "could not ask a node about a task on probation",
-      );
-      return undefined;
-    }
-  }
+export function remoteNodes(io: SamplerIo): Nodes {
+  const call = nodeCaller<NodeChecksServer>(io, NodeChecksService, ASK_TIMEOUT_MS);
+  return {
+    async ask(node, taskId, check, count) {
+      if (!canAskTasks(node)) return [];
+      const request = { taskId, check, count, stopsAtError: true };
+      return (await call(node, (calls) => calls.ask(request)))?.answers ?? [];
+    },
+    countVisits: async (node) => node && (await sampleProxies(io, VISIT_COUNTER, [node]))[0]?.value,
+    whichRun: async (node, ids) => (await call(node, (calls) => calls.whichRun({ ids })))?.ids,
+  };
 }

@@ -45,8 +45,8 @@ export class TaskProbe {
   async checkTasks(state: RolloutState): Promise<void> {
     const { view, service, rollout, deployment, fresh, withheld } = state;
     const context = this.#context;
-    if (baselineTasks(view, service, rollout).length > 0)
-      return await this.#report(state, { baseline: await takeBaseline(context, view, service, rollout) });
+    if (baselineTasks(view, rollout).length > 0)
+      return await this.#report(state, { baseline: await takeBaseline(context, state) });
     const [now, until] = [context.clock.now(), deployment.probationUntil];
     const isLast = until > 0 && now >= until && rollout.lookedAt < until && (await this.#stillRun(state));
     const tasks = [...withheld, ...fresh];

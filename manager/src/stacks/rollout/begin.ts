@@ -36,7 +36,6 @@ export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpe
 export function beginForUpdate(round: Round, service: Service, next: ServiceSpec): void {
   const current = service.spec;
   const whatRuns = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
-  if (!current) return;
   if (isDeepStrictEqual(whatRuns(current), whatRuns(next)) && !changesChecks(current, next)) {
     if (hasNoReplicas(current) && !hasNoReplicas(next)) beginRollout(round, service.id, next);
     else if (wasUnproven(round.view, round.deployment, next.name)) beginRollout(round, service.id, next);
@@ -74,7 +73,7 @@ export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: 
   const plan = { isSupervised: true, needsClearance, cleared: more.earlier ?? [] };
   const rollout = Probation.fromPartial({ id, deployment: deployment.id, hasChecks, passed, plan, ...more });
   const canOverlap = startsBeside(rollout);
-  const needsBaseline = !canOverlap && baselineTasks(view, { id }, rollout).length > 0;
+  const needsBaseline = !canOverlap && baselineTasks(view, rollout).length > 0;
   const phase = passed ? "finishing" : needsBaseline ? "baseline" : "starting";
   const orders = ordersFor(phase, {
     traffic: "both",

@@ -33,7 +33,7 @@ export function conditionsOf(observed: Observation): Conditions {
   return {
     ...faults,
     wait: waitOf(observed, faults.stuck?.code),
-    needsBaseline: rollout !== undefined && needsBaseline(observed, rollout),
+    needsBaseline: !!rollout && !startsBeside(rollout) && baselineTasks(round.view, rollout).length > 0,
     isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting && observed.awaited.length === 0,
     hasConverged: hasConverged && !isLost,
     hasNothingToProve: hasNothingToProve(observed),
@@ -121,10 +121,6 @@ export function isUnplaced({ verdict: { state, progress } }: Observation): boole
 /** A plan goes on where the deployment would fail, so that it shows the whole change. */
 function isPlanned(observed: Observation): boolean {
   return observed.round.now >= observed.verdict.deadline || (isUnplaced(observed) && !observed.room.isComing);
-}
-
-function needsBaseline({ round, service }: Observation, rollout: Rollout): boolean {
-  return !startsBeside(rollout) && baselineTasks(round.view, service, rollout).length > 0;
 }
 
 function hasNothingToProve({ service, rollout, verdict: { progress } }: Observation): boolean {

@@ -8,7 +8,6 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { taskName } from "../../causes/format.ts";
 import { currentPortFaults } from "../../causes/ports.ts";
-import type { Progress } from "../../causes/progress.ts";
 import { isRecycled } from "../../loops/restart-policy.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import {
@@ -30,13 +29,13 @@ import { siteWatchOf } from "./sites.ts";
 
 /** Empty if the service's verdict says enough. */
 export function noteOf(observed: Observation, next: Transition, duration: Millis): string {
-  const { round, service, rollout, verdict, phase } = observed;
+  const { round, rollout, phase } = observed;
   if (next.state === "done" && keepsRunning(observed))
     return "it is still running and will not be restarted when it exits: if it is a server, change its restart policy";
   if (observed.step.failsAsBefore)
     return "not rolled back, because it was already crashing this way before the deployment";
   if (!rollout || next.state === "failed") return "";
-  if (next.state === "done") return unprovenNote(round.view, service, rollout, verdict.progress);
+  if (next.state === "done") return unprovenNote(observed, rollout);
   if (next.wait === "WaitingForNode") return "waiting for its node to come back";
   if (next.state === "probation" && phase === "probation") return probationNote(observed, rollout, duration);
   return rollout.waiting ? objectionCause(round.view, rollout.waiting).text : "";
@@ -78,14 +77,10 @@ function untriedNote(view: StoreView, service: Service): string | undefined {
 }
 
 /** What a probation that has ended well could not show; empty if nothing. */
-function unprovenNote(
-  view: StoreView,
-  service: Service,
-  { passed, visits, wasAsked, silentNodes, shared }: Rollout,
-  slots: Progress,
-): string {
+function unprovenNote({ round: { view }, service, verdict }: Observation, rollout: Rollout): string {
+  const { passed, visits, wasAsked, silentNodes, shared } = rollout;
   const untried = untriedNote(view, service);
-  if (slots.wanted === 0 && (!passed || hasNoReplicas(service.spec)))
+  if (verdict.progress.wanted === 0 && (!passed || hasNoReplicas(service.spec)))
     return untried ?? "the new version is untested because it has no replicas";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = policyOf(service.spec).checks.some(({ isRoute }) => isRoute);
@@ -93,7 +88,7 @@ function unprovenNote(
   return [
     untried,
     fault && `WARNING: ${taskName(view, fault.task)} ${conditionText(fault)}`,
-    slots.tasks.some((task) => isRecycled(service, task)) &&
+    verdict.progress.tasks.some((task) => isRecycled(service, task)) &&
       "a new task has exited and was restarted, which is normal only for a queue worker",
     wasAsked &&
       visits === 0 &&

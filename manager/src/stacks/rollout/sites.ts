@@ -1,17 +1,16 @@
 // A release can break a site whose own service does not change, as php-fpm does behind nginx. So a deployment watches all sites of its
 // stack. probes/site-probe.ts sends the requests.
 
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { DEPLOYMENTS, isStepOver } from "@creel/shared/kinds/deployment";
+import { isStepOver } from "@creel/shared/kinds/deployment";
 import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { HTTP_PORT } from "../../sites/claims.ts";
-import { canAskTasks, isJob, type StoreView, servingTasks, stackOf } from "../../store/mod.ts";
+import { canAskTasks, isJob, servingTasks, stackOf } from "../../store/mod.ts";
 import { brokenBefore, isExposed, pageKey } from "../probes/site-probe.ts";
-import { dependenciesOf, type Round } from "../round.ts";
+import { dependenciesOf, isDue, type Round } from "../round.ts";
 
 const MAX_PAGES = 32;
 /** A site that hangs must not delay its fix for long. */
@@ -30,10 +29,7 @@ export function watchSites(round: Round): boolean {
   const watch = stored ?? newWatch(round);
   if (!stored && watch.pages.length > 0) round.actions.push(write([SITE_WATCHES.put(watch)]));
   const until = (watch.meta?.createdAt ?? now) + BASELINE_TIMEOUT_MS;
-  if (watch.hasBaseline || now >= until || !watch.pages.some((page) => isExposed(deployment, page)))
-    return true;
-  round.wakeAt = Math.min(round.wakeAt, until);
-  return false;
+  return watch.hasBaseline || !watch.pages.some((page) => isExposed(deployment, page)) || isDue(round, until);
 }
 
 function newWatch(round: Round): SiteWatch {
@@ -96,13 +92,4 @@ export function mayFixWithout(round: Round, step: DeploymentStep): boolean {
     !isChecked &&
     brokenBefore(siteWatchOf(round)).some((site) => !dependenciesOf(round.content, site).has(step.service))
   );
-}
-
-/** The watch of a failed deployment stays: it tells whether the rollback has brought the sites back. */
-export function removeEndedWatches(view: StoreView): Action[] {
-  return view
-    .of(SITE_WATCHES)
-    .list()
-    .filter(({ deployment }) => (view.of(DEPLOYMENTS).get(deployment)?.state ?? "completed") === "completed")
-    .map(({ id, meta }) => write([SITE_WATCHES.remove(id, meta.version)]));
 }
