@@ -43,6 +43,7 @@ export {
 } from "./service-state.ts";
 export {
   conditionText,
+  fixedPorts,
   mayServePort,
   type PortCondition,
   type PortFault,

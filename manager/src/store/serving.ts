@@ -162,5 +162,6 @@ const hasServed = (task: TaskRecord, port: number): boolean =>
   serves(task, port) || portCondition(task, port) === "stopped";
 const isFixed = ({ listeners }: TaskRecord, port: number): boolean =>
   port < FIRST_EPHEMERAL_PORT || (listeners?.exposed.includes(port) ?? false);
-const fixedPorts = (task: TaskRecord): number[] =>
+/** The task's open ports, without those that were picked at random. */
+export const fixedPorts = (task: TaskRecord): number[] =>
   task.listeners?.open.filter((port) => isFixed(task, port)) ?? [];

@@ -51,6 +51,7 @@ describe("an API behind an unchanged nginx", () => {
   for (const [title, succeeds, state] of POSTS)
     it(`has ${state} if visitors' POSTs ${title}`, async () => {
       const sim = new ProbedCluster(stack(1, START_FIRST));
+      sim.ports = () => [8000];
       let count = 0;
       sim.post = () => succeeds(sim.serving("api") === "api:2" ? ++count : 0);
       await sim.probeFor(10_000);
@@ -79,6 +80,49 @@ describe("an API behind an unchanged nginx", () => {
     sim.ports = (image) => (image === "api:2" ? (sim.now < listensAt ? [] : [8000]) : undefined);
     sim.post = () => sim.serving("api") === "api:1" || sim.now > listensAt;
     assert.equal((await sim.deploy(stack(2, STOP_FIRST))).error, "");
+  });
+
+  for (const options of [START_FIRST, STOP_FIRST])
+    for (const [title, later, says] of [
+      ["is deployed if its errors end", true, /^completed/],
+      [
+        "is deployed with a warning if its visitors leave",
+        undefined,
+        /^completed .*WARNING: .*returns errors/,
+      ],
+      ["is rolled back if its errors go on", false, /^failed .*returns errors/],
+    ] as const)
+      it(`${title}, on a node that reports no listeners (${options.update.order})`, async () => {
+        const sim = new ProbedCluster(stack(1, options));
+        const listensAt = sim.now + 30_000;
+        sim.post = () => sim.serving("api") === "api:1" || (sim.now > listensAt && later);
+        await sim.deploy(stack(2, options));
+        assert.match(outputOf(sim), says);
+      });
+
+  for (const [workedBefore, state] of [
+    [true, "failed"],
+    [false, "completed"],
+  ] as const)
+    it(`has ${state} if it stops first, and POSTs fail that ${workedBefore ? "worked" : "failed"} before`, async () => {
+      const sim = new ProbedCluster(stack(1, STOP_FIRST));
+      sim.ports = () => [8000];
+      sim.post = () => workedBefore && sim.serving("api") === "api:1";
+      await sim.probeFor(3_000);
+      assert.equal((await sim.deploy(stack(2, STOP_FIRST))).state, state);
+    });
+
+  it("may start slowly beside a worker whose random port changes", async () => {
+    const withJobs = (version: number) => [
+      ...stack(version, STOP_FIRST),
+      service("jobs", `jobs:${version}`, START_FIRST),
+      service("cron", "cron:1", { after: { jobs: "started" } }),
+    ];
+    const sim = new ProbedCluster(withJobs(1));
+    const listensAt = sim.now + 40_000;
+    sim.ports = (image) => ({ "jobs:1": [40_001], "jobs:2": [40_002] })[image];
+    sim.respond = () => (sim.serving("api") === "api:1" || sim.now > listensAt ? 200 : 502);
+    assert.equal((await sim.deploy(withJobs(2))).error, "");
   });
 });
 
@@ -175,6 +219,23 @@ describe("Creel's own requests", () => {
       assert.deepEqual([state, requests], ["completed", version]);
     }
   });
+});
+
+describe("a deployment between nodes with and without reported listeners", () => {
+  const SHAPES = {
+    "a route": (image: string) => site("web", image, { labels: { "creel.http.port": "80" } }),
+    "a published port": (image: string) => service("web", image, publishing(80)),
+  };
+  for (const [shape, web] of Object.entries(SHAPES))
+    it(`is not delayed for ${shape}`, async () => {
+      const sim = new ProbedCluster([web("web:1")]);
+      sim.ports = (image) => (image === "web:2" ? [80] : undefined);
+      for (const image of ["web:2", "web:3"]) {
+        const { error, startedAt, endedAt } = await sim.deploy([web(image)], { probation: 2_000 });
+        assert.deepEqual([error, sim.serving()], ["", image]);
+        assert.ok(endedAt - startedAt < 10_000, `${endedAt - startedAt} ms`);
+      }
+    });
 });
 
 describe("a published port that no new task serves", () => {

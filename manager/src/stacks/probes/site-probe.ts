@@ -15,8 +15,10 @@ import { Progress } from "../../causes/progress.ts";
 import {
   acceptsTraffic,
   conditionText,
+  fixedPorts,
   hasFailed,
   isJob,
+  isUpdating,
   mayServePort,
   readyTasks,
   type StoreView,
@@ -87,8 +89,8 @@ export class SiteProbe {
     if (hasEnded(deployment)) findings = await this.#checkRollback(watch, deployment);
     else if (!isReady || !watch.hasBaseline) {
       [this.#failingSince, this.#notListening] = [undefined, undefined];
-      const hasChanged = deployment.steps.some((step) => step.changes && isSettled(step));
-      await this.#countVisits(watch, deployment, hasChanged ? "changing" : "before");
+      const period = affectsVisitors(this.#context.view(), deployment) ? "changing" : "before";
+      await this.#countVisits(watch, deployment, period);
       if (!watch.hasBaseline) findings = await this.#takeBaseline(watch);
     } else if (!watch.error?.isFinal && !(isLast && watch.passedAt >= until))
       findings = await this.#checkRelease(watch, deployment, isLast);
@@ -194,19 +196,19 @@ export class SiteProbe {
     const tasks = sites.flatMap(({ id }) => view.recordsOfService(id).filter(acceptsTraffic));
     const counts = [...(await visitsOf(view, this.#context.nodes, tasks))];
     const [errors, warnings]: [SiteError[], string[]] = [[], []];
+    const backends = changedServices(view, deployment).filter((each) => !isOwnWorker(view, deployment, each));
     for (const site of sites) {
       const { name } = site.spec;
       const needed = dependenciesOf(contentOf(view, deployment.content), name);
       const mayNeed = ({ spec }: Service): boolean =>
         spec.name !== name && (needed.size === 1 || needed.has(spec.name));
-      const backends = changedServices(view, deployment).filter(
-        (each) => !isOwnWorker(view, deployment, each),
-      );
       // its own rollout judges better, as it compares both versions
       if (hasRollout(deployment, site) && !backends.some(mayNeed)) continue;
       const isStarting = restartedServices(view, deployment).some(
         (each) => mayNeed(each) && !isListening(view, each),
       );
+      const isUnknown = backends.some((each) => mayNeed(each) && isUnobserved(view, each));
+      const backend = isUnknown ? "unknown" : isStarting ? "starting" : "listening";
       const wasBroken = brokenBefore(watch).includes(name);
       const own = counts.filter(([id]) => view.record(id)?.serviceId === site.id);
       for (const [kind, part] of Object.entries({ readsOf, writesOf })) {
@@ -216,7 +218,7 @@ export class SiteProbe {
           period,
           now,
         );
-        const found = visits.finding(now, isStarting ? GRACE_MS.startup : GRACE_MS.usual, wasBroken);
+        const found = visits.finding(now, backend, wasBroken);
         if (found?.kind === "unclear") warnings.push(`WARNING: service ${name} ${found.text}`);
         else if (found)
           errors.push({ service: name, text: `${name} ${found.text}`, isFinal: found.kind === "final" });
@@ -261,6 +263,19 @@ const changedServices = (view: StoreView, { steps }: Deployment): Service[] =>
 const restartedServices = (view: StoreView, deployment: Deployment): Service[] =>
   changedServices(view, deployment).filter((each) => !updatePlanOf(view, each).startFirst);
 
+/** Whether a new version serves, or an old one is being stopped. The errors of that outage must not excuse later ones. */
+function affectsVisitors(view: StoreView, deployment: Deployment): boolean {
+  const stopping = restartedServices(view, deployment).filter(isUpdating);
+  return (
+    deployment.steps.some((step) => step.changes && isSettled(step)) ||
+    stopping.some((each) => !isOwnWorker(view, deployment, each))
+  );
+}
+
+/** As on a node of an earlier release. */
+const isUnobserved = (view: StoreView, service: Service): boolean =>
+  readyTasks(view, service).fresh.some(({ listeners }) => !listeners);
+
 const isListening = (view: StoreView, service: Service): boolean =>
   readyTasks(view, service).fresh.some(({ listeners }) => listeners?.open.length);
 
@@ -277,7 +292,7 @@ function movedPort(view: StoreView, deployment: Deployment, gateway: Service): s
   if (changed.some(({ id }) => id === gateway.id)) return undefined;
   for (const service of changed.filter(({ spec }) => policyOf(spec).checks.length === 0)) {
     const { old, fresh } = readyTasks(view, service);
-    const [task, ports = []] = [fresh[0], old[0]?.listeners?.open];
+    const [task, ports] = [fresh[0], old.flatMap(fixedPorts)];
     if (task && ports[0] && !ports.some((port) => mayServePort(task, port)))
       return `${service.spec.name} ${conditionText({ task, port: ports[0] })}`;
   }

@@ -1,6 +1,7 @@
 // Judges a release by the visitors of a route that leads to it only indirectly, such as through an unchanged nginx.
 import type { Millis } from "@creel/shared";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { GRACE_MS } from "./probe.ts";
 import { CHANCE, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
 import { compareWithBefore, errorsText, MIN_ERRORS } from "./visits.ts";
 
@@ -43,10 +44,10 @@ export class SiteVisits {
     else if (this.#errors) this.#errors.successesSince = successes;
   }
 
-  /** `unclear`: some requests have succeeded since the last error, but too few to tell that the errors have ended. */
+  /** `unclear`: too few requests have followed the last error to tell whether the errors have ended. */
   finding(
     now: Millis,
-    graceMs: Millis,
+    backend: "listening" | "starting" | "unknown",
     wasBroken: boolean,
   ): { text: string; kind: "final" | "ongoing" | "unclear" } | undefined {
     if (!this.#errors) return undefined;
@@ -58,6 +59,7 @@ export class SiteVisits {
       ? errorsText(visits, this.#recent)
       : compareWithBefore([visits], sum(this.#history, this.#recent), "last")?.text;
     const isOngoing = successesSince === 0;
+    const graceMs = backend === "listening" ? GRACE_MS.usual : GRACE_MS.startup;
     const hasLasted = (isOngoing ? now : last) >= first + graceMs;
     if (!text || visits.errors < MIN_ERRORS.early) {
       // too few to judge, but the probation must not end just as they begin
@@ -67,6 +69,8 @@ export class SiteVisits {
         ? { text: errorsText(visits, usual), kind: "ongoing" }
         : undefined;
     }
+    // it may have begun to listen since the last visitor
+    if (hasLasted && backend === "unknown" && now >= last + GRACE_MS.usual) return { text, kind: "unclear" };
     return { text, kind: hasLasted ? "final" : isOngoing ? "ongoing" : "unclear" };
   }
 }
