@@ -69,6 +69,7 @@ export const AREAS: Record<string, Area> = {
     needs: ["postgres", ...BACKUPS],
     longNeeds: [...SSH, "rclone", "redis-cli", "mariadb-backup", "sqlite3", "pip3", "go"],
   },
+  "stateful-servers": { paths: ["data/stateful-servers"], longNeeds: ["rsync", "mvn", "javac"] },
   services: {
     paths: ["services", "service"],
     needs: ["dnsmasq"],
