@@ -51,6 +51,7 @@ export {
   portFaults,
   portRegression,
   preferListening,
+  targetChanges,
   targetPorts,
 } from "./serving.ts";
 export {

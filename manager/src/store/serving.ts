@@ -4,7 +4,7 @@
 // |------------|-----------------------------------------------------|-------------------|--------------------------------|
 // | `serving`  | listens on the port                                 | yes               | yes                            |
 // | `unknown`  | is not observed: older node, host network, a job    | yes               | yes                            |
-// | `loopback` | listens on it, but only at a loopback address       | if no task serves | no                             |
+// | `loopback` | listens on it, but only at localhost or on IPv6     | if no task serves | no                             |
 // | `stopped`  | has listened on it, and no longer does              | if no task serves | no                             |
 // | `closed`   | has never listened on it, however long it has run   | if no task serves | no                             |
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -51,7 +51,7 @@ export function conditionText({ task, port }: Pick<PortFault, "task" | "port">):
   const condition = portCondition(task, port);
   if (condition === "stopped") return `has stopped listening on port ${number}`;
   if (condition === "loopback")
-    return `listens on port ${number} only at localhost (127.0.0.1): it must listen on all addresses (0.0.0.0)`;
+    return `listens on port ${number} only at localhost (127.0.0.1) or on IPv6: it must listen on all addresses (0.0.0.0)`;
   if (open.length > 0) return `listens on port ${list(open)}, but not on port ${number}`;
   if (loopback.length > 0) return `listens on port ${list(loopback)} at localhost, but not on port ${number}`;
   return `does not listen on port ${number} or any other TCP port`;
@@ -66,6 +66,19 @@ export function targetPorts(spec: ServiceSpec | undefined): Map<string, number> 
       targets.set(publishedPort ? `port ${publishedPort}` : `target ${targetPort}`, targetPort);
   for (const { id, port, redirect } of routes) if (redirect === "") targets.set(`route ${id}`, port);
   return targets;
+}
+
+/** Each target port of `after`, with the one that it replaces. If one published port goes and one comes, they count as the same. */
+export function targetChanges(
+  before: ServiceSpec | undefined,
+  after: ServiceSpec,
+): { from: number | undefined; to: number }[] {
+  const [earlier, targets] = [targetPorts(before), targetPorts(after)];
+  const onlyIn = (one: Map<string, number>, other: Map<string, number>): [string, number][] =>
+    [...one].filter(([key]) => !other.has(key) && !key.startsWith("route "));
+  const [removed, added] = [onlyIn(earlier, targets), onlyIn(targets, earlier)];
+  if (removed[0] && added[0] && removed.length + added.length === 2) earlier.set(added[0][0], removed[0][1]);
+  return [...targets].map(([key, to]) => ({ from: earlier.get(key), to }));
 }
 
 /**
@@ -116,14 +129,13 @@ export function portRegression(
 ): PortFault | undefined {
   const { listeners } = task;
   if (!listeners || isDeclaredWorker(service)) return undefined;
-  const [earlier, targets] = [targetPorts(before), targetPorts(service.spec)];
+  const changes = targetChanges(before, service.spec);
   const usual = (): Set<number> => new Set(old.flatMap(fixedPorts));
-  for (const [key, port] of targets) {
-    const oldPort = earlier.get(key) ?? port;
+  for (const { to: port, from: oldPort = port } of changes) {
     if (serves(task, port) || !old.some((each) => serves(each, oldPort))) continue;
     return faultOf(task, port, usual().difference(new Set([oldPort])));
   }
-  const isInternal = targets.size + earlier.size === 0 && task.spec.networks.length > 0;
+  const isInternal = changes.length + targetPorts(before).size === 0 && task.spec.networks.length > 0;
   if (!isInternal || (listeners.open.length > 0 && listeners.loopback.length === 0)) return undefined;
   const ports = [...usual()];
   const hidden = ports.find((port) => portCondition(task, port) === "loopback");

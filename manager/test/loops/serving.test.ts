@@ -122,6 +122,11 @@ describe("replicas that do not listen", () => {
 });
 
 describe("a service update and its ports", () => {
+  const renumbered = {
+    endpoint: {
+      ports: [{ publishedPort: 9090, targetPort: 81, protocol: "tcp", publishMode: "ingress" } as const],
+    },
+  };
   const withData = {
     ...replicas(1),
     container: { mounts: [{ type: "volume", source: "data", target: "/data" }] },
@@ -148,7 +153,9 @@ describe("a service update and its ports", () => {
       "completed: local local local",
     ],
     ["that moves the target port too", {}, "moved", publishing("81"), "completed: moved moved moved"],
-    ["of the target port alone", {}, "good", publishing("81"), "paused: good good good"],
+    ["of the target port alone", {}, "good", publishing("81"), "rollback_completed: good good good"],
+    ["of both port numbers", {}, "good", renumbered, "rollback_completed: good good good"],
+    ["of both port numbers and the program", {}, "moved", renumbered, "completed: moved moved moved"],
     ["of a port that never worked", publishing("3000"), "silent", {}, "completed: silent silent silent"],
     ["on nodes that report nothing", {}, "other", {}, "completed: other other other"],
     ["of an internal service to localhost", INTERNAL, "local", {}, "paused: good good"],
@@ -160,6 +167,22 @@ describe("a service update and its ports", () => {
       sim.change(image, next);
       assert.equal(sim.outcome, outcome);
     });
+
+  for (const dead of [0, 1])
+    for (const [what, image, options] of [
+      ["a bad update", "local", {}],
+      ["scaling down", "good", replicas(1)],
+    ] as const)
+      it(`${what} keeps the replica that serves if replica ${dead + 1} is dead`, () => {
+        const sim = new Web(replicas(2));
+        const tasks = sim.live("w");
+        sim.listen(tasks[dead]!, { stopped: [80] });
+        sim.change(image, options);
+        assert.deepEqual(
+          backendTasks(sim.view, sim.web).map(({ id }) => id),
+          [tasks[1 - dead]!.id],
+        );
+      });
 
   it("waits five minutes for each slow starter, and so does the client", () => {
     const sim = new Web();

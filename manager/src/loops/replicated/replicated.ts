@@ -7,6 +7,7 @@ import {
   isReplicated,
   isUnavailable,
   isWanted,
+  portFaults,
   type StoreView,
   type TaskRecord,
   wantedReplicas,
@@ -61,7 +62,7 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
   }
   // members are known to each other by their numbers, so the last ones go
   const pick = hasMembers(service) ? lastSlots : pickSurplus;
-  const surplus = filled.size > replicas ? pick(filled, filled.size - replicas) : [];
+  const surplus = filled.size > replicas ? pick(filled, filled.size - replicas, service) : [];
   const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
     .filter((t) => t.desiredState < TaskState.TASK_STATE_REMOVE)
     .map((t) => t.id);
@@ -115,12 +116,15 @@ function lastSlots(filled: Map<number, TaskRecord[]>, count: number): number[] {
 }
 
 /**
- * Slots to remove: first those that do not run, then those on the nodes with most tasks of the service, newest first.
+ * Slots to remove: first those that do not run or serve, then those on the nodes with most tasks of the service, newest first.
  */
-function pickSurplus(filled: Map<number, TaskRecord[]>, count: number): number[] {
+function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: Service): number[] {
+  const dead = new Set(
+    portFaults(service, [...filled.values()].flat().filter(isRunning)).map(({ task }) => task),
+  );
   const perNode = new Map<string, number>();
   const ranked = [...filled]
-    .map(([slot, tasks]) => ({ slot, running: tasks.find(isRunning) }))
+    .map(([slot, tasks]) => ({ slot, running: tasks.find((task) => isRunning(task) && !dead.has(task)) }))
     .sort((a, b) => a.slot - b.slot)
     .map(({ slot, running }) => {
       const rank = running ? (perNode.get(running.nodeId) ?? 0) + 1 : 0;

@@ -11,6 +11,7 @@ import {
   type TaskRecord,
   updatePlanOf,
 } from "../../store/mod.ts";
+import type { Failure } from "./failures.ts";
 import { updateSettings } from "./settings.ts";
 
 /** How long a running task may take to open a port: if it listens somewhere else, and if it may only be slow. */
@@ -44,7 +45,9 @@ export function awaitedPorts(view: StoreView, service: Service): AwaitedPort[] {
  * Whether an update that fails for a port goes back although its settings say to pause: it has stopped the last task that served. A
  * service with data stays, because the new version may have converted it.
  */
-export function mustRestore(view: StoreView, service: Service): boolean {
+export function mustRestore(view: StoreView, service: Service, { isKept }: Failure): boolean {
+  // Only a published port has changed, so there is nothing to lose.
+  if (isKept) return policyOf(service.spec).routes.length === 0 && !updatePlanOf(view, service).isSupervised;
   const faulty = new Set(awaitedPorts(view, service).map(({ task }) => task));
   if (faulty.size === 0 || policyOf(service.spec).data.written.length > 0) return false;
   return view

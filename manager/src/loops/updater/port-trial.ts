@@ -8,7 +8,13 @@ import {
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { acceptsTraffic, mayServePort, portCondition, type StoreView, targetPorts } from "../../store/mod.ts";
+import {
+  acceptsTraffic,
+  mayServePort,
+  portCondition,
+  type StoreView,
+  targetChanges,
+} from "../../store/mod.ts";
 import { type Failure, portFailure } from "./failures.ts";
 
 /** The status with which an update to `next` begins: `status`, with the ports that the running tasks must now serve. */
@@ -25,11 +31,12 @@ export function withPortTrial(
   const known = routePorts(service.spec);
   const ports = routePorts(next).filter((port) => open.includes(port) || !known.includes(port));
   // unlike a route, a published port may be unused, so it only has to work if it did
-  const targets = targetPorts(next);
-  for (const [key, before] of next.update?.failureAction === "continue" ? [] : targetPorts(service.spec)) {
-    const port = targets.get(key);
-    const hasMoved = port !== before && tasks.some((task) => portCondition(task, before) === "serving");
-    if (port !== undefined && (hasMoved || open.includes(before))) ports.push(port);
+  for (const { from, to } of next.update?.failureAction === "continue"
+    ? []
+    : targetChanges(service.spec, next)) {
+    if (from === undefined) continue;
+    const hasMoved = from !== to && tasks.some((task) => portCondition(task, from) === "serving");
+    if (hasMoved || open.includes(from)) ports.push(to);
   }
   if (ports.length === 0 || tasks.length === 0) return status;
   return {

@@ -15,6 +15,7 @@ import {
   isPaused,
   isReplicated,
   isUpdating,
+  portFaults,
   readyTasks,
   type StoreView,
   type TaskRecord,
@@ -117,14 +118,33 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
     (isMonitored ? failureOfSlots(service, settings, slots, context.now) : undefined);
   if (failure) {
     const failureAction =
-      failure.obstacle && mustRestore(view, service) ? "rollback" : settings.failureAction;
+      failure.obstacle && mustRestore(view, service, failure) ? "rollback" : settings.failureAction;
     return { actions: pauseOrRollBack(service, { ...settings, failureAction }, failure) };
   }
   if (slots.some(({ old }) => old.length > 0))
-    return updateSlots(view, service, settings, slots, slots.filter(needsUpdate), context);
+    return updateSlots(
+      view,
+      service,
+      settings,
+      slots,
+      deadFirst(service, slots.filter(needsUpdate)),
+      context,
+    );
   return plan.staysOpen
     ? { actions: [] }
     : finish(view, service, isMonitored ? settings.monitor : 0, slots, context.now);
+}
+
+/** The slots whose tasks still serve are replaced last. */
+function deadFirst(service: Service, slots: SlotState[]): SlotState[] {
+  const dead = new Set(
+    portFaults(
+      service,
+      slots.flatMap(({ old }) => old),
+    ).map(({ task }) => task),
+  );
+  const rank = ({ old }: SlotState): number => (old.some((task) => dead.has(task)) ? 0 : 1);
+  return slots.toSorted((a, b) => rank(a) - rank(b));
 }
 
 /** The first failure of a new task, if more slots have one than the settings allow. */

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 /// The TCP ports of a namespace.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TcpListeners {
-    /// Those that accept connections from outside.
+    /// Those that accept IPv4 connections from outside, as balancers and proxies open them.
     pub open: BTreeSet<u16>,
     /// The others, without the embedded DNS server's.
     pub loopback: BTreeSet<u16>,
@@ -27,7 +27,7 @@ pub fn listeners_of_processes(pids: &[i32]) -> Vec<Result<TcpListeners>> {
 fn own_listeners() -> Result<TcpListeners> {
     let mut found = TcpListeners::default();
     own_tcp_listeners(|socket| {
-        if !socket.address.is_loopback() {
+        if !socket.address.is_loopback() && !socket.is_ipv6_only {
             found.open.insert(socket.port);
         } else if socket.address != RESOLVER {
             found.loopback.insert(socket.port);
@@ -37,7 +37,7 @@ fn own_listeners() -> Result<TcpListeners> {
     Ok(found)
 }
 
-/// The TCP ports of the namespace that accept connections from outside, by IPv4 or IPv6; ports that listen on
+/// The TCP ports of the namespace that accept connections from outside, by IPv4; ports that listen on
 /// loopback addresses are left out. Blocks for less than a millisecond.
 pub fn listening_ports(netns: &Netns) -> Result<BTreeSet<u16>> {
     Ok(netns.run(own_listeners)??.open)
@@ -47,6 +47,30 @@ pub fn listening_ports(netns: &Netns) -> Result<BTreeSet<u16>> {
 mod tests {
     use super::*;
     use std::net::TcpListener;
+
+    #[test]
+    fn a_port_for_ipv6_only_is_not_open() {
+        use std::os::fd::FromRawFd;
+        // SAFETY: plain calls on a new descriptor, which the listener then owns. Without bind, it gets a free port on all addresses.
+        let listener = unsafe {
+            let fd = libc::socket(libc::AF_INET6, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0);
+            let on: libc::c_int = 1;
+            assert_eq!(
+                libc::setsockopt(
+                    fd,
+                    libc::IPPROTO_IPV6,
+                    libc::IPV6_V6ONLY,
+                    (&raw const on).cast(),
+                    4
+                ),
+                0
+            );
+            assert_eq!(libc::listen(fd, 1), 0);
+            TcpListener::from_raw_fd(fd)
+        };
+        let port = listener.local_addr().unwrap().port();
+        assert!(own_listeners().unwrap().loopback.contains(&port));
+    }
 
     #[test]
     fn ports_are_those_that_others_reach() {

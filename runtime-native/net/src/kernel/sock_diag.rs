@@ -21,6 +21,8 @@ const ESTABLISHED: u32 = 1 << 1;
 const CLOSE_WAIT: u32 = 1 << 8;
 /// The extension, and the attribute, with a socket's `tcp_info`.
 const INET_DIAG_INFO: u16 = 2;
+/// The attribute with an IPv6 listener's option IPV6_V6ONLY.
+const INET_DIAG_SKV6ONLY: u16 = 11;
 /// Of an inet_diag_msg, which its attributes follow.
 const MESSAGE_LENGTH: usize = 72;
 /// In an inet_diag_msg and in a request: the ports, addresses and cookie that identify a socket.
@@ -30,6 +32,7 @@ const ID_LENGTH: usize = 48;
 pub(crate) struct InetSocket {
     pub port: u16,
     pub address: IpAddr,
+    pub is_ipv6_only: bool,
     pub inode: u32,
 }
 
@@ -172,6 +175,9 @@ fn parse(answer: &[u8]) -> Option<InetSocket> {
     Some(InetSocket {
         port: own.port(),
         address: own.ip(),
+        is_ipv6_only: Attributes::parse(answer.get(MESSAGE_LENGTH..)?)
+            .get(INET_DIAG_SKV6ONLY)
+            .is_some_and(|value| value.first() == Some(&1)),
         inode: u32::from_ne_bytes(answer.get(68..72)?.try_into().ok()?),
     })
 }
