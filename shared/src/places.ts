@@ -64,7 +64,7 @@ export function placeText({ name, condition, mountPoint }: Place, hostname: stri
     case "ok":
       return `${subject} is available`;
     case "read-only":
-      return `${subject} has become read-only: ${repair}${accept}`;
+      return `${subject} has become read-only: ${repair}`;
     case "missing":
       return `the disk of ${subject} is not mounted: mount ${mountPoint}${accept}`;
     case "replaced":

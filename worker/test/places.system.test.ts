@@ -58,6 +58,18 @@ describe("the check of a place, on real disks", () => {
     await places.require(path, "write");
   });
 
+  it("makes a new path wait for a disk that is known to be absent, until the operator gives that up", async () => {
+    sh("umount my*");
+    await assert.rejects(places.require(`${path}-new`, "write"), /is not mounted/);
+    await places.accept(path);
+    await places.require(`${path}-later`, "write");
+  });
+
+  it("still knows of a start on nothing after a restore", async () => {
+    await places.acceptDisk(path);
+    assert.deepEqual(places.historyOf(path, 0), { wasAccepted: false, startedEmpty: true });
+  });
+
   it("notices a disk that covers the data, and a link whose disk is absent", async () => {
     sh("ln -s 'my disk/db' link");
     for (const name of ["link", "other"]) await places.require(join(dir, name), "write");

@@ -118,7 +118,7 @@ export function startImageExchange(
         removeOldImages: MANAGERS,
         removePreview: MANAGERS,
       });
-      const stacks = nodeStacksService(engine, fetcher, imageLogger);
+      const stacks = nodeStacksService(engine, fetcher, dependencies.places, imageLogger);
       server.add(NodeStacksService, stacks, { findPaths: MANAGERS, keepImages: MANAGERS });
     },
     async findOnAllNodes(manager, ref) {

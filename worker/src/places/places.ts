@@ -7,7 +7,7 @@ import { type Access, allows, DATA_ROOT, placeText } from "@creel/shared/places"
 import { isFolder } from "@creel/shared/volume-mounts";
 import { type CheckResult, DiskCheck } from "./check.ts";
 import { hasContent } from "./content.ts";
-import { type Disk, diskOf, writeCondition } from "./disk.ts";
+import { type Disk, diskOf, isMounted, writeCondition } from "./disk.ts";
 import { type PlaceRecord, PlaceRecords } from "./records.ts";
 
 const MAX_WRITERS = 20;
@@ -56,18 +56,34 @@ export class Places {
     await this.#records.save();
   }
 
-  /** Records the place as it is now. */
-  async accept(name: string, serviceIds: string[] = []): Promise<void> {
+  /** Records the place's present disk. Its content is not accepted with that: a restore may bring back an emptied state. */
+  async acceptDisk(name: string, change: Partial<PlaceRecord> = {}): Promise<void> {
+    const { path, disk, wasWritable } = await this.#newRecord(name);
+    const record = { writers: {}, ...this.#records.get(name), path, disk, wasWritable, ...change };
+    this.#records.set(name, record);
+    this.#latest.delete(name);
+    if (disk) this.#observe(name, record, { condition: "ok" });
+    await this.#records.save();
+  }
+
+  /** Accepts the place's disk and content, as the data of these services. */
+  accept(name: string, serviceIds: string[] = []): Promise<void> {
     const now = this.#now();
     const writers = {
       ...this.#records.get(name)?.writers,
       ...Object.fromEntries(serviceIds.map((id) => [id, now])),
     };
-    const record = { ...(await this.#newRecord(name)), writers, acceptedAt: now };
-    this.#records.set(name, record);
-    this.#latest.delete(name);
-    if (record.disk) this.#observe(name, record, { condition: "ok" });
-    await this.#records.save();
+    return this.acceptDisk(name, { writers, acceptedAt: now });
+  }
+
+  /** The disk that belongs above this path but is not mounted, unless a place there has since been accepted without it. */
+  absentDiskOf(path: string): Disk | undefined {
+    const records = this.#records.entries().map(([, record]) => record);
+    const disk = records.findLast(
+      ({ disk }) => disk && disk.mountPoint !== "/" && isWithin(disk.mountPoint, path) && !isMounted(disk),
+    )?.disk;
+    const latest = disk && records.findLast((each) => isWithin(disk.mountPoint, each.path));
+    return latest?.disk?.mountPoint === disk?.mountPoint ? disk : undefined;
   }
 
   /** What has happened to the place's content since a time. */
@@ -143,6 +159,7 @@ export class Places {
     const create = (): Promise<PlaceRecord> =>
       this.#newRecord(name).finally(() => this.#creations.delete(name));
     const record = { ...stored, ...(await this.#creations.getOrInsertComputed(name, create)) };
+    if (record.disk) record.disk = this.absentDiskOf(record.path) ?? record.disk;
     if (record.disk || stored) this.#records.set(name, record);
     return record;
   }

@@ -16,7 +16,7 @@ export interface PlaceRecord {
   writers: Record<string, Millis>;
   /** When a task last started on it while it was empty. */
   emptyAt?: Millis;
-  /** When an operator last adopted or restored it. */
+  /** When an operator last adopted it. */
   acceptedAt?: Millis;
 }
 

@@ -6,6 +6,7 @@ import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
 import type { ImageFetcher } from "../images/fetcher.ts";
+import type { Places } from "../places/places.ts";
 import { fingerprintOf } from "./path-content.ts";
 
 /** The repository whose tags keep the images of deployments. No service has this name, so no tag of a user changes its meaning. */
@@ -23,6 +24,7 @@ export function keptTag(ref: string): string {
 export function nodeStacksService(
   { images }: EngineClient,
   fetcher: Pick<ImageFetcher, "ensure">,
+  places: Pick<Places, "absentDiskOf">,
   logger: Logger,
 ): NodeStacksServer {
   const turns = new Semaphore(1);
@@ -57,7 +59,8 @@ export function nodeStacksService(
       const reply = PathList.fromPartial({});
       const look = async (path: string): Promise<void> => {
         const found = await Promise.race([fingerprintOf(path), delay(STAT_TIMEOUT_MS, null, { ref: false })]);
-        if (found !== undefined) reply.paths.push(path);
+        // Otherwise the stack would get an empty volume in place of data that is about to be mounted.
+        if (found !== undefined || places.absentDiskOf(path)) reply.paths.push(path);
         if (typeof found === "string") reply.contents[path] = found;
       };
       await Promise.all(paths.map(look));

@@ -76,7 +76,7 @@ export async function install(context: StepContext, request: Install): Promise<P
     const where = isFolder(name)
       ? await installFolder(context, name, request.suffix, taken)
       : await installVolume(context, name, request, taken);
-    await context.places.accept(name);
+    await context.places.acceptDisk(name);
     if (where !== "") kept[name] = where;
     if (!isFolder(name)) numbers[name] = creationTime(await dataVolume(context, name, 0));
   }
