@@ -8,7 +8,7 @@ import {
 import { policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
-import { hasFailed, type TaskRecord } from "../store/mod.ts";
+import { hasFailed, hasListened, type TaskRecord } from "../store/mod.ts";
 
 const DEFAULT_DELAY = 5_000;
 /** A task that fails within this time after its start has failed at startup. */
@@ -33,7 +33,7 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
   const policy = service.spec?.task?.restart;
   const condition = restartConditionOf(service.spec);
   if (condition === "none" || runsOnce(service)) return false;
-  if (wasStopped(ended) || mayHaveStaleFiles(slot, ended)) return true;
+  if (wasStopped(ended) || (mayHaveStaleFiles(slot, ended) && !hasListened(service, ended))) return true;
   if (condition === "on-failure" && ended.state === TaskState.TASK_STATE_COMPLETE) return false;
   const max = policy?.maxAttempts ?? 0;
   if (max === 0) return true;

@@ -44,6 +44,7 @@ export {
 export {
   conditionText,
   fixedPorts,
+  hasListened,
   mayServePort,
   type PortCondition,
   type PortFault,

@@ -41,6 +41,16 @@ export function mayServePort(task: TaskRecord, port: number): boolean {
   return task.listeners === undefined || serves(task, port);
 }
 
+/** Whether the task has been a server. If the service or its image names ports, others do not count: they may be for metrics or a debugger. */
+export function hasListened({ spec }: Service, task: TaskRecord): boolean {
+  const { open = [], stopped = [], exposed = [] } = task.listeners ?? {};
+  const targets = [...targetPorts(spec).values()].filter((port) => port !== 0);
+  const named = targets.length > 0 ? targets : exposed;
+  return [...open, ...stopped].some((port) =>
+    named.length > 0 ? named.includes(port) : isFixed(task, port),
+  );
+}
+
 /** Describes a port that is not served, and where the program listens instead. It follows the task's name. */
 export function conditionText({ task, port }: Pick<PortFault, "task" | "port">): string {
   const { open = [], loopback = [], exposed = [] } = task.listeners ?? {};

@@ -4,6 +4,7 @@ import { HOST_NAMES } from "@creel/shared/kinds/host-names";
 import { AssignmentTracker } from "../../src/dispatcher/assignments.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
+import { ListeningCluster } from "../support/listening-cluster.ts";
 import { aNode, putNode } from "../support/specs.ts";
 
 const DATA = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
@@ -77,6 +78,32 @@ describe("the container of a replica", () => {
       cluster.tasks("web").map(({ state }) => state),
       Array(4).fill(TaskState.TASK_STATE_FAILED),
     );
+  });
+
+  for (const [what, listeners, expected] of [
+    ["listened", { open: [6379] }, "same"],
+    ["closed their port first", { stopped: [6379], exposed: [6379] }, "same"],
+    ["opened only a side port", { open: [9999], exposed: [6379] }, "new"],
+    ["opened only local and random ports", { open: [40_000], loopback: [6379] }, "new"],
+  ] satisfies [string, object, string][])
+    it(`is ${expected} after short runs that ${what}`, () => {
+      const cluster = new ListeningCluster();
+      cluster.up([db()]);
+      const containers = [0, 0, 0].map((code) => {
+        cluster.listen(cluster.running("db")[0]!, listeners);
+        return crash(cluster, "db", code);
+      });
+      assert.deepEqual(containers, ["same", "same", expected]);
+    });
+
+  it("follows its restart policy after a short run that listened", () => {
+    const cluster = new ListeningCluster();
+    cluster.up([service("db", "db:1", { task: { restart: { condition: "on-failure" } } })]);
+    crash(cluster, "db");
+    cluster.listen(cluster.running("db")[0]!, { open: [6379] });
+    cluster.fail(cluster.running("db")[0]!.id, 0);
+    cluster.run(60_000);
+    assert.equal(cluster.running("db").length, 0);
   });
 
   it("stays when it is killed repeatedly", () => {

@@ -4,6 +4,7 @@ import { deployedServices } from "@creel/shared/kinds/deployment";
 import { contextIn } from "@creel/shared/policy";
 import {
   errorCodeOf,
+  hasListened,
   isFinished,
   isLive,
   type StoreView,
@@ -34,7 +35,9 @@ export function containerSource(view: StoreView, task: TaskRecord): TaskRecord |
     return undefined;
   const failures = runs
     .slice(1)
-    .filter((run) => hasFailedToStart(run) && !lackedDependency(view, service, run));
+    .filter(
+      (run) => hasFailedToStart(run) && !hasListened(service, run) && !lackedDependency(view, service, run),
+    );
   return failures.length < MAX_FAILED_RESTARTS ? last : undefined;
 }
 
