@@ -1,4 +1,4 @@
-// `restart: on-failure` leaves a server stopped that exits with 0.
+// A server that exits with 0 stays stopped under `restart: on-failure`, and may do so without a restart policy.
 
 import { minOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -10,7 +10,7 @@ import { type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endedWithin } from "../loops/restart-policy.ts";
 import { slotsOf } from "../loops/slots.ts";
 import { ALERT_DELAY_MS, type ServiceHealth } from "../status/services.ts";
-import { isJob, isLive, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import { hasListened, isJob, isLive, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 
 const restartsOnFailure = ({ spec }: Service): boolean => spec.task.restart?.condition === "on-failure";
 
@@ -22,12 +22,15 @@ export function exitedTasks(
 ): TaskRecord[] {
   if (!service || isJob(service) || restartConditionOf(service.spec) === "any") return [];
   const { role } = policyOf(service.spec, contextIn(stack, service.spec.name));
-  if (role.isGuess && !restartsOnFailure(service)) return [];
+  const goesByRunTime = !role.isGuess || restartsOnFailure(service);
+  const wasServer = (task: TaskRecord): boolean =>
+    (role.kind !== "job" && hasListened(service, task)) ||
+    (goesByRunTime && !endedWithin(task, role.doneWithinMs));
   return [...slotsOf(view, service).values()].flatMap((slot) => {
     const last = slot.at(-1);
     const hasExited =
       last?.state === TaskState.TASK_STATE_COMPLETE && last.desiredState !== TaskState.TASK_STATE_REMOVE;
-    return hasExited && !slot.some(isLive) && !endedWithin(last, role.doneWithinMs) ? last : [];
+    return hasExited && !slot.some(isLive) && wasServer(last) ? last : [];
   });
 }
 

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { RestartPolicy, TaskState, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { FEATURES } from "../../src/all-features.ts";
 import { healthOf } from "../../src/status/health.ts";
+import { ListeningCluster } from "../support/listening-cluster.ts";
 import { Cluster, service } from "./cluster.ts";
 
 describe("up without a change, after an exit with 0 under restart: on-failure,", () => {
@@ -31,6 +32,26 @@ describe("up without a change, after an exit with 0 under restart: on-failure,",
       assert.deepEqual(problems(), running ? ["s_db has exited with code 0, and is not restarted"] : []);
       sim.up(stack);
       assert.deepEqual(problems(), []);
+      assert.deepEqual([sim.last.state, sim.running("db").length], ["completed", running]);
+    });
+});
+
+describe("up without a change, after an exit with 0 without a restart policy,", () => {
+  for (const [title, open, running] of [
+    ["starts a service again that has listened", [6379], 1],
+    ["does not repeat a command that has not", [], 0],
+  ] as const)
+    it(title, () => {
+      const sim = new ListeningCluster();
+      sim.listens.set("db:1", { open: [...open] });
+      const db = service("db", "db:1");
+      db.spec.mayEnd = true;
+      sim.up([db]);
+      sim.run(62_000);
+      sim.fail(sim.running("db")[0]!.id, 0);
+      sim.run(30_000);
+      assert.equal(sim.running("db").length, 0);
+      sim.up([db]);
       assert.deepEqual([sim.last.state, sim.running("db").length], ["completed", running]);
     });
 });
