@@ -2,10 +2,14 @@
 //
 // | a volume with the stack's label is                                | orphaned |
 // |-------------------------------------------------------------------|----------|
-// | declared by the files, or mounted by a service, also by template  | no       |
-// | anonymous or for a mounted path, and used by the last deployment  | no       |
-// | used by the last deployment, and the client has no files          | no       |
+// | declared by the files, also by template                           | no       |
+// | mounted by a service of the last deployment, also by template     | no       |
+// | anonymous or for a mounted path, and in use                       | no       |
+// | in use, and the client has no files                               | no       |
 // | anything else                                                     | yes      |
+//
+// "In use" means by any of the stack's services, or by its last deployment.
+import { deployedServices } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { usesOf } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -23,14 +27,19 @@ export function orphanedVolumes(
   inFiles: string[] | undefined,
 ): string[] {
   const record = view.of(STACK_RECORDS).get(stack);
-  const mounted = view
-    .services()
-    .flatMap(({ spec }) => (spec.labels[STACK_LABEL] === stack ? usesOf(view, spec) : []))
-    .flatMap(({ kind, name }) => (kind === "volume" ? name : []));
   const generated = new Set([
     ...(record?.paths ?? []).map(({ volume }) => volume),
     ...view.nodes().flatMap(({ description }) => description?.volumeFacts?.anonymous ?? []),
   ]);
+  const deployed = new Set(deployedServices(view, stack).map(({ spec }) => spec.name));
+  const hasLeftFiles = (service: string): boolean => !!inFiles && deployed.size > 0 && !deployed.has(service);
+  const mounted = view
+    .services()
+    .filter(({ spec }) => spec.labels[STACK_LABEL] === stack)
+    .flatMap(({ spec }) =>
+      usesOf(view, spec).filter(({ name }) => !hasLeftFiles(spec.name) || generated.has(name)),
+    )
+    .flatMap(({ kind, name }) => (kind === "volume" ? name : []));
   const lastUsed = (record?.volumes ?? []).filter((name) => !inFiles || generated.has(name));
   const declared = new Set([...(inFiles ?? []), ...mounted, ...lastUsed]);
   const patterns = [...declared]

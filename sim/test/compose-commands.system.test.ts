@@ -113,6 +113,25 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
       assert.deepEqual(volumes(), ["shop_pg15"]);
     });
 
+    it("keeps the volume of a service that has left the file, but not those of other profiles", async () => {
+      const rest = `
+  web: {image: app}
+  other: {image: app, volumes: ["other:/data"]}
+  tool: {image: app, profiles: [tools], volumes: ["tool:/data", "./out:/out", /anonymous]}
+volumes:
+  other:
+  tool:`;
+      await creel(down, "-v", "--yes");
+      write("compose.yaml", `services:\n  gone: {image: db, volumes: ["g:/data"]}${rest}\n  g:`);
+      await deploy("--profile", "tools");
+      assert.equal(volumes().length, 5);
+      write("compose.yaml", `services:${rest}`);
+      await deploy();
+      await deploy("web");
+      assert.match(await creel(down, "-v", "--yes"), /volume shop_g stays: .*--all-volumes/);
+      assert.deepEqual(volumes(), ["shop_g"]);
+    });
+
     it("goes by the last deployment without files", async () => {
       useVersion(17);
       await deploy();
@@ -137,6 +156,21 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
       });
       assert.deepEqual(volumes(), ["shop_pg15", "shop_wal15"]);
     });
+  });
+
+  it("up names the host name that a renamed service needs for its data", async () => {
+    const useService = (key: string, more = "") =>
+      write(
+        "compose.yaml",
+        `services: {${key}: {image: db, volumes: ["data:/data"]${more}}}\nvolumes: {data: {}}`,
+      );
+    useService("old");
+    await deploy();
+    useService("new", ", hostname: shop-old-1");
+    assert.doesNotMatch(await creel(up, "--prune", "--dry-run"), /set hostname/);
+    useService("new");
+    assert.match(await creel(up, "--prune", "--dry-run"), /set hostname: shop-old-1/);
+    assert.match(await deploy("--prune"), /set hostname: shop-old-1/);
   });
 
   describe("up", () => {

@@ -17,6 +17,7 @@ import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-config
 import { isJob, type StoreView } from "../store/mod.ts";
 import { composeKeys } from "./compose-keys.ts";
 import { updatedNetwork } from "./networks.ts";
+import { renamedHostWarnings } from "./renamed-hosts.ts";
 import { hasFailedRun, rerunsOf } from "./reruns.ts";
 import type { Round } from "./round.ts";
 import { dataOf, type NewValues, targetOf } from "./target.ts";
@@ -98,8 +99,11 @@ function addServices(work: Work, { view, deployment, content }: Subject, newValu
       append(warnings, withRuledReplicas(service.spec, current, "declared").warnings);
     if (change) changes.push(StackChange.fromPartial({ kind: "service", name: step.service, ...change }));
   }
-  for (const name of deployment.remove.filter((each) => view.serviceByName(each)))
-    changes.push(StackChange.fromPartial({ kind: "service", name, action: "remove" }));
+  const specs = services.map(({ spec }) => spec);
+  for (const removed of deployment.remove.flatMap((name) => view.serviceByName(name) ?? [])) {
+    changes.push(StackChange.fromPartial({ kind: "service", name: removed.spec.name, action: "remove" }));
+    append(warnings, renamedHostWarnings(view, removed, specs));
+  }
 }
 
 const ROTATION_WARNINGS = {
