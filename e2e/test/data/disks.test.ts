@@ -65,6 +65,22 @@ describe("a node's disks", function () {
     await until("status clears", async () => (await rest.get<{ Healthy: boolean }>("/creel/status")).Healthy);
   });
 
+  it("lose what was not synced in a simulated power cut [long]", async () => {
+    const disk = new NodeDisk(join(fixture.lab.dir, "cache")).format(64);
+    // A `sync` by any other program may save the file, so this tries again.
+    await until("a file is lost", async () => {
+      const file = join(disk.mountPoint, `${Date.now()}`);
+      disk.mount();
+      writeFileSync(file, "text");
+      disk.fail();
+      await disk.unmount();
+      disk.mount();
+      const isLost = !existsSync(file) || readFileSync(file, "utf8") !== "text";
+      await disk.unmount();
+      return isLost;
+    });
+  });
+
   it("keep a plain service from starting on an empty mount point of any node, until the operator adopts it", async () => {
     const { lab } = fixture;
     const disk = new NodeDisk(join(lab.dir, "plain")).format(64);
@@ -123,11 +139,8 @@ describe("a node's disks", function () {
     const { lab } = fixture;
     const disk = lab.disk("node2");
     const images = () => docker(lab, "node2").ok("images", "--format={{.Repository}}");
-    const unsynced = join(disk.mountPoint, "unsynced");
-    writeFileSync(unsynced, "text");
     await lab.cutPower("node2");
     await bootWithLateDataRoot(lab, "node2");
-    assert.ok(!existsSync(unsynced) || readFileSync(unsynced, "utf8") !== "text", "the page cache survived");
     assert.match(await images(), /busybox/);
 
     await lab.cutPower("node2");
