@@ -73,6 +73,7 @@ describe("a volume's way between two nodes", () => {
       ...{ dir, runDir: dir, tempDir: dir, identity, clock: systemClock, random: systemRandom },
       ...{ engineBinary: ENGINE, operationId: "1", signal: new AbortController().signal, progress() {} },
       engine: { volumes: { inspect: async () => volume } },
+      places: { require: async () => {} },
     } as unknown as StepContext;
   }
 
