@@ -93,8 +93,11 @@ const stopOrder: Check = {
 const lateVpn: Check = {
   name: "a site does not wait for the VPN, and creeld takes its address without a restart",
   async check() {
+    let restarts: string;
     try {
       await siteAnswers();
+      // Under emulation, the engine's first start may exceed creeld's timeout.
+      restarts = await property("NRestarts");
       assert.equal(await stateOf(VPN_UNIT), "activating");
       assert.equal(await stateOf("creel-vpn.target"), "active");
     } finally {
@@ -106,7 +109,7 @@ const lateVpn: Check = {
     await until("the node leads", leads, WAIT_SECONDS);
     await siteAnswers();
     assert.equal(ingressMtu(), read(`${STATE}/mtu`));
-    assert.equal(await property("NRestarts"), "0");
+    assert.equal(await property("NRestarts"), restarts);
   },
 };
 

@@ -36,7 +36,7 @@ describe("one manager", () => {
     );
     const balancer = agents[0]!.received.get(ingress.id)!.balancers.get(id)!;
     assert.deepEqual(balancer.ports, [
-      { publishedPort: 18_080, targetPort: 80, protocol: "tcp", address: "" },
+      { publishedPort: 18_080, targetPort: 80, protocol: "tcp", address: "", ipv6: true },
     ]);
     const here = agents[0]!.running().length;
     const peers = [...agents[0]!.received.get(ingress.id)!.peers.values()];
