@@ -37,11 +37,10 @@ export function standbyFor(
   const copy = lost && !other && (isChosen || lost.state !== "present") ? standbyOf(view, lost) : undefined;
   if (!copy || !isReady(view.node(copy.nodeId)) || (nodeId && nodeId !== copy.nodeId)) return undefined;
   const all = allHoldings(view).filter((each) => isCopyOf(copy, each));
-  if (isChosen)
-    return { copy, holdings: all.filter((each) => !request.Only || each.name === name), contested: [] };
+  const holdings = all.filter((each) => !request.Only || each.name === name);
+  if (isChosen) return { copy, holdings, contested: [] };
   // the others would have to leave their node, and lose their newer data
   if (all.some(({ state }) => state === "present")) return undefined;
-  const holdings = all.filter((each) => !request.Only || each.name === name);
   const mayBeNewer = ({ series, included }: Holding): boolean => {
     const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
     // WAL is of no use before the first backup
