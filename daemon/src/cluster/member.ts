@@ -6,11 +6,9 @@ import {
   type RestoredCluster,
   recertify,
   renewIdentity,
-  serveAnnouncements,
   startManager,
 } from "@creel/manager";
 import { CreelError, loopFailureText, messageOf, messageWithHint, sleep, type Timer } from "@creel/shared";
-import { NodeStreamsService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type LostAddress, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterServer, type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import {
@@ -18,7 +16,6 @@ import {
   changeRole,
   dispatcherConnector,
   leaseRenewal,
-  nodeStreams,
   Reconciler,
   Shutdown,
   sentFileWriter,
@@ -26,21 +23,16 @@ import {
   type Worker,
   workerEngine,
 } from "@creel/worker";
-import { serveAudit } from "../audit/nodes.ts";
-import { serveProxy } from "../proxy/service.ts";
-import { UsageMeter } from "../usage/meter.ts";
-import { serveTaskLoads } from "../usage/task-loads.ts";
 import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
 import { assignmentFile } from "./assignment-file.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, OpenMembership } from "./membership-files.ts";
-import { serveNodeFirewall } from "./node-firewall.ts";
-import { serveNodePaths } from "./node-paths.ts";
+import { serveNodeServices } from "./node-services.ts";
 import { publicAddresses } from "./public-addresses.ts";
 import { CertificateRenewal } from "./renewal.ts";
-import { fetchDriverSecret, serveSecretDrivers } from "./secret-drivers.ts";
+import { fetchDriverSecret } from "./secret-drivers.ts";
 import { serveVolumeSteps } from "./volume-steps.ts";
 
 const MAX_RETRY_MS = 30_000;
@@ -259,7 +251,7 @@ export class Member {
   }
 
   #startWorker(port: number): void {
-    const { engine, taskApi, proxy, facts, clock, random, logger } = this.#dependencies;
+    const { engine, proxy, facts, clock, random, logger } = this.#dependencies;
     const { addresses, managers } = this.state;
     const images = startImageExchange(this.#dependencies, this.identity, () => this.state.managers);
     const plugins = new ClusterPluginSync(this.#dependencies.plugins, clock, logger, () =>
@@ -332,34 +324,14 @@ export class Member {
       manager: () => this.#manager,
       describeNode: () => worker.refreshDescription(),
     });
-    this.#server.add(
-      NodeStreamsService,
-      nodeStreams(
-        engine,
-        this.identity.current().nodeId,
-        (taskId) => worker.containerOf(taskId),
-        logger,
-        (id) => taskApi.open(id),
-      ),
-      {
-        logs: [NodeRole.NODE_ROLE_MANAGER],
-        searchLogs: [NodeRole.NODE_ROLE_MANAGER],
-        api: [NodeRole.NODE_ROLE_MANAGER],
-      },
-    );
-    serveSecretDrivers(this.#server, engine, async () => {
-      if (!this.#manager) throw new CreelError("worker_not_manager");
-      return await this.#manager.linearizableView();
+    serveNodeServices(this.#dependencies, {
+      server: this.#server,
+      nodeId: this.identity.current().nodeId,
+      dataPathAddr: addresses.dataPath,
+      worker,
+      manager: () => this.#manager,
+      signal: this.#stopping.signal,
     });
-    serveAudit(this.#server, this.#dependencies.auditLog);
-    const { dataRoot } = this.#dependencies;
-    const meter = new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger });
-    meter.serve(this.#server, this.#stopping.signal);
-    serveTaskLoads(this.#server, { engine, containerOf: (id) => worker.containerOf(id), clock, logger });
-    serveProxy(this.#server, proxy, engine);
-    serveNodePaths(this.#server, engine, addresses.dataPath, clock, () => this.connected);
-    serveNodeFirewall(this.#server, addresses.dataPath);
-    serveAnnouncements(this.#server, (addrs) => worker.addManagers(addrs));
   }
 
   /** Also the address that the cluster's state has for this node's manager until it has recorded a new one. */

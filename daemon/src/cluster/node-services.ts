@@ -1,0 +1,49 @@
+import { type Manager, serveAnnouncements } from "@creel/manager";
+import { CreelError } from "@creel/shared";
+import { NodeStreamsService } from "@creel/shared/gen/cluster/v1/control.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ClusterServer } from "@creel/shared/tls";
+import { nodeStreams, type Worker } from "@creel/worker";
+import { serveAudit } from "../audit/nodes.ts";
+import { serveProxy } from "../proxy/service.ts";
+import { UsageMeter } from "../usage/meter.ts";
+import { serveTaskLoads } from "../usage/task-loads.ts";
+import type { NodeDependencies } from "./dependencies.ts";
+import { serveNodeFirewall } from "./node-firewall.ts";
+import { serveNodePaths } from "./node-paths.ts";
+import { serveSecretDrivers } from "./secret-drivers.ts";
+
+interface RunningNode {
+  server: ClusterServer;
+  nodeId: string;
+  dataPathAddr: string;
+  worker: Worker;
+  manager(): Manager | undefined;
+  signal: AbortSignal;
+}
+
+/** Registers the gRPC services that every node offers to the rest of the cluster. */
+export function serveNodeServices(
+  { engine, taskApi, proxy, auditLog, dataRoot, clock, logger }: NodeDependencies,
+  { server, nodeId, dataPathAddr, worker, manager, signal }: RunningNode,
+): void {
+  const containerOf: Worker["containerOf"] = (taskId) => worker.containerOf(taskId);
+  const managers = [NodeRole.NODE_ROLE_MANAGER];
+  server.add(
+    NodeStreamsService,
+    nodeStreams(engine, nodeId, containerOf, logger, (id) => taskApi.open(id)),
+    { logs: managers, searchLogs: managers, api: managers },
+  );
+  serveSecretDrivers(server, engine, async () => {
+    const running = manager();
+    if (!running) throw new CreelError("worker_not_manager");
+    return await running.linearizableView();
+  });
+  serveAudit(server, auditLog);
+  new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger }).serve(server, signal);
+  serveTaskLoads(server, { engine, containerOf, clock, logger });
+  serveProxy(server, proxy, engine);
+  serveNodePaths(server, engine, dataPathAddr, clock, () => worker.connected());
+  serveNodeFirewall(server, dataPathAddr);
+  serveAnnouncements(server, (addrs) => worker.addManagers(addrs));
+}
