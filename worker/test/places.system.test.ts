@@ -4,8 +4,11 @@ import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createLogger, systemClock } from "@creel/shared";
+import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { diskOf, Places } from "../src/mod.ts";
+import type { TaskEnvironment } from "../src/tasks/environment.ts";
+import { placeProblem } from "../src/tasks/places.ts";
 
 describe("the check of a place, on real disks", () => {
   let dir: string;
@@ -47,6 +50,17 @@ describe("the check of a place, on real disks", () => {
     sh("mount -o loop snapshot my*");
     assert.equal((await reported())?.condition, "ok");
     await places.require(path, "write");
+  });
+
+  it("holds a task back if the check itself fails, but not for an invalid path", async () => {
+    const problem = (source: string) =>
+      placeProblem({ places } as unknown as TaskEnvironment, [Mount.fromPartial({ type: "bind", source })]);
+    sh("ln -s loop loop");
+    for (const name of ["loop", "x".repeat(300), "\0"])
+      assert.equal(await problem(join(dir, name)), undefined);
+    places.require = () =>
+      Promise.reject(Object.assign(new Error("too many open files"), { code: "EMFILE" }));
+    assert.match((await problem(path))!, /^cannot check the disk of .*: too many open files/);
   });
 
   it("allows only a restore on another disk, until that is accepted", async () => {

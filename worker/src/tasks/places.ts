@@ -6,27 +6,35 @@ import { isTemplate, policyOfTask } from "@creel/shared/policy";
 import { expandName } from "@creel/shared/task-template";
 import type { TaskEnvironment } from "./environment.ts";
 
+/** An invalid path gets its own error when the container is created. */
+const INVALID_PATH = ["ENAMETOOLONG", "ELOOP", "ERR_INVALID_ARG_VALUE"];
+
 /** Records the places of the mounts, and returns why one of them cannot be used. */
 export async function placeProblem(
-  { places, context, logger }: TaskEnvironment,
+  { places, context }: TaskEnvironment,
   mounts: Mount[],
   task?: Task,
 ): Promise<string | undefined> {
   const policy = task && policyOfTask(task);
   if (!places || policy?.data.isCache) return undefined;
   const user = task && { serviceId: task.serviceId, hasStandby: policy?.standby !== undefined };
-  for (const mount of mounts) {
+  const nameOf = (mount: Mount): string | undefined => {
+    if (!task || !isTemplate(mount.source)) return placeNameOf(mount);
     try {
-      const source =
-        task && isTemplate(mount.source)
-          ? expandName(mount.source, context(task), "mount source")
-          : mount.source;
-      const name = placeNameOf({ ...mount, source });
+      return placeNameOf({ ...mount, source: expandName(mount.source, context(task), "mount source") });
+    } catch {
+      // Creating the container reports an invalid template.
+      return undefined;
+    }
+  };
+  for (const mount of mounts) {
+    const name = nameOf(mount);
+    try {
       if (name !== undefined) await places.require(name, accessOf(mount), user);
     } catch (error) {
       if (isCreelError(error, "place_unavailable")) return error.message;
-      // An invalid template or path gets its own error when the container is created.
-      logger.warn({ source: mount.source, error: messageOf(error) }, "cannot check the disk of a mount");
+      if (!INVALID_PATH.includes((error as NodeJS.ErrnoException).code ?? ""))
+        return `cannot check the disk of ${name}: ${messageOf(error)}`;
     }
   }
   return undefined;
