@@ -8,7 +8,7 @@ import { type StoreView, stackOf } from "../store/mod.ts";
 import { StandbyController } from "./controller.ts";
 import { currentCopy, groupsIn, isCopyable } from "./groups.ts";
 
-/** A copy is stale after two intervals and this. */
+/** A copy is stale after two intervals and this. A failed refresh is shown at once, but only then alerted. */
 const SLACK_MS = 60_000;
 /** A first copy without an error may take this long. */
 const FIRST_COPY_MS = 3_600_000;
@@ -20,8 +20,9 @@ function staleCopies(view: StoreView, now: Millis): Finding[] {
     const service = holdings.flatMap(({ services }) => services).find(({ spec }) => policyOf(spec).standby);
     if (!copy || !service || !isCopyable(view, group)) return [];
     const time = minOf(holdings.map((each) => standbyOf(view, each)?.time ?? 0));
-    const since =
-      time > 0 ? time + 2 * intervalMs + SLACK_MS : copy.meta.createdAt + (copy.error ? 0 : FIRST_COPY_MS);
+    const staleAt = time > 0 ? time + 2 * intervalMs + SLACK_MS : copy.meta.createdAt + FIRST_COPY_MS;
+    const failedAt = time > 0 ? time + intervalMs : copy.meta.createdAt;
+    const since = copy.error ? failedAt : staleAt;
     if (now < since) return [];
     const names = holdings.map(({ name }) => name).join(", ");
     return {
@@ -34,7 +35,7 @@ function staleCopies(view: StoreView, now: Millis): Finding[] {
           ? `the standby copy of ${names} is stale: it is from ${timeText(time).slice(0, 19)}Z`
           : `there is no standby copy of ${names}`,
       since,
-      alertDelay: time > 0 ? 0 : 2 * SLACK_MS,
+      alertDelay: time > 0 ? staleAt - since : 2 * SLACK_MS,
       silencedWith: [stackOf(service) ?? service.spec.name],
       causes: () => [
         copy.error ||

@@ -86,7 +86,9 @@ export async function refresh(context: Refreshing, group: Group): Promise<void> 
     );
     await ask(context, copy.nodeId, { action: "prefetch", copy, prefetch });
   } catch (error) {
-    if (messageOf(error) !== copy.error) await store(context, copy, { error: messageOf(error) });
+    // the receiving node knows the source only by its id
+    const text = messageOf(error).replaceAll(sourceNodeId, nodeName(context.view(), sourceNodeId));
+    if (text !== copy.error) await store(context, copy, { error: text });
   }
 }
 

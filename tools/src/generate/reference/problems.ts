@@ -53,7 +53,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
   ],
   "standby-stale": [
     "a [standby copy](../data/failover.md) is too old, or cannot be made",
-    "at once; 2 min for a first copy",
+    "once it is too old; 2 min for a first copy",
   ],
   "failed-over": [
     "a service has [failed over](../data/failover.md#after-a-failover), and nobody has acknowledged that",
