@@ -7,8 +7,9 @@ import { type Feature, requireFeatures, requireSupported } from "@creel/shared/f
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { mountsData } from "../locations/folder-homes.ts";
+import { mountsData } from "../locations/directories.ts";
 import { concerns, failsOver, Locations, replacementOf } from "../locations/mod.ts";
+import { placeBlockingRestore } from "../locations/places.ts";
 import { acceptsTasks, isReady, type StoreView, unmanagedTasks } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { isSystemPath } from "./folders.ts";
@@ -56,18 +57,32 @@ export function restoreOf(
   const originals = holdingsNamed(view, request.Volume);
   const existing = holdingsNamed(view, name);
   const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
-  const beside = replaced && nodeOfAll(view, neighboursOf(view, replaced));
-  const usual = (replaced ? [replaced] : originals).find(({ nodeId }) => isReady(view.node(nodeId)))?.nodeId;
-  const needs = replaced ?? newVolume(view, name);
-  const toNodeId =
-    request.Node ||
-    beside ||
-    (replaced || needs.services.length === 0 ? usual : "") ||
-    (replaced && namesakeOf(view, replaced)) ||
-    chooseTarget(view, [needs], now);
+  const toNodeId = request.Node || defaultTarget(view, name, replaced, originals, now);
   const isAlone = !replaced || request.Only || name !== request.Volume;
   const others = isAlone ? [] : plansBeside(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
   return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId);
+}
+
+/** Prefers the node of the tasks' other data, then the data's own, then a new machine with that one's name. */
+function defaultTarget(
+  view: StoreView,
+  name: string,
+  replaced: Holding | undefined,
+  originals: Holding[],
+  now: Millis,
+): string {
+  const needs = replaced ?? newVolume(view, name);
+  const isUsable = (id: string | undefined): boolean =>
+    id !== undefined && isReady(view.node(id)) && !placeBlockingRestore(view.node(id), name);
+  if (!replaced) {
+    const besideOriginal = needs.services.length === 0 ? originals.map(({ nodeId }) => nodeId) : [];
+    return besideOriginal.find(isUsable) ?? chooseTarget(view, [needs], now);
+  }
+  return (
+    nodeOfAll(view, neighboursOf(view, replaced)) ??
+    [replaced.nodeId, replacementNode(view, replaced)].find(isUsable) ??
+    chooseTarget(view, [needs], now)
+  );
 }
 
 function operationOf(
@@ -151,7 +166,7 @@ export function checkRestore(
       `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
     );
   const node = view.node(toNodeId);
-  if (!node || !isReady(node) || toNodeId !== replaced?.nodeId)
+  if (!node || !isReady(node) || placeBlockingRestore(node, name) || toNodeId !== replaced?.nodeId)
     requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
   else requireSupported([node]);
 }
@@ -189,7 +204,7 @@ function neighboursOf(view: StoreView, holding: Holding): Holding[] {
 }
 
 /** The new machine that has the name of a folder's lost one. */
-function namesakeOf(view: StoreView, { name, hostname }: Holding): string | undefined {
+function replacementNode(view: StoreView, { name, hostname }: Holding): string | undefined {
   return isFolder(name)
     ? view.nodes().find((node) => acceptsTasks(node) && hostnameOf(node) === hostname)?.id
     : undefined;

@@ -5,7 +5,7 @@ import { write } from "@creel/shared/kind";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { retieNodePath } from "../locations/node-paths.ts";
+import { retieNodePath } from "../locations/directories.ts";
 import type { StoreView } from "../store/mod.ts";
 import { folderHoldings, folderSeries, homeOn } from "./folders.ts";
 

@@ -5,8 +5,10 @@ import { isTooOld } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { placeText } from "@creel/shared/places";
 import { joinedServices } from "@creel/shared/stack";
 import { isActive, Locations, operationsIn } from "../locations/mod.ts";
+import { placeBlockingRestore } from "../locations/places.ts";
 import { explainTask } from "../scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView } from "../store/mod.ts";
 import type { Holding } from "./holding.ts";
@@ -41,6 +43,8 @@ function obstacle(view: StoreView, node: Node, volumes: NonEmpty<Needs>, now: Mi
   const name = hostnameOf(node);
   if (!isReady(node)) return `${name} is down`;
   if (isTooOld(node)) return `${name} needs a newer release of Creel`;
+  const [place] = volumes.flatMap((volume) => placeBlockingRestore(node, volume.name) ?? []);
+  if (place) return placeText(place, name);
   const taken = volumes.find((volume) =>
     Locations.of(view)
       .copiesOf(volume.name)

@@ -7,7 +7,7 @@ import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOfTasks } from "../causes/task-verdict.ts";
-import { mountsData, mountsFolder } from "../locations/folder-homes.ts";
+import { mountsData, mountsFolder } from "../locations/directories.ts";
 import {
   concerns,
   createdOn,

@@ -1,8 +1,8 @@
 export { createdOn, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
+export { nodePathsOf, usersOfPath } from "./directories.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
 export { Locations } from "./locations.ts";
 export { dataVolumes, isOnEachNode, userName } from "./names.ts";
-export { nodePathsOf, pathUser, retieNodePath, usersOfPath } from "./node-paths.ts";
 export {
   concerns,
   ended,

@@ -19,6 +19,11 @@ export function isUnreadable(node: Node | undefined, name: string): boolean {
   return place !== undefined && !allows(place, "read");
 }
 
+/** The place that keeps a restore of this data from the node. */
+export function placeBlockingRestore(node: Node | undefined, name: string): Place | undefined {
+  return [placeOn(node, DATA_ROOT), placeOn(node, name)].find((place) => place && !allows(place, "restore"));
+}
+
 export function servicesWriting(view: StoreView, name: string): Service[] {
   return view
     .services()

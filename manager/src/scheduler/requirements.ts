@@ -31,6 +31,18 @@ export interface DataNodes {
   text: string;
 }
 
+/** The nodes that are in all of these; undefined if there are no conditions. */
+export function commonNodes(all: (DataNodes | undefined)[]): DataNodes | undefined {
+  const given = all.filter((each) => each !== undefined);
+  const [first] = given;
+  return (
+    first && {
+      ids: new Set([...first.ids].filter((id) => given.every(({ ids }) => ids.has(id)))),
+      text: given.map(({ text }) => text).join("; "),
+    }
+  );
+}
+
 /** What a task requires of its node. */
 export interface Requirements extends Reservation {
   serviceId: string;

@@ -2,8 +2,10 @@ import { isNonEmpty, type Millis, minOf } from "@creel/shared";
 import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
+import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
+import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
 import {
   createdOn,
   dataVolumes,
@@ -30,12 +32,10 @@ import {
   stackOf,
   type TaskRecord,
 } from "../store/mod.ts";
-import { nodeOfDataDisk } from "./data-disks.ts";
+import { DirectoryPlacement } from "./directories.ts";
 import { fitsSpec } from "./filters.ts";
 import { ownerOf, placesForNewMember } from "./members.ts";
-import { commonNodes, NodePathPlacement, nodeOfAnonymousVolumes } from "./node-paths.ts";
-import type { DataNodes } from "./requirements.ts";
-import { folderNodes } from "./restored-folders.ts";
+import { commonNodes, type DataNodes } from "./requirements.ts";
 
 /** Clients create the services of a stack one after another: after this pause, the last one is taken to exist. */
 const STACK_PAUSE_MS = 1_500;
@@ -50,33 +50,34 @@ export class VolumePlacement {
   readonly #members = new Set<string>();
   readonly #companions = new Map<string, Service[]>();
 
-  readonly #paths: NodePathPlacement;
+  readonly #paths: DirectoryPlacement;
 
   #joining: Service[] | undefined;
 
   constructor(view: StoreView) {
     this.#view = view;
-    this.#paths = new NodePathPlacement(view);
+    this.#paths = new DirectoryPlacement(view);
   }
 
   /** The nodes with the task's data, or on which its new volumes are to be; undefined if any node will do. */
   nodesFor(task: TaskRecord): DataNodes | undefined {
     const service = this.#view.service(task.serviceId);
     const isNew = dataVolumes(this.#view, task).some((name) => this.#copiesOf(name).length === 0);
-    const recorded = commonNodes([
+    const ofVolumes = commonNodes([
       this.#nodesOfVolumes(task),
-      service && this.#paths.nodesFor(service, task),
-      folderNodes(this.#view, task),
       isNew && task.nodeId === "" ? nodeOfAnonymousVolumes(this.#view, task) : undefined,
     ]);
-    return recorded ?? (service && nodeOfDataDisk(this.#view, service, task));
+    return service ? this.#paths.nodesFor(service, task, ofVolumes) : ofVolumes;
   }
 
-  /** Whether the task mounts its stack's data in a folder of a node, or a folder that a restore concerns. */
+  /** Whether a host directory ties the task to a node, now or once it is assigned. */
   hasNodePaths(task: TaskRecord): boolean {
     const service = this.#view.service(task.serviceId);
-    if (folderNodes(this.#view, task) || (service && nodeOfDataDisk(this.#view, service, task))) return true;
-    return service !== undefined && nodePathsOf(this.#view, service, task.spec).length > 0;
+    if (!service) return false;
+    return (
+      nodePathsOf(this.#view, service, task.spec).length > 0 ||
+      this.#paths.nodesFor(service, task) !== undefined
+    );
   }
 
   #nodesOfVolumes(task: TaskRecord): DataNodes | undefined {
@@ -224,7 +225,7 @@ export class VolumePlacement {
         .filter((task) => isLive(task) && occupiesNode(task));
       nodes = narrow(nodes, (node) => tasks.some(({ nodeId }) => nodeId === node.id));
     }
-    for (const tied of companions.flatMap((each) => this.#paths.nodesFor(each) ?? []))
+    for (const tied of companions.flatMap((each) => this.#paths.recordedByStack(each) ?? []))
       nodes = narrow(nodes, ({ id }) => tied.ids.has(id));
     for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec.task, node));
     if (nodes.length === 0) return undefined;
@@ -263,6 +264,22 @@ function oldest(nodes: Node[], name: string, task: TaskRecord): Node[] {
   const suitable = nodes.filter((node) => fitsSpec(task.spec, node));
   const first = minOf(suitable.map((node) => createdOn(node, name)!));
   return suitable.length === 0 ? nodes : suitable.filter((node) => createdOn(node, name) === first);
+}
+
+/** The node on which a task can take over the anonymous volumes of the previous one of its slot; undefined if there is none. */
+function nodeOfAnonymousVolumes(view: StoreView, task: TaskRecord): DataNodes | undefined {
+  const isNamed = ({ spec }: TaskRecord) =>
+    spec.container?.mounts.some(({ volumeLabels }) => ANONYMOUS_LABEL in volumeLabels);
+  if (!isNamed(task)) return undefined;
+  const previous = view
+    .recordsOfService(task.serviceId)
+    .filter(({ slot, containerId }) => slot === task.slot && containerId !== "")
+    .sort((a, b) => a.createdAt - b.createdAt)
+    .at(-1);
+  const node = previous && !isNamed(previous) ? view.node(previous.nodeId) : undefined;
+  return node && acceptsTasks(node) && fitsSpec(task.spec, node)
+    ? { ids: new Set([node.id]), text: `its anonymous volumes are on ${hostnameOf(node)}` }
+    : undefined;
 }
 
 /** The other services of its stack that a deployment has yet to create or update, as they will be. */

@@ -7,7 +7,7 @@ import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isRollingOut } from "@creel/shared/kinds/rollout";
 import { hasChangedIn, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
 import { Progress } from "../causes/progress.ts";
-import { mountsData } from "../locations/folder-homes.ts";
+import { mountsData } from "../locations/directories.ts";
 import { isActive } from "../locations/mod.ts";
 import { lacksFirstTask } from "../loops/jobs/run.ts";
 import {

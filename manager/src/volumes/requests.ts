@@ -28,6 +28,8 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
   requireIdle(view, name);
+  const isRecordedByNode = isFolder(name) || placeOn(node, name) !== undefined;
+  if (isRecordedByNode && !isReady(node)) throw invalid(`${hostnameOf(node)} is not connected`);
   if (isFolder(name)) return adoptDirectory(view, name, node);
   const locations = Locations.of(view);
   const copies = locations.copiesOf(name);
@@ -66,7 +68,6 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
 /** Only checks the request, since a directory's disk is recorded by its node. */
 function adoptDirectory(view: StoreView, path: string, node: Node): Proposal {
   requireFeatures([PLACES], [node]);
-  if (!isReady(node)) throw invalid(`${hostnameOf(node)} is not connected`);
   const services = servicesWriting(view, path);
   if (!placeOn(node, path)) {
     if (services.length === 0) throw invalid(`no service writes to ${path}`);

@@ -9,7 +9,7 @@ const EDITORS =
 /** They use a label's name as a message, and as a stored key. */
 const MENTIONS: Record<string, string> = {
   "manager/src/backups/labels.ts": "creel.backup.exclude",
-  "manager/src/locations/node-paths.ts": "creel.run",
+  "manager/src/locations/directories.ts": "creel.run",
 };
 const SERVICE_LABELS = Object.keys(LABELS).filter((name) => rowOf(name, {})?.on?.includes("service") ?? true);
 /** A whole string that is not the key of an object literal, which only writes the label. */

@@ -1,15 +1,28 @@
-// Data that stacks keep in folders of nodes, and not in volumes.
+// Which nodes have the data of host directories. scheduler/directories.ts has the table.
 
 import { isWithin } from "@creel/shared/data-files";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { hostnameOf } from "@creel/shared/node-name";
+import { placeOn } from "@creel/shared/places";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import { isLive, isPerNode, occupiesNode, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
-import { userName } from "./names.ts";
+import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
+import {
+  isLive,
+  isPerNode,
+  isReady,
+  occupiesNode,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../store/mod.ts";
+import { dataVolumes, userName } from "./names.ts";
 
 /** The data on nodes that a task of the service mounts, or a part of which it mounts. A task on each node has that node's. */
 export function nodePathsOf(
@@ -71,4 +84,44 @@ export function retieNodePath(view: StoreView, nodePath: string, from: string, t
       paths: record.paths.map((path) => (concerns(path) ? retied(path) : path)),
     }))
     .map((record) => write([STACK_RECORDS.put(record, record.meta?.version)]));
+}
+
+/** Whether the task mounts the data volume or host directory with this name. */
+export function mountsData(view: StoreView, task: TaskRecord, name: string): boolean {
+  return isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name);
+}
+
+/** Whether the task mounts the folder or a part of it. */
+export function mountsFolder({ spec }: TaskRecord, path: string): boolean {
+  const mounts = spec.container?.mounts ?? [];
+  return mounts.some((mount) => isWithin(path, hostPathOf(mount) ?? ""));
+}
+
+/** The node that a folder's home is now, and whether it has the disk on which the folder was. */
+export function findHome(view: StoreView, home: FolderHome): { node: Node | undefined; hasDisk: boolean } {
+  const hasDisk = (each: Node | undefined) => each?.description?.engineId === home.engineId;
+  const before = view.node(home.nodeId);
+  // a machine that has left and joined again is another node
+  const successor = () =>
+    view.nodes().find((each) => isReady(each) && hasDisk(each) && hostnameOf(each) === home.hostname);
+  const node = isReady(before) ? before : (successor() ?? before);
+  return { node, hasDisk: node !== undefined && (hasDisk(node) || home.engineId === "") };
+}
+
+/** The node on whose data disk the service last wrote to the directory, or the one where that data has since been restored. */
+export function lastWrittenOn(view: StoreView, serviceId: string, path: string): Node | undefined {
+  const writtenAt = (node: Node): number => placeOn(node, path)?.writers[serviceId] ?? 0;
+  const [last] = view
+    .nodes()
+    .filter(writtenAt)
+    .sort((a, b) => writtenAt(b) - writtenAt(a));
+  if (!last) return undefined;
+  // A restore replaces the old node's backup record, while a stay on another node only adds one.
+  const records = view
+    .of(BACKUP_RECORDS)
+    .list()
+    .filter(({ id }) => id.startsWith(`${path}@`));
+  if (records.some(({ home }) => home?.nodeId === last.id)) return last;
+  const restored = records.find(({ meta }) => meta.createdAt > writtenAt(last))?.home;
+  return restored ? findHome(view, restored).node : last;
 }
