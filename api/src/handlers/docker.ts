@@ -1,5 +1,10 @@
 import { CreelError, invalid } from "@creel/shared";
-import { FromDockerSchema, type MigrationResponse, ToDockerSchema } from "@creel/shared/api/docker";
+import {
+  DockerFilesSchema,
+  FromDockerSchema,
+  type MigrationResponse,
+  ToDockerSchema,
+} from "@creel/shared/api/docker";
 import type { DeployBody } from "@creel/shared/api/stacks";
 import { requireFeatures } from "@creel/shared/features";
 import type { Migrate } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -9,12 +14,14 @@ import { MIGRATING } from "@creel/shared/kinds/docker";
 import { validStackName } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
 import type { ApiContext } from "../context.ts";
+import { toDockerFiles } from "../docker/project.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { findNode } from "../map/find.ts";
 import { bodyOf } from "../schema/body.ts";
 
 const readFrom = bodyOf(FromDockerSchema);
+const readFiles = bodyOf(DockerFilesSchema);
 const readTo = bodyOf(ToDockerSchema);
 
 /** What migrations use of the deployments' handlers. */
@@ -46,6 +53,14 @@ export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deploye
 
   const start = async (value: Migrate): Promise<string> =>
     (await cluster.control({ kind: { $case: "migrate", value } })).id;
+
+  rest.add("POST /creel/stacks/:name/docker/files", "admin:stack", async (request) => {
+    const body = readFiles(request.body);
+    const project = body.Project || validStackName(request.params.name);
+    const { docker, nodeId } = await open(body.Node);
+    const { byNode } = await docker.survey(nodeId, { project, file: body.Path ?? "" });
+    return toDockerFiles(project, [...byNode.values()]);
+  });
 
   rest.add("GET /creel/stacks/:name/docker", "admin:stack", async ({ params, query }) => {
     const { docker, nodeId } = await open(text(query, "node"));

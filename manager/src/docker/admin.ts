@@ -47,7 +47,7 @@ export class DockerAdmin {
   async check(stack: string, specs: ServiceSpec[]): Promise<DockerNotices> {
     const query = guardQuery(this.#view, stack, specs);
     return query
-      ? judgeDeployment(this.#view, stack, specs, await this.#survey("", query))
+      ? judgeDeployment(this.#view, stack, specs, await this.survey("", query))
       : { data: [], warnings: [] };
   }
 
@@ -59,7 +59,7 @@ export class DockerAdmin {
       view.services().some((each) => stackOf(each) === stack) &&
       deploymentsOf(view, stack).some(({ state }) => state === "completed");
     const replicas =
-      Procedure || Migrated ? [] : replicasIn(await this.#survey(nodeId, { project, details: true }));
+      Procedure || Migrated ? [] : replicasIn(await this.survey(nodeId, { project, details: true }));
     const Replicas = replicas.map((each) => ({
       Service: each.service,
       NodeID: each.nodeId,
@@ -162,10 +162,10 @@ export class DockerAdmin {
       volumes,
       details: true,
     };
-    return new Draft(this.#view, stack, content, source, await this.#survey(source.nodeId, query));
+    return new Draft(this.#view, stack, content, source, await this.survey(source.nodeId, query));
   }
 
-  #survey(nodeId: string, query: Partial<DockerQuery>): Promise<Surveys> {
+  survey(nodeId: string, query: Partial<DockerQuery>): Promise<Surveys> {
     return surveyNodes(
       this.#parts.peers,
       nodeId ? [this.#node(nodeId)] : this.#view.nodes(),

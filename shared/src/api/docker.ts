@@ -23,6 +23,25 @@ export const FromDockerSchema = Type.Object({
 /** The body of POST /creel/stacks/{name}/to-docker. */
 export const ToDockerSchema = Type.Object(common);
 
+/** The body of POST /creel/stacks/{name}/docker/files. */
+export const DockerFilesSchema = Type.Object({
+  Project: common.Project,
+  Node: common.Node,
+  /** A file of the project to read from its node. */
+  Path: maybe(Type.String({ maxLength: 4_096 })),
+});
+
+/** What Compose started a project with. The paths are those of its node. */
+export interface DockerFiles {
+  Folder: string;
+  ComposeFiles: string[];
+  EnvFiles: string[];
+  /** The services that have a running container. */
+  Running: string[];
+  /** Of `Path`, in base64; absent unless it is a regular file of at most 4 MiB. */
+  Content?: string;
+}
+
 /** A container of a project in Docker. */
 export interface DockerReplica {
   Service: string;
@@ -59,6 +78,8 @@ export interface MigrationResponse {
 export interface DockerApi {
   /** Returns the containers that Docker has of a project. */
   "GET /creel/stacks/:name/docker": { query: { project?: string; node?: string }; response: DockerProject };
+  /** Returns the files that Compose started a project with. */
+  "POST /creel/stacks/:name/docker/files": { body: Static<typeof DockerFilesSchema>; response: DockerFiles };
   /** Copies a project's images and data, stops its containers, and deploys the stack. */
   "POST /creel/stacks/:name/from-docker": {
     body: Static<typeof FromDockerSchema>;

@@ -16,6 +16,7 @@ import type { StepContext } from "../volumes/environment.ts";
 import { resolved } from "../volumes/folders.ts";
 import { spareRoom } from "../volumes/room.ts";
 import { type Docker, type DockerInfo, isRunning, type ListedContainer } from "./client.ts";
+import { composeFiles } from "./compose-files.ts";
 import { readSmallFile, sha256 } from "./files.ts";
 import { isAnonymous, secretsFolder, surveySwarm } from "./swarm.ts";
 import { databaseWriters, type ListedVolume, listVolumes, nameOf, pathOf, projectOf } from "./writers.ts";
@@ -60,6 +61,10 @@ export async function survey(
   return DockerSurvey.fromPartial({
     containers,
     volumes: found,
+    compose: await composeFiles(
+      listed.filter((each) => replicaOf(each, query.project)),
+      query,
+    ),
     writers: await databaseWriters(docker, listed, volumes, query),
     sockets: query.mountedPaths.filter((path) => resolved(path) === docker.socket),
     swarmNodeId: info?.Swarm.NodeID,

@@ -4,6 +4,7 @@ import { CreelError, invalid } from "@creel/shared/errors";
 import { factsIn } from "@creel/shared/service-facts";
 import { validStackName } from "@creel/shared/stack";
 import type { Command } from "commander";
+import type { Environment } from "../../compose/environment.ts";
 import { findFiles } from "../../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
@@ -21,6 +22,8 @@ export interface FileOptions {
   envFile?: string[];
   project?: string;
   projectDirectory?: string;
+  /** In place of this machine's files and variables. */
+  machine?: Partial<Environment>;
   /** Of `creel up`. */
   resetEnvironment?: boolean;
 }
@@ -68,6 +71,7 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
       read: readFileOrStdin,
       env: process.env,
       folder: process.cwd(),
+      ...o.machine,
     },
     { profiles: o.profile ?? [], project: o.project, folder, envFiles, ownEnvFile, ...more },
   );

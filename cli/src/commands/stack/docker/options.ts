@@ -5,6 +5,8 @@ import type { Command } from "commander";
 export interface MigrationOptions {
   dockerProject?: string;
   dockerNode?: string;
+  /** Reads all files of `project` from its node, whatever this machine has. */
+  filesOnNode?: boolean;
   acceptRisks?: boolean;
   yes?: boolean;
   detach?: boolean;

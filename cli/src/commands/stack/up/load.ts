@@ -5,6 +5,7 @@ import { isTrue } from "../../../compose/find-files.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import { applyScale } from "../../../compose/scale.ts";
 import type { Context } from "../../../context.ts";
+import { loadAsStarted } from "../docker/project.ts";
 import { loadWithEnv } from "../env-values.ts";
 import { stackName } from "../files.ts";
 import { sourceOf } from "../summary.ts";
@@ -31,7 +32,9 @@ export interface Project extends Selection {
 /** Reads the compose files, and selects the stack and its services. */
 export async function load(context: Context, named: string[], o: UpOptions): Promise<Project> {
   if (o.expires === 0) throw invalid("a preview must expire: --expires must be greater than 0");
-  const stack = await loadWithEnv(context, o, { services: named, build: o.build });
+  const stack = o.fromDocker
+    ? await loadAsStarted(context, o)
+    : await loadWithEnv(context, o, { services: named, build: o.build });
   const name = await stackName(context, stack, o.project);
   applyScale(stack.model, o.scale);
 
