@@ -11,6 +11,7 @@ export {
   renewIdentity,
 } from "./ca/join.ts";
 export { parseUnlockKey } from "./ca/unlock-key.ts";
+export type { PlannedMigration } from "./docker/admin.ts";
 export type { ClusterEvent } from "./events.ts";
 export { nodeAddress } from "./grpc/addresses.ts";
 export { Manager, type ManagerStatus, startManager } from "./manager.ts";

@@ -162,6 +162,7 @@ function toProcedure(procedure: WithMeta<StoredProcedure>): Procedure {
     ID: id,
     Kind: kind,
     Subject: subject,
+    Connected: procedure.migration?.connected.map(({ stack }) => stack),
     State: state,
     Step: step,
     Message: message,

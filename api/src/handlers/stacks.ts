@@ -63,10 +63,12 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     request: StackRequest,
     body: DeployBody,
     env: EnvValues,
+    stack: string,
   ): Promise<{ deploy: Deploy; warnings: string[]; external: string[] }> {
-    const { content, values, warnings } = await readStack(context, lookups, stackOf(request), body, env);
+    const { content, values, warnings } = await readStack(context, lookups, stack, body, env);
     const deploy = {
       ...baseOf(request, body),
+      stack,
       ...fromRecord(body.Record),
       target: fromTarget(body.Target),
       content,
@@ -77,7 +79,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       partial: body.Partial ?? false,
       remove: body.Remove ?? [],
       recreate: body.Recreate ?? [],
-      preview: body.Preview ? fromOpenPreview(stackOf(request), body.Preview) : undefined,
+      preview: body.Preview ? fromOpenPreview(stack, body.Preview) : undefined,
       commit: body.Commit
         ? { id: printable(body.Commit.ID), subject: printable(body.Commit.Subject), dirty: body.Commit.Dirty }
         : undefined,
@@ -106,13 +108,14 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     request: StackRequest,
     use: (deploy: Deploy, warnings: string[], external: string[]) => Promise<T>,
     body: DeployBody = readDeploy(request.body),
+    stack: string = stackOf(request),
   ): Promise<T> {
     const view = await currentView();
     // an older leader would drop the field
     if (body.Now) requireFeatures([CANCELLING], view.nodes());
     const env = new EnvValues(view, callerOf(request), body.ValuesFrom ?? []);
     return await env.hideInErrors(async () => {
-      const { deploy, warnings, external } = await deployOf(request, body, env);
+      const { deploy, warnings, external } = await deployOf(request, body, env, stack);
       const ineffective = body.Strict ? await ineffectiveIn(deploy) : [];
       if (ineffective.length > 0)
         throw new CreelError("ineffective_settings", {

@@ -1,28 +1,11 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { buildImage } from "../../../tools/src/image.ts";
-import { installed } from "../../src/clients.ts";
 import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere, withLibraries } from "../../src/images.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
+import { traefikImage } from "../../src/traefik-image.ts";
 import { until } from "../../src/wait.ts";
-
-const VERSION = "3.7.1";
-
-function traefikImage(): Promise<Buffer> {
-  const conda = installed(`traefik-${VERSION}`, (folder) => {
-    const options = ["-qy", "--no-deps", "-p", join(folder, "env"), "-c", "conda-forge"];
-    execFileSync("micromamba", ["create", ...options, `traefik=${VERSION}`]);
-  });
-  const program = { path: "traefik", content: readFileSync(join(conda, "env/bin/traefik")), mode: 0o755 };
-  // it needs the dynamic loader, although ldd lists nothing
-  const files = [program, ...withLibraries("/bin/true")];
-  return buildImage({ tag: "traefik:3", files, entrypoint: ["/traefik"] });
-}
 
 const compose = (release: string): string => `
 services:

@@ -1,9 +1,10 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { Migrate } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { Migration, type MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
-import { DOCKER_ORIGINS, MIGRATING } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS, MIGRATING, stacksOf } from "@creel/shared/kinds/docker";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { type Proposal, type RequestContext, withWrites } from "../control/proposal.ts";
 import type { ManagerFeature } from "../feature.ts";
@@ -12,13 +13,21 @@ import { newProcedure } from "../procedures/procedure.ts";
 import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { stacks } from "../stacks/feature.ts";
 import { checkNotMigrating, migrationOf } from "../stacks/migrations.ts";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { acceptsTraffic, type StoreView, stackOf } from "../store/mod.ts";
 import { DockerAdmin } from "./admin.ts";
+import { adoptCertificates } from "./certificates.ts";
 import { MIGRATION } from "./migration/steps.ts";
+import { originOf, withDiscovery } from "./plan/discovery.ts";
 import { secondWriterFindings, watchSecondWriters } from "./second-writers.ts";
 
-/** Stores the procedure together with its deployment, which waits for it. Without a deployment, it is the way back. */
-function migrate({ stack, plan, deploy }: Migrate, context: RequestContext): Proposal {
+function fitted(content: StackContent, plan: MigrationPlan | undefined): StackContent {
+  return {
+    ...content,
+    services: content.services.map((each) => ({ ...each, spec: withDiscovery(each.spec, plan) })),
+  };
+}
+
+function proposeDeployment({ stack, plan, deploy }: Migrate, context: RequestContext): Proposal {
   const { view } = context;
   if (!plan?.source) throw invalid("the migration has no plan");
   checkNotMigrating(view, stack);
@@ -26,20 +35,34 @@ function migrate({ stack, plan, deploy }: Migrate, context: RequestContext): Pro
     throw new CreelError("conflict", {
       message: `stack ${stack} is being deployed: see creel stack history ${stack}`,
     });
-  const proposal = deploy
-    ? stacks.requests.deploy.propose(deploy, context)
-    : { actions: [], id: "", warnings: [] };
+  if (!deploy?.content) return { actions: [], id: "", warnings: [] };
+  return stacks.requests.deploy.propose({ ...deploy, content: fitted(deploy.content, plan) }, context);
+}
+
+/** Stores the procedure together with its deployments, which wait for it. Without deployments, it is the way back. */
+function migrate(request: Migrate, context: RequestContext): Proposal {
+  const { stack, deploy } = request;
+  const all = [request, ...request.connected].map((each) => ({
+    ...each,
+    ...proposeDeployment(each, context),
+  }));
+  const [first, ...connected] = all.map((each) => ({ ...each, deploymentId: each.id }));
   const state = deploy
     ? ({ direction: "forward" } as const)
     : ({ direction: "back", dockerStopped: true, hasWrites: true } as const);
-  const migration = Migration.fromPartial({ plan, deploymentId: proposal.id, ...state });
-  const procedure = newProcedure(view, MIGRATION, {
+  const migration = Migration.fromPartial({ ...first, connected, ...state });
+  const procedure = newProcedure(context.view, MIGRATION, {
     kind: deploy ? "from-docker" : "to-docker",
     subject: stack,
     cancellable: true,
     migration,
   });
-  return { ...withWrites(proposal, [PROCEDURES.put(procedure, ABSENT)]), id: procedure.id };
+  const proposal = {
+    id: procedure.id,
+    actions: all.flatMap(({ actions }) => actions),
+    warnings: all.flatMap(({ warnings }) => warnings),
+  };
+  return withWrites(proposal, [PROCEDURES.put(procedure, ABSENT)]);
 }
 
 /** Once a stack runs on Creel again without a migration, its volumes are no longer the outdated ones. */
@@ -54,15 +77,23 @@ const forgetReturns: Loop = (view) => ({
     .map(({ id, meta }) => write([DOCKER_ORIGINS.remove(id, meta.version)])),
 });
 
-/** Whether the stack's deployment has to wait for its data. */
+/** Whether the stack's deployment has to wait for its data, or for a service of another stack. */
 function awaitsDocker(view: StoreView, stack: string): boolean {
-  const step = migrationOf(view, stack)?.step;
-  return step !== undefined && step !== "deploy";
+  const procedure = migrationOf(view, stack);
+  if (!procedure?.migration) return false;
+  if (procedure.step !== "deploy") return true;
+  const own = stacksOf(procedure.subject, procedure.migration).find((each) => each.stack === stack);
+  return Object.entries(own?.plan.needs ?? {}).some(
+    ([service, other]) =>
+      currentDeployment(view, other) &&
+      !view.recordsOfService(view.serviceByName(service)?.id ?? "").some(acceptsTraffic),
+  );
 }
 
 /** Living beside a dockerd, and migrating its projects. */
 export const docker = {
   requests: { migrate: { propose: migrate, needs: MIGRATING, retries: true } },
+  fitDeployment: (content, { stack }, view) => fitted(content, originOf(view, stack)),
   holdDeployment: awaitsDocker,
   loops: ({ planning, checks }) =>
     planning
@@ -73,6 +104,7 @@ export const docker = {
         ],
   controllers: (parts) => ({
     "migration steps": procedureController(MIGRATION, parts),
+    "certificates of own proxies": adoptCertificates(parts.peers),
     "second writers": watchSecondWriters(parts.peers),
   }),
   findings: ({ view }) => secondWriterFindings(view),

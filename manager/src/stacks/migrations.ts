@@ -3,14 +3,17 @@
 import { CreelError } from "@creel/shared";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS, stacksOf } from "@creel/shared/kinds/docker";
 import { createdOn } from "../locations/mod.ts";
 import { runningProcedures } from "../procedures/procedure.ts";
 import type { StoreView } from "../store/mod.ts";
 
 /** The stack's migration from or to Docker. */
 export function migrationOf(view: StoreView, stack: string): Procedure | undefined {
-  return runningProcedures(view).find(({ migration, subject }) => migration && subject === stack);
+  return runningProcedures(view).find(
+    ({ migration, subject }) =>
+      migration && stacksOf(subject, migration).some((each) => each.stack === stack),
+  );
 }
 
 /** Refuses a deployment beside a migration. */

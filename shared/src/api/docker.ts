@@ -10,18 +10,34 @@ const common = {
   DryRun: maybe(Type.Boolean()),
   /** Starts although the plan has `Risks`. */
   AcceptRisks: maybe(Type.Boolean()),
+  /** Does not request the sites before and after. */
+  SkipSiteCheck: maybe(Type.Boolean()),
 };
+
+const deployed = {
+  Deployment: DeploySchema,
+  /** For each of its services, the key that Docker knows it by, and whether it gets the image that Docker runs. */
+  Services: Type.Array(Type.Object({ Name: Type.String(), Key: Type.String(), ImportImage: Type.Boolean() })),
+};
+
+const MigratedStackSchema = Type.Object({ Stack: Type.String({ maxLength: 255 }), ...deployed });
+/** A stack that takes over the Compose project of its name. */
+export type MigratedStackBody = Static<typeof MigratedStackSchema>;
 
 /** The body of POST /creel/stacks/{name}/from-docker. */
 export const FromDockerSchema = Type.Object({
   ...common,
-  Deployment: DeploySchema,
-  /** For each of its services, the key that Docker knows it by, and whether it gets the image that Docker runs. */
-  Services: Type.Array(Type.Object({ Name: Type.String(), Key: Type.String(), ImportImage: Type.Boolean() })),
+  ...deployed,
+  /** Further projects, which stop, start and roll back together with this one. */
+  Connected: maybe(Type.Array(MigratedStackSchema)),
 });
 
 /** The body of POST /creel/stacks/{name}/to-docker. */
-export const ToDockerSchema = Type.Object(common);
+export const ToDockerSchema = Type.Object({
+  ...common,
+  /** Includes the stacks that were migrated together with this one. */
+  WithConnected: maybe(Type.Boolean()),
+});
 
 /** The body of POST /creel/stacks/{name}/docker/files. */
 export const DockerFilesSchema = Type.Object({
@@ -70,6 +86,8 @@ export interface MigrationResponse {
   Risks: string[];
   /** What rules the migration out. */
   Blockers: string[];
+  /** The projects or stacks that should migrate with this one, whether or not they do. Absent before 0.6.0. */
+  Connected?: { Name: string; Reason: string }[];
   /** The id of its procedure, if it has started. */
   Procedure?: string;
 }

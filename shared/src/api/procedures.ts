@@ -11,6 +11,8 @@ export interface Procedure {
   Kind: "removal" | "drain" | "retirement" | "from-docker" | "to-docker";
   /** The name of the stack or node. */
   Subject: string;
+  /** The other stacks of a migration. */
+  Connected?: string[] | undefined;
   State: "running" | "succeeded" | "failed";
   /** The current step, or the one that has failed. */
   Step: string;

@@ -18,6 +18,7 @@ export const REQUIRED: string[] = [
   "creel.cluster.v1.Dump.container",
   "creel.cluster.v1.LogOffered.layout",
   "creel.cluster.v1.LogStream.chain",
+  "creel.cluster.v1.MigratedStack.plan",
   "creel.cluster.v1.Migration.plan",
   "creel.cluster.v1.MigrationPlan.source",
   "creel.cluster.v1.Network.spec",

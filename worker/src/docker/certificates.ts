@@ -1,7 +1,10 @@
 // Finds the certificates that a reverse proxy serves on this node, with their keys.
+
 import { createPrivateKey, type KeyObject, type X509Certificate } from "node:crypto";
 import { connect } from "node:tls";
 import type { CertificateSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
+import type { StepContext } from "../volumes/environment.ts";
 import type { Docker, DockerInfo } from "./client.ts";
 import { filesBelow, readSmallFile } from "./files.ts";
 import { secretsFolder } from "./swarm.ts";
@@ -26,19 +29,37 @@ export async function findCertificates(
     .flatMap(({ Ports }) => Ports ?? [])
     .find(({ PublicPort }) => PublicPort === HTTPS)?.IP;
   const address = bound && !["0.0.0.0", "::"].includes(bound) ? bound : "127.0.0.1";
+  const roots: string[][] = [];
+  for (const { Id } of proxies) {
+    const mounts = (await docker.container(Id))?.Mounts ?? [];
+    roots.push([...mounts.map(({ Source }) => Source), secretsFolder(info, Id)]);
+  }
+  return await search(address, hosts, [...roots.flat(), ...HOST_FOLDERS]);
+}
+
+/** The same for a proxy that runs as a task of Creel. */
+export async function findTaskCertificates(
+  { engine }: StepContext,
+  taskId: string,
+  hosts: string[],
+): Promise<Record<string, string>> {
+  const [proxy] = (await engine.containers.list({ all: false, labels: { [TASK_LABEL]: taskId } })).containers;
+  if (!proxy) return {};
+  const { mounts } = await engine.containers.inspect({ id: proxy.id });
+  return await search(
+    "127.0.0.1",
+    hosts,
+    mounts.map(({ source }) => source),
+  );
+}
+
+async function search(address: string, hosts: string[], roots: string[]): Promise<Record<string, string>> {
   const chains = await Promise.all(
     hosts.map(async (host) => ({ host, chain: await servedChain(address, host) })),
   );
-  const wanted = new Set(chains.filter(({ chain }) => chain.length > 0));
+  const wanted = new Set(chains.filter(({ host, chain }) => chain[0]?.checkHost(host.replace("*", "any"))));
   const found: Record<string, string> = {};
-  const roots = [...HOST_FOLDERS];
-  for (const { Id } of proxies)
-    for (const root of [
-      secretsFolder(info, Id),
-      ...((await docker.container(Id))?.Mounts ?? []).map(({ Source }) => Source),
-    ])
-      if (!/^\/?$|^\/(proc|sys|dev)\b/.test(root)) roots.unshift(root);
-  for (const root of roots) {
+  for (const root of roots.filter((path) => !/^\/?$|^\/(proc|sys|dev)\b/.test(path))) {
     if (wanted.size === 0) break;
     for await (const path of filesBelow(root, KEY_DEPTH)) {
       if (!/\.(key|pem|json)$|\/[^.]+$/.test(path)) continue;

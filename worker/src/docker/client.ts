@@ -19,7 +19,7 @@ export interface ListedContainer {
   State: string;
   Created: number;
   Labels: Record<string, string> | null;
-  Ports: { IP?: string; PublicPort?: number; Type: string }[] | null;
+  Ports: { IP?: string; PublicPort?: number; PrivatePort?: number; Type: string }[] | null;
   Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[] | null;
   NetworkSettings: { Networks: Record<string, unknown> | null } | null;
 }

@@ -13,8 +13,9 @@ import { isFolder } from "@creel/shared/volume-mounts";
 import { copyLocally } from "../volumes/copy.ts";
 import { failure, type StepContext } from "../volumes/environment.ts";
 import { withinRoom } from "../volumes/room.ts";
-import { findCertificates } from "./certificates.ts";
+import { findCertificates, findTaskCertificates } from "./certificates.ts";
 import { Docker, isRunning, LONG_TIMEOUT_MS, unreachable } from "./client.ts";
+import { findSites, visitSites } from "./sites.ts";
 import { survey } from "./survey.ts";
 import { holdVolumes, readSwarmFile, requireRunning, switchService } from "./swarm.ts";
 import { requireNoWriter } from "./writers.ts";
@@ -22,11 +23,13 @@ import { requireNoWriter } from "./writers.ts";
 const POLL_MS = 100;
 const STEADY_MS = 3_000;
 
-/** Only a survey succeeds on a node without Docker. */
+/** Only a survey and the search for the certificates of a task succeed on a node without Docker. */
 export async function doDockerStep(
   context: StepContext,
   { kind }: DockerStep,
 ): Promise<Partial<DockerResult> | undefined> {
+  if (kind?.$case === "findCertificates" && kind.value.taskId)
+    return { certificates: await findTaskCertificates(context, kind.value.taskId, kind.value.hosts) };
   const docker = await Docker.find(context);
   if (kind?.$case === "survey") return { survey: docker && (await survey(context, docker, kind.value)) };
   if (!docker) throw unreachable("dockerd is not running");
@@ -37,6 +40,10 @@ export async function doDockerStep(
       return await readSwarmFile(docker, kind.value);
     case "findCertificates":
       return { certificates: await findCertificates(docker, kind.value) };
+    case "visit": {
+      const sites = kind.value.project ? await findSites(docker, kind.value) : kind.value.known;
+      return { sites: await visitSites(sites, context.signal) };
+    }
     case "copy": {
       const { from, to, last } = kind.value;
       const check = async (): Promise<void> =>

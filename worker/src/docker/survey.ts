@@ -17,9 +17,10 @@ import { resolved } from "../volumes/folders.ts";
 import { spareRoom } from "../volumes/room.ts";
 import { type Docker, type DockerInfo, isRunning, type ListedContainer } from "./client.ts";
 import { composeFiles } from "./compose-files.ts";
+import { connectedProjects, isReplicaOf } from "./connections.ts";
 import { readSmallFile, sha256 } from "./files.ts";
 import { isAnonymous, secretsFolder, surveySwarm } from "./swarm.ts";
-import { databaseWriters, type ListedVolume, listVolumes, nameOf, pathOf, projectOf } from "./writers.ts";
+import { databaseWriters, type ListedVolume, listVolumes, nameOf, pathOf } from "./writers.ts";
 
 interface InspectedImage {
   Size: number;
@@ -33,7 +34,8 @@ export async function survey(
   docker: Docker,
   query: DockerQuery,
 ): Promise<DockerSurvey> {
-  const [listed, volumes] = await Promise.all([docker.containers(), listVolumes(docker)]);
+  const [all, volumes] = await Promise.all([docker.containers(), listVolumes(docker)]);
+  const listed = all.filter((each) => !isReplicaOf(each, query.together));
   // the plan also goes by the ports and volumes that the node reports
   if (query.details) context.describeNode();
   const info = query.details ? await docker.get<DockerInfo>("/info") : undefined;
@@ -67,6 +69,8 @@ export async function survey(
     ),
     writers: await databaseWriters(docker, listed, volumes, query),
     sockets: query.mountedPaths.filter((path) => resolved(path) === docker.socket),
+    ownSocket: context.sockets?.own,
+    connected: connectedProjects(all, query.project),
     swarmNodeId: info?.Swarm.NodeID,
     swarm: info?.Swarm.ControlAvailable ? await surveySwarm(docker, query.project) : undefined,
     remapsUsers: info?.SecurityOptions?.some((option) => /^name=(userns|rootless)/.test(option)),
@@ -78,7 +82,7 @@ type Replica = Pick<DockerContainer, "service" | "slot" | "isTask">;
 
 function replicaOf(container: ListedContainer, project: string): Replica | undefined {
   const label = (name: string): string => container.Labels?.[`com.docker.${name}`] ?? "";
-  if (projectOf(container) !== project || label("compose.oneoff") === "True") return undefined;
+  if (!isReplicaOf(container, [project])) return undefined;
   if (!label("swarm.task.id"))
     return {
       service: label("compose.service"),

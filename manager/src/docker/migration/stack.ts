@@ -4,7 +4,6 @@ import { isWithin } from "@creel/shared/data-files";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
-import { AcmeCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import {
   contentOf,
@@ -15,7 +14,6 @@ import {
   STACK_VALUES,
 } from "@creel/shared/kinds/deployment";
 import { HOST_NAMES } from "@creel/shared/kinds/host-names";
-import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { isOnEachNode, newCopy, putVolume } from "../../locations/mod.ts";
@@ -23,13 +21,16 @@ import { defaultHostname } from "../../loops/identity/host-names.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { isDown, isIngress, listenersOn, occupiesNode, portName, stackOf } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
-import { servedCertificates } from "../certificates.ts";
+import { certificateWrites, servedCertificates } from "../certificates.ts";
+import { stackTurns } from "./group.ts";
 import { inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
 
 const PORTS_FREE_MS = 30_000;
 
-const servicesOf = ({ view, procedure }: MigrationTurn): Service[] =>
-  view.services().filter((each) => stackOf(each) === procedure.subject);
+const servicesOf = (turn: MigrationTurn): Service[] =>
+  stackTurns(turn).flatMap(({ view, procedure }) =>
+    view.services().filter((each) => stackOf(each) === procedure.subject),
+  );
 
 /** One image in each turn. */
 export async function importImages(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
@@ -63,14 +64,11 @@ export function pinImages({ view, data }: MigrationTurn): MigrationProgress {
   };
 }
 
-/** They are stored as those of another CA, so ACME replaces them as soon as it can. */
+/** Those of the proxy that routes replace. */
 export async function importCertificates(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { view, now, data } = turn;
-  const found = await servedCertificates(io.peers, view, data.plan, now);
-  const added = [...found].filter(([host]) => !view.of(ACME_CERTIFICATES).get(host)?.signed);
-  return {
-    writes: added.map(([id, signed]) => ACME_CERTIFICATES.put(AcmeCertificate.fromPartial({ id, signed }))),
-  };
+  const found = await servedCertificates(io.peers, view, data.plan.certificates, now);
+  return { writes: certificateWrites(found, view) };
 }
 
 /** Ties each replica to the node with its data, and waits until the nodes report Docker's ports as free. */
@@ -119,9 +117,9 @@ export function recordPlaces({
   return { writes };
 }
 
-/** Whether a task has run that anything outside the stack can reach. */
+/** Whether a task has run that anything outside its stack can reach. */
 export function hasServed(turn: MigrationTurn): boolean {
-  const { view, procedure, data } = turn;
+  const { view, data } = turn;
   return (
     data.hasWrites ||
     servicesOf(turn).some(({ id, spec }) => {
@@ -129,7 +127,7 @@ export function hasServed(turn: MigrationTurn): boolean {
       // these need no load balancer, which would wait until the task is ready
       const isDirect =
         !ports.every(isIngress) ||
-        spec.task.networks.some(({ target }) => stackOf(view.network(target)) !== procedure.subject);
+        spec.task.networks.some(({ target }) => stackOf(view.network(target)) !== stackOf({ spec }));
       const isBalanced = ports.length + policyOf(spec).routes.length > 0;
       return view
         .recordsOfService(id)
@@ -138,16 +136,21 @@ export function hasServed(turn: MigrationTurn): boolean {
   );
 }
 
-/** The deployment begins with this step. */
+/** The deployments begin with this step. */
 export function awaitDeployment(turn: MigrationTurn): MigrationProgress {
-  const isDone = turn.view.of(DEPLOYMENTS).get(turn.data.deploymentId)?.state === "completed";
+  const isDone = stackTurns(turn).every(
+    ({ view, data }) => view.of(DEPLOYMENTS).get(data.deploymentId)?.state === "completed",
+  );
   return { data: { hasWrites: hasServed(turn) }, ...(!isDone && { waiting: "deploying" }) };
 }
 
 /** Removes the services, and waits until their tasks have ended. That includes nodes that are down, whose tasks may still write. */
-export function stopStack(turn: MigrationTurn): MigrationProgress {
-  const { view, procedure, data } = turn;
-  const open = deploymentsOf(view, procedure.subject).filter((each) => !hasEnded(each));
+export function stopStacks(turn: MigrationTurn): MigrationProgress {
+  const { view, data } = turn;
+  const stacks = stackTurns(turn);
+  const open = stacks
+    .flatMap(({ procedure }) => deploymentsOf(view, procedure.subject))
+    .filter((each) => !hasEnded(each));
   const ids = servicesOf(turn).map(({ id }) => id);
   if (open.length + ids.length > 0)
     return {
@@ -160,7 +163,9 @@ export function stopStack(turn: MigrationTurn): MigrationProgress {
         .map((value): Action => ({ kind: { $case: "removeService", value } })),
     };
   const hasData = (id: string): boolean =>
-    [...data.plan.volumes, ...data.plan.folders].some(({ nodeId }) => nodeId === id);
+    stacks
+      .flatMap(({ data: { plan } }) => [...plan.volumes, ...plan.folders])
+      .some(({ nodeId }) => nodeId === id);
   const task = data.serviceIds
     .flatMap((id) => view.recordsOfService(id))
     .find(

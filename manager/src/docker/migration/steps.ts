@@ -5,6 +5,8 @@ import type { Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { ProcedureStep, ProcedureType } from "../../procedures/procedure.ts";
 import { prepareStop, startDocker, stopDocker } from "./containers.ts";
+import { advanceEach, dependenciesFirst, dependentsFirst, performEach, stackTurns } from "./group.ts";
+import { checkSites } from "./sites.ts";
 import {
   awaitDeployment,
   hasServed,
@@ -14,37 +16,44 @@ import {
   recordPlaces,
   redeploy,
   removeRest,
-  stopStack,
+  stopStacks,
 } from "./stack.ts";
 import { catchUp, copyVolumes, installVolumes, lastPass, removeScratch } from "./volumes.ts";
-import type { MigrationProgress, MigrationTurn } from "./work.ts";
+import { type MigrationProgress, type MigrationTurn, withPlans } from "./work.ts";
 
 type MigrationStep = ProcedureStep<Migration>;
 
 const hasWrites = (data: Migration): boolean => data.hasWrites;
+const hasSites = (data: Migration): boolean => data.dockerStopped && data.plan.sites.length > 0;
 
 const FORWARD: MigrationStep[] = [
-  { name: "images", perform: importImages },
-  { name: "digests", advance: pinImages },
-  { name: "certificates", perform: importCertificates },
+  { name: "images", perform: performEach(importImages) },
+  { name: "digests", advance: advanceEach(pinImages) },
+  { name: "certificates", perform: performEach(importCertificates) },
   { name: "copy", perform: copyVolumes },
   { name: "catch-up", perform: catchUp },
-  { name: "check", perform: prepareStop },
-  { name: "stop-docker", irreversible: true, perform: stopDocker },
+  { name: "check", perform: performEach(prepareStop) },
+  { name: "stop-docker", irreversible: true, perform: performEach(stopDocker, dependentsFirst) },
   { name: "last-pass", perform: lastPass },
   { name: "install", perform: installVolumes },
-  { name: "places", advance: recordPlaces },
+  { name: "places", advance: advanceEach(recordPlaces) },
   { name: "deploy", advance: awaitDeployment },
+  { name: "sites", applies: hasSites, perform: checkSites },
 ];
 
 const BACK: MigrationStep[] = [
   { name: "copy-back", applies: hasWrites, perform: copyVolumes },
   { name: "catch-up-back", applies: hasWrites, perform: catchUp },
-  { name: "stop-creel", irreversible: true, advance: stopStack },
+  { name: "stop-creel", irreversible: true, advance: stopStacks },
   { name: "last-pass-back", applies: hasWrites, perform: lastPass },
   { name: "install-back", applies: hasWrites, perform: installVolumes },
-  { name: "start-docker", applies: (data) => data.dockerStopped, perform: startDocker },
-  { name: "remove", perform: removeRest },
+  {
+    name: "start-docker",
+    applies: (data) => data.dockerStopped,
+    perform: performEach(startDocker, dependenciesFirst),
+  },
+  { name: "remove", perform: performEach(removeRest) },
+  { name: "sites-back", applies: hasSites, perform: checkSites },
 ];
 
 /** A migration from or to Docker. */
@@ -54,7 +63,11 @@ export const MIGRATION: ProcedureType<"migration"> = {
     ...FORWARD.map((step) => directed("forward", step)),
     ...BACK.map((step) => directed("back", step)),
     { name: "clean-up", perform: removeScratch },
-    directed("abandoned", { name: "redeploy", applies: (data) => data.redeploys, perform: redeploy }),
+    directed("abandoned", {
+      name: "redeploy",
+      applies: (data) => data.redeploys,
+      perform: performEach(redeploy),
+    }),
     { name: "end", advance: ({ data: { failure } }) => (failure ? { failure } : {}) },
   ],
   onCancel: (turn) => afterFailure(turn, "it was cancelled"),
@@ -85,19 +98,30 @@ function directed(direction: Migration["direction"], step: MigrationStep): Migra
   };
 }
 
-function deploymentFailure({ view, data }: MigrationTurn): MigrationProgress | undefined {
-  if (data.direction !== "forward") return undefined;
-  const deployment = view.of(DEPLOYMENTS).get(data.deploymentId);
-  if (!deployment) return { failure: "the stack was removed" };
-  return deployment.state === "failed" ? { failure: deployment.error } : undefined;
+function deploymentFailure(turn: MigrationTurn): MigrationProgress | undefined {
+  if (turn.data.direction !== "forward") return undefined;
+  for (const { view, data, procedure } of stackTurns(turn)) {
+    const deployment = view.of(DEPLOYMENTS).get(data.deploymentId);
+    if (!deployment) return { failure: `stack ${procedure.subject} was removed` };
+    if (deployment.state === "failed") return { failure: deployment.error };
+  }
+  return undefined;
+}
+
+/** Docker's images might not read what other images have written. */
+function mayHaveConverted({ data: { plan }, procedure }: MigrationTurn, served: boolean): boolean {
+  const isUpgrade = Object.entries(plan.source.services).some(
+    ([name, key]) =>
+      !plan.source.imported.includes(name) && plan.containers.some(({ service }) => service === key),
+  );
+  return isUpgrade && (served || (["deploy", "sites"].includes(procedure.step) && plan.folders.length > 0));
 }
 
 function afterFailure(turn: MigrationTurn, cause: string): MigrationProgress {
   const { data, procedure } = turn;
-  const { plan } = data;
   const failure = [data.failure, cause].filter(Boolean).join("\n");
   if (data.direction !== "forward") {
-    const isInDocker = ["start-docker", "remove"].includes(procedure.step);
+    const isInDocker = ["start-docker", "remove", "sites-back"].includes(procedure.step);
     const redeploys = ["last-pass-back", "install-back"].includes(procedure.step);
     const warnings = isInDocker
       ? []
@@ -105,24 +129,22 @@ function afterFailure(turn: MigrationTurn, cause: string): MigrationProgress {
     return { data: { direction: "abandoned", failure, redeploys }, warnings };
   }
   const served = hasServed(turn);
-  // Docker's images might not read what other images have written
-  const isUpgrade = Object.entries(plan.source.services).some(
-    ([name, key]) =>
-      !plan.source.imported.includes(name) && plan.containers.some(({ service }) => service === key),
-  );
-  if (isUpgrade && (served || (procedure.step === "deploy" && plan.folders.length > 0)))
+  if (stackTurns(turn).some((each) => mayHaveConverted(each, served)))
     return {
       data: { direction: "abandoned", failure },
       warnings: [
         "A different image may have written to the data, so Docker's containers stay stopped. Fix the cause and run creel up, or roll back with creel down --to-docker",
       ],
     };
-  const volumes = plan.volumes.map((volume) => ({ ...volume, copiedAt: 0 }));
+  const plans = withPlans(data, (plan) => ({
+    ...plan,
+    volumes: plan.volumes.map((volume) => ({ ...volume, copiedAt: 0 })),
+  }));
   const outcome = served
     ? "Rolling back to Docker, with the data written in the meantime"
     : "Rolling back to Docker";
   return {
-    data: { direction: "back", failure, hasWrites: served, plan: { ...plan, volumes } },
+    data: { direction: "back", failure, hasWrites: served, ...plans },
     warnings: [data.dockerStopped ? outcome : "Docker's containers were not stopped"],
   };
 }

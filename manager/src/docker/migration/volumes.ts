@@ -5,14 +5,24 @@ import type { MigratedVolume, Migration } from "@creel/shared/gen/cluster/v1/doc
 import { repeatPasses, replacedAt } from "../../backups/operations/replacements.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { nodeName } from "../../task-texts.ts";
-import { allEnded, inDocker, type MigrationProgress, type MigrationTurn, onNode } from "./work.ts";
+import { allEnded, inDocker, type MigrationProgress, type MigrationTurn, onNode, withPlans } from "./work.ts";
 
 const laneOf = (direction: Migration["direction"], index: number): string => `${direction}${index}`;
 const targetOf = ({ direction }: Migration, { name, path }: MigratedVolume): string =>
   direction === "forward" ? name : path;
-const withVolumes = ({ data }: MigrationTurn, volumes: MigratedVolume[]): MigrationProgress => ({
-  data: { plan: { ...data.plan, volumes } },
-});
+const isSame = (a: MigratedVolume, b: MigratedVolume): boolean => a.nodeId === b.nodeId && a.name === b.name;
+
+/** Those of all stacks. One that they share is listed once. */
+function volumesOf({ data }: MigrationTurn): MigratedVolume[] {
+  const all = [data, ...data.connected].flatMap(({ plan }) => plan.volumes);
+  return all.filter((volume) => all.find((each) => isSame(each, volume)) === volume);
+}
+
+function withVolumes({ data }: MigrationTurn, copied: MigratedVolume[]): MigrationProgress {
+  const current = (volume: MigratedVolume): MigratedVolume =>
+    copied.find((each) => isSame(each, volume)) ?? volume;
+  return { data: withPlans(data, (plan) => ({ ...plan, volumes: plan.volumes.map(current) })) };
+}
 
 async function pass(
   turn: MigrationTurn,
@@ -39,13 +49,12 @@ async function pass(
 
 /** The first pass, for one volume in each turn. */
 export async function copyVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { volumes } = turn.data.plan;
+  const volumes = volumesOf(turn);
   const [next, following] = volumes.filter(({ copiedAt }) => copiedAt === 0);
   if (!next) return {};
   if (turn.procedure.message === "") return { waiting: `copying volume ${next.name}` };
-  const index = volumes.indexOf(next);
   return {
-    ...withVolumes(turn, volumes.with(index, await pass(turn, io, next, index, false))),
+    ...withVolumes(turn, [await pass(turn, io, next, volumes.indexOf(next), false)]),
     notes: [
       `Copied volume ${next.name} on ${nodeName(turn.view, next.nodeId)}${turn.data.direction === "back" ? " to Docker" : ""}`,
     ],
@@ -55,7 +64,7 @@ export async function copyVolumes(turn: MigrationTurn, io: StepIo): Promise<Migr
 
 /** Further passes, until little is left. */
 export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  let { volumes } = turn.data.plan;
+  let volumes = volumesOf(turn);
   await repeatPasses(io.clock, async () => {
     volumes = await allEnded(volumes.map((volume, i) => pass(turn, io, volume, i, false)));
   });
@@ -66,7 +75,7 @@ export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<Migratio
 export async function lastPass(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   return withVolumes(
     turn,
-    await allEnded(turn.data.plan.volumes.map((volume, i) => pass(turn, io, volume, i, true))),
+    await allEnded(volumesOf(turn).map((volume, i) => pass(turn, io, volume, i, true))),
   );
 }
 
@@ -75,7 +84,7 @@ export async function installVolumes(turn: MigrationTurn, io: StepIo): Promise<M
   const { data, procedure, view } = turn;
   const suffix = replacedAt(procedure.meta?.createdAt ?? 0);
   const notes = await allEnded(
-    data.plan.volumes.map(async (volume, i) => {
+    volumesOf(turn).map(async (volume, i) => {
       const value = { volumes: [targetOf(data, volume)], suffix, labels: {}, take: {} };
       const { message } = await onNode(
         turn,
@@ -105,6 +114,6 @@ export async function removeScratch(turn: MigrationTurn, io: StepIo): Promise<Mi
       );
     }
   };
-  await Promise.all(turn.data.plan.volumes.map(remove));
+  await Promise.all(volumesOf(turn).map(remove));
   return { warnings: [...warnings] };
 }

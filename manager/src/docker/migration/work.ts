@@ -1,6 +1,11 @@
 // How a migration's steps reach the nodes.
 import { CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
-import { DockerResult, type DockerStep, type Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
+import {
+  DockerResult,
+  type DockerStep,
+  type Migration,
+  type MigrationPlan,
+} from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { doStep } from "../../backups/steps.ts";
 import type { Progress, StepIo, Turn } from "../../procedures/procedure.ts";
@@ -12,6 +17,17 @@ const RETRIES = { forMs: 60_000, pauseMs: 500 };
 export type MigrationTurn = Turn<Migration>;
 /** Its result. */
 export type MigrationProgress = Progress<Migration>;
+
+/** The data with each stack's plan changed. `index` is as in `stacksOf`. */
+export function withPlans(
+  { plan, connected }: Migration,
+  change: (plan: MigrationPlan, index: number) => MigrationPlan,
+): Pick<Migration, "plan" | "connected"> {
+  return {
+    plan: change(plan, 0),
+    connected: connected.map((each, i) => ({ ...each, plan: change(each.plan, i + 1) })),
+  };
+}
 
 /** Has a node do a step, and repeats that after errors that may pass. Steps of one `lane` share their scratch volumes and never overlap. */
 export async function onNode(

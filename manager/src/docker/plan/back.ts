@@ -2,17 +2,30 @@
 
 import { isWithin } from "@creel/shared/data-files";
 import { MigratedContainer, type MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { isNodeData, recordOf } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { Locations, replacementOf, stateOf } from "../../locations/mod.ts";
-import { stackOf } from "../../store/mod.ts";
+import { type StoreView, stackOf } from "../../store/mod.ts";
 import { checkOtherUsers, matchData, volumeNames } from "./data.ts";
+import { originOf } from "./discovery.ts";
 import type { Draft } from "./draft.ts";
 import { checkSource, planOrder } from "./forward.ts";
 import { WEB_PORTS } from "./traffic.ts";
+
+/** The stacks that have come from Docker with this one, and have not gone back. */
+export function companionsOf(view: StoreView, stack: string): string[] {
+  return Object.keys(originOf(view, stack)?.source.together ?? {})
+    .filter((other) => originOf(view, other))
+    .sort();
+}
+
+function stays({ stack, plan }: Draft, service: Service): boolean {
+  return ![stack, ...Object.keys(plan.source.together)].includes(stackOf(service) ?? "");
+}
 
 /** Completes the draft, whose content is what the stack runs. */
 export function planReturn(draft: Draft): Draft {
@@ -35,6 +48,14 @@ export function planReturn(draft: Draft): Draft {
     blockers.add(`Docker's container ${name} is running, and may have newer data: stop it first`);
   if (blockers.size > 0) return draft;
 
+  for (const other of companionsOf(view, stack).filter((each) => !Object.hasOwn(plan.source.together, each)))
+    risks.add(
+      `stack ${other} was migrated with ${stack}, and stays on Creel: add --with-connected to take it along`,
+    );
+  if (draft.specs.length === 0 && origin?.volumes.length)
+    risks.add(
+      `stack ${stack} is no longer deployed, so Docker starts it with its volumes from before the migration`,
+    );
   checkPlaces(draft);
   planOrder(draft);
   planStart(draft, origin);
@@ -48,9 +69,7 @@ export function planReturn(draft: Draft): Draft {
         `Docker may have another image for ${name} than Creel runs: make sure that it can read the data`,
       );
   }
-  const routed = view
-    .services()
-    .find((each) => stackOf(each) !== stack && policyOf(each.spec).routes.length > 0);
+  const routed = view.services().find((each) => stays(draft, each) && policyOf(each.spec).routes.length > 0);
   if (routed && origin?.ports.some((port) => WEB_PORTS.includes(port)))
     risks.add(
       `Creel keeps ports 80 and 443 for the routes of ${routed.spec.name}, so Docker's containers with these ports will not start`,
@@ -116,7 +135,7 @@ function checkPlaces(draft: Draft): void {
   for (const volume of plan.volumes) {
     const other = Locations.of(view)
       .servicesOf(volume.name)
-      .find((each) => stackOf(each) !== draft.stack);
+      .find((each) => stays(draft, each));
     if (other) blockers.add(`service ${other.spec.name} uses volume ${volume.name} too`);
     checkOtherUsers(draft, volume);
     draft.lines.add(

@@ -5,7 +5,7 @@ import { MigratedContainer, type SwarmService } from "@creel/shared/gen/cluster/
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { inOrder } from "../../stacks/requests.ts";
 import { stackOf } from "../../store/mod.ts";
-import { socketText, writerTexts } from "../guard.ts";
+import { writerTexts } from "../guard.ts";
 import { checkData, matchData } from "./data.ts";
 import { type Draft, megabytes } from "./draft.ts";
 import { checkVariables, planFiles, planImages, planNodes } from "./settings.ts";
@@ -16,7 +16,7 @@ const IMAGE_FACTOR = 2;
 
 /** Completes the draft. */
 export function planMigration(draft: Draft): Draft {
-  const { plan, surveys, lines, risks, blockers } = draft;
+  const { plan, surveys, lines, blockers } = draft;
   if (draft.view.services().some((service) => stackOf(service) === draft.stack))
     blockers.add(
       `stack ${draft.stack} is already deployed: remove it with creel down, which keeps its volumes`,
@@ -35,7 +35,7 @@ export function planMigration(draft: Draft): Draft {
     checkVariables,
   ])
     part(draft);
-  for (const [nodeId, { spareBytes, writers, sockets }] of surveys.byNode) {
+  for (const [nodeId, { spareBytes, writers }] of surveys.byNode) {
     const node = draft.hostname(nodeId);
     const sum = (list: { nodeId: string; bytes: number }[]): number =>
       list.reduce((total, each) => total + (each.nodeId === nodeId ? each.bytes : 0), 0);
@@ -50,9 +50,6 @@ export function planMigration(draft: Draft): Draft {
         plan.folders.some((each) => each.nodeId === nodeId)
       )
         blockers.add(writerTexts(writer, node).join("; "));
-    for (const { name, task } of draft.specs)
-      for (const { source } of task.container.mounts)
-        if (sockets.includes(source)) risks.add(socketText(name, source, node));
   }
   return draft;
 }

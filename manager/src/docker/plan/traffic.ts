@@ -1,12 +1,13 @@
 // How visitors and other containers reach the project, before and after.
 
+import type { MigratedSite } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { PREDEFINED_NETWORKS } from "@creel/shared/kinds/docker";
 import { policyOf } from "@creel/shared/policy";
 import { portName } from "../../store/mod.ts";
 import type { Draft, Located } from "./draft.ts";
 
 /** Those of Creel's proxy. */
 export const WEB_PORTS = ["80/tcp", "443/tcp"];
-const PREDEFINED_NETWORKS = ["bridge", "host", "none", "ingress", "docker_gwbridge"];
 
 /** The ports that a container or its Swarm service publishes. */
 function portsOf({ swarm }: Draft, { service, ports }: Located): string[] {
@@ -51,6 +52,20 @@ export function planPorts(draft: Draft): void {
       hosts,
       containerIds: proxies.filter((each) => each.nodeId === nodeId).map(({ id }) => id),
     };
+}
+
+/** Whether the site should still respond. The plan has a risk for each port that is given up. */
+export function keepsSite(drafts: Draft[], { host, port }: MigratedSite): boolean {
+  const name = `${port}/tcp`;
+  if (!drafts.some(({ plan }) => plan.ports.includes(name))) return true;
+  const mayBeRouted = host !== "" && WEB_PORTS.includes(name);
+  return drafts
+    .flatMap(({ specs }) => specs)
+    .some(
+      (spec) =>
+        spec.endpoint?.ports.map(portName).includes(name) ||
+        (mayBeRouted && policyOf(spec).routes.length > 0),
+    );
 }
 
 /** Docker's networks and Creel's are not connected. */

@@ -1,6 +1,6 @@
 // `creel up --from-docker` and `creel down --to-docker`. The leader does the work, so a repeated command only follows it.
 
-import type { MigrationResponse } from "@creel/shared/api/docker";
+import type { MigratedStackBody, MigrationResponse } from "@creel/shared/api/docker";
 import type { Procedure } from "@creel/shared/api/procedures";
 import type { DeployBody, StackPaths } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
@@ -21,7 +21,22 @@ import { type Takeover, takeoverOf } from "./takeover.ts";
 
 type Options = MigrationOptions & WaitOptions & { isPlan?: boolean };
 
-const sourceOf = ({ dockerProject, dockerNode }: Options) => ({ Project: dockerProject, Node: dockerNode });
+/** A project that is ready to be deployed. */
+export interface PreparedProject {
+  name: string;
+  takeover: Takeover;
+  prepared: Prepared;
+  body: DeployBody;
+}
+
+type Send = (flags: { DryRun?: true; AcceptRisks?: boolean }) => Promise<MigrationResponse>;
+
+const commonFields = ({ dockerProject, dockerNode, siteCheck }: Options) => ({
+  Project: dockerProject,
+  Node: dockerNode,
+  SkipSiteCheck: siteCheck === false || undefined,
+});
+const stacksOf = ({ Subject, Connected = [] }: Procedure): string[] => [Subject, ...Connected];
 
 /** What to take over; undefined if the migration was under way or complete, and nothing is left to do. */
 export async function inspectDocker(
@@ -47,14 +62,7 @@ export async function inspectDocker(
   return undefined;
 }
 
-/** Shows the plan, and starts the migration with this deployment. */
-export async function fromDocker(
-  context: Context,
-  name: string,
-  given: { takeover: Takeover; prepared: Prepared; body: DeployBody },
-  o: Options,
-): Promise<void> {
-  const { takeover, prepared, body } = given;
+function requestFor({ name, takeover, prepared, body }: PreparedProject): MigratedStackBody {
   const isMain = ({ key, Spec }: DeployedService): boolean => Spec.Name === clusterName(name, key);
   const Services = prepared.services
     .filter(isMain)
@@ -64,51 +72,92 @@ export async function fromDocker(
     ...body.Record,
     Reset: prepared.places.filter(({ record }) => record.NodePath).map(({ record }) => record.Path),
   };
-  const send = (flags: { DryRun?: true; AcceptRisks?: boolean }) =>
+  return { Stack: name, Services, Deployment: { ...body, Record } };
+}
+
+/** Shows the plan, and starts the migration. `prepare` reads a connected project. */
+export async function fromDocker(
+  context: Context,
+  first: PreparedProject,
+  prepare: (project: string) => Promise<PreparedProject>,
+  o: Options,
+): Promise<void> {
+  const { Stack: name, ...own } = requestFor(first);
+  const projects = [first];
+  const Connected: MigratedStackBody[] = [];
+  const send: Send = (flags) =>
     context.client.call("POST /creel/stacks/:name/from-docker", {
       params: { name },
-      body: { ...sourceOf(o), ...flags, Services, Deployment: { ...body, Record } },
+      body: { ...commonFields(o), ...flags, ...own, ...(Connected.length > 0 && { Connected }) },
     });
-  const plan = await send({ DryRun: true });
-  const sent = prepared.places
+  const alone = await send({ DryRun: true });
+  for (const other of await chooseConnected(context, alone, o)) {
+    const project = await prepare(other);
+    projects.push(project);
+    Connected.push(requestFor(project));
+  }
+  const plan = Connected.length > 0 ? await send({ DryRun: true }) : alone;
+  const sent = first.prepared.places
     .filter(({ kind }) => kind === "sent")
     .map(({ shown }) => `upload ${shown} from this machine`);
-  const whole = { ...plan, Plan: [...sent, ...plan.Plan], Risks: [...takeover.risks, ...plan.Risks] };
+  const risks = projects.flatMap((each) =>
+    each.takeover.risks.map((text) => (Connected.length > 0 ? `${each.name}: ${text}` : text)),
+  );
+  const whole = { ...plan, Plan: [...sent, ...plan.Plan], Risks: [...risks, ...plan.Risks] };
   show(context, "Migration from Docker:", whole, o);
   if (o.isPlan) return;
   await consent(whole, o);
-  await send({ AcceptRisks: plan.Risks.length > 0 }).then(({ Procedure = "" }) =>
-    followMigration(context, Procedure, o),
-  );
+  const { Procedure = "" } = await send({ AcceptRisks: plan.Risks.length > 0 });
+  await followMigration(context, name, Procedure, o);
 }
 
 /** The way back. */
 export async function toDocker(context: Context, name: string, o: Options): Promise<void> {
   if (await resume(context, name, "to-docker", o)) return;
-  const send = (flags: { DryRun?: true; AcceptRisks?: boolean }) =>
+  let WithConnected: true | undefined;
+  const send: Send = (flags) =>
     context.client.call("POST /creel/stacks/:name/to-docker", {
       params: { name },
-      body: { ...sourceOf(o), ...flags },
+      body: { ...commonFields(o), ...flags, WithConnected },
     });
-  const plan = await send({ DryRun: true });
+  const alone = await send({ DryRun: true });
+  if ((await chooseConnected(context, alone, o)).length > 0) WithConnected = true;
+  const plan = WithConnected ? await send({ DryRun: true }) : alone;
   show(context, `Migration of stack ${name} to Docker:`, plan, o);
   await consent(plan, o);
-  await send({ AcceptRisks: plan.Risks.length > 0 }).then(({ Procedure = "" }) =>
-    followMigration(context, Procedure, o),
-  );
+  const { Procedure = "" } = await send({ AcceptRisks: plan.Risks.length > 0 });
+  await followMigration(context, name, Procedure, o);
+}
+
+/** The projects to take along. That stops them, so neither `--yes` nor `--accept-risks` implies it. */
+async function chooseConnected(
+  { warn }: Context,
+  { Connected }: MigrationResponse,
+  o: Options,
+): Promise<string[]> {
+  if (!Connected && o.withConnected)
+    throw invalid("--with-connected needs a newer release on the nodes: run creel cluster upgrade");
+  if (!Connected?.length) return [];
+  warn("Connected projects:");
+  for (const { Name, Reason } of Connected) warn(`  ${Name} ${Reason}`);
+  const mayAsk = process.stdin.isTTY && process.stderr.isTTY && !o.yes && !o.isPlan;
+  if (o.withConnected || (mayAsk && (await confirm("The plan will include them, unless you answer no."))))
+    return Connected.map(({ Name }) => Name);
+  warn("They are not part of this plan. To migrate all of them together, add --with-connected");
+  return [];
 }
 
 /** Follows the stack's last procedure if that is this migration. A way back also counts if it has ended, and left no service. */
 async function resume(context: Context, name: string, kind: Procedure["Kind"], o: Options): Promise<boolean> {
   const all = await context.client.call("GET /creel/procedures");
-  const last = all.find(({ Subject, Kind }) => Subject === name && Kind.endsWith("-docker"));
+  const last = all.find((each) => stacksOf(each).includes(name) && each.Kind.endsWith("-docker"));
   if (last?.Kind !== kind) return false;
   if (kind === "to-docker" && last.State !== "running") {
     const isGone = (await findServices(context.client, name, [])).length === 0;
     const removals = all.slice(0, all.indexOf(last)).filter(({ Subject }) => Subject === name);
     if (last.State === "failed" || !isGone || removals.length > 1) return false;
   }
-  await followMigration(context, last.ID, o);
+  await followMigration(context, name, last.ID, o);
   return true;
 }
 
@@ -130,16 +179,20 @@ async function consent({ Risks }: MigrationResponse, { yes, acceptRisks }: Optio
   } else if (!yes) await askOnTerminal(text);
 }
 
-async function followMigration(context: Context, id: string, o: Options): Promise<void> {
+async function followMigration(context: Context, name: string, id: string, o: Options): Promise<void> {
   const { client, print, warn } = context;
   if (o.detach && !o.wait) return print(`The migration has started: see creel operation wait ${id}`);
   let procedure = await client.call("GET /creel/procedures/:id", { params: { id } });
   procedure = await followProcedure(context, procedure, { until: ({ Step }) => Step === "deploy" });
-  const { Subject: stack, Kind, Notes } = procedure;
+  const { Kind, Notes } = procedure;
+  const stacks = stacksOf(procedure);
   if (procedure.State === "running") {
     try {
-      const [deployment] = await client.call("GET /creel/deployments", { query: { stack } });
-      if (deployment) await followDeployment(context, deployment, o);
+      // the command's report is about the last one
+      for (const stack of [...stacks.filter((each) => each !== name), name]) {
+        const [deployment] = await client.call("GET /creel/deployments", { query: { stack } });
+        if (deployment) await followDeployment(context, deployment, o);
+      }
     } catch (error) {
       // the procedure has the outcome
       if (!(error instanceof DaemonError || (error instanceof Exit && error.status === 1))) throw error;
@@ -147,12 +200,13 @@ async function followMigration(context: Context, id: string, o: Options): Promis
     procedure = await followProcedure(context, procedure, { printed: Notes.length });
   }
   requireSuccess(procedure);
+  const subject = stacks.length > 1 ? `Stacks ${stacks.join(", ")} run` : `Stack ${name} runs`;
   if (Kind === "to-docker")
-    return print(
-      `Stack ${stack} runs on Docker. Creel keeps its copy of the volumes until you run creel down -v`,
-    );
-  print(`Stack ${stack} runs on Creel. Docker keeps its stopped containers and its volumes`);
-  warn("Do not start them manually. To migrate back with the new data: creel down --to-docker");
+    return print(`${subject} on Docker. Creel keeps its copy of the volumes until you run creel down -v`);
+  print(`${subject} on Creel. Docker keeps its stopped containers and its volumes`);
+  warn(
+    `Do not start them manually. To migrate back with the new data: creel down --to-docker${stacks.length > 1 ? " --with-connected" : ""}`,
+  );
 }
 
 /** On a terminal, a plain `up` asks before it starts without data that Docker has. Returns what it has printed. */

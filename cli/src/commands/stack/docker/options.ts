@@ -7,6 +7,8 @@ export interface MigrationOptions {
   dockerNode?: string;
   /** Reads all files of `project` from its node, whatever this machine has. */
   filesOnNode?: boolean;
+  withConnected?: boolean;
+  siteCheck?: boolean;
   acceptRisks?: boolean;
   yes?: boolean;
   detach?: boolean;
@@ -22,11 +24,21 @@ export function migrationOptions(command: Command, flag: string, description: st
       "--docker-node <node>",
       `with ${flag}: the node that runs the Compose project, if there are several`,
     )
+    .option(
+      "--with-connected",
+      `with ${flag}: also migrate the projects that share networks or volumes with this one`,
+    )
+    .option("--no-site-check", `with ${flag}: do not require that websites respond as before`)
     .option("--accept-risks", "continue despite migration risks, or with outdated data after a migration");
 }
 
 /** Refuses them without that flag. */
-export function refuseMigrationOptions({ dockerProject, dockerNode }: MigrationOptions, flag: string): void {
+export function refuseMigrationOptions(
+  { dockerProject, dockerNode, withConnected, siteCheck }: MigrationOptions,
+  flag: string,
+): void {
   if (dockerProject !== undefined || dockerNode !== undefined)
     throw invalid(`--docker-project and --docker-node require ${flag}`);
+  if (withConnected || siteCheck === false)
+    throw invalid(`--with-connected and --no-site-check require ${flag}`);
 }

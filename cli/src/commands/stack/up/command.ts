@@ -94,6 +94,7 @@ export function up(command: Command, bind: Bind): void {
     "creel up web",
     "creel up --json",
     "creel up --from-docker",
+    "creel up --from-docker --with-connected",
     "creel up -e production --from staging",
     "creel up --preview pr-12",
     "creel up -f compose.yaml -f production.yaml --project shop --prune",

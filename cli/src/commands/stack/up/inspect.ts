@@ -85,7 +85,8 @@ export async function inspectServices(
   warnOfAbsentPartners(context, name, stack, keys, objects);
   const foreign = await foreignServices(context, name, stack);
   await checkIgnoredKeys(context, name, stack, keys, objects);
-  await warnOfTraefikLabels(context, stack.model, keys);
+  // a migration may bring Traefik along, and checks the sites itself
+  if (!takeover) await warnOfTraefikLabels(context, stack.model, keys);
   return { objects, paths, places, foreign, takeover };
 }
 

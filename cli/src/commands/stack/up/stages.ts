@@ -1,5 +1,6 @@
-import { CreelError } from "@creel/shared/errors";
+import { CreelError, invalid } from "@creel/shared/errors";
 import type { Context } from "../../../context.ts";
+import { fromDocker, type PreparedProject } from "../docker/migrate.ts";
 import { build } from "./build.ts";
 import { inspect } from "./inspect.ts";
 import { load } from "./load.ts";
@@ -7,8 +8,9 @@ import type { UpOptions } from "./options.ts";
 import { plan } from "./plan.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import { submit } from "./submit.ts";
+import { sendValues } from "./values.ts";
 
-/** Deploys the `named` services, or all. Each stage is the file of its name, and only `submit` changes a service. */
+/** Deploys the `named` services, or all. Each stage is the file of its name, and only the last changes a service. */
 export async function runUp(context: Context, named: string[], o: UpOptions): Promise<void> {
   const readAhead = new ReadAhead();
   void readAhead.start(context, named, o);
@@ -30,5 +32,35 @@ async function runStages(context: Context, named: string[], o: UpOptions): Promi
     throw error;
   });
   const planned = await plan(context, project, cluster, release, o);
-  await submit(context, project, cluster, planned, o);
+  const { takeover } = cluster;
+  if (!takeover) return await submit(context, project, cluster, planned, o);
+  const prepare = (name: string): Promise<PreparedProject> =>
+    prepareConnected(context, name, o).catch((error: Error) => {
+      error.message = `connected project ${name}: ${error.message}`;
+      throw error;
+    });
+  const body = { ...planned.body, Values: await sendValues(context, planned.prepared.values) };
+  await fromDocker(context, { ...planned, body, name: project.name, takeover }, prepare, {
+    ...o,
+    json: o.json && o.isPlan,
+  });
+}
+
+/** The same stages for a project that migrates along. Options that select files or services do not apply to it. */
+async function prepareConnected(given: Context, name: string, options: UpOptions): Promise<PreparedProject> {
+  const context = { ...given, environment: undefined };
+  const { dockerNode, isPlan, json, quiet, timeout, probation, strict, withRegistryAuth } = options;
+  const o: UpOptions = {
+    ...{ dockerNode, isPlan, json, quiet, timeout, probation, strict, withRegistryAuth },
+    ...{ project: name, fromDocker: true, filesOnNode: true },
+  };
+  const project = await load(context, [], o);
+  const cluster = await inspect(context, project, o);
+  if (cluster === "already migrated" || !cluster.takeover)
+    throw invalid("it runs on both Creel and Docker: stop its containers in Docker");
+  const release = await build(context, project, cluster, o);
+  const { prepared, body } = await plan(context, project, cluster, release, o);
+  // all projects share one request, which has no room for their files
+  await sendValues(context, prepared.values, -1);
+  return { name, prepared, body, takeover: cluster.takeover };
 }

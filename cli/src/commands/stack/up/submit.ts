@@ -8,7 +8,7 @@ import { policyOfSpec } from "../../../policy.ts";
 import { showPlan } from "../../plan/planned.ts";
 import { waitFor } from "../../service/wait.ts";
 import { changeLine, plannedLine } from "../changes.ts";
-import { askAboutDocker, fromDocker } from "../docker/migrate.ts";
+import { askAboutDocker } from "../docker/migrate.ts";
 import { followDeployment } from "../follow.ts";
 import type { Prepared } from "../prepared.ts";
 import { readStackState } from "../report/sites.ts";
@@ -19,20 +19,18 @@ import type { UpOptions } from "./options.ts";
 import type { Plan } from "./plan.ts";
 import { sendValues } from "./values.ts";
 
-/** Sends the plan to the managers, as a deployment, a dry run or a migration, and shows the outcome. */
+/** Sends the plan to the managers, as a deployment or a dry run, and shows the outcome. */
 export async function submit(
   context: Context,
   project: Project,
-  { takeover, heading }: Inspection,
+  { heading }: Inspection,
   planned: Plan,
   o: UpOptions,
 ): Promise<void> {
-  if (!o.isPlan && !takeover) await announce(context, heading, planned.summary, o);
+  if (!o.isPlan) await announce(context, heading, planned.summary, o);
   const Values = await sendValues(context, planned.prepared.values);
   const complete = { ...planned, body: { ...planned.body, Values } };
-  if (takeover)
-    await fromDocker(context, project.name, { ...complete, takeover }, { ...o, json: o.json && o.isPlan });
-  else if (o.isPlan) await dryRun(context, project, complete, o);
+  if (o.isPlan) await dryRun(context, project, complete, o);
   else await deploy(context, project, complete, o);
 }
 

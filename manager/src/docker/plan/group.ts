@@ -1,0 +1,65 @@
+// What the plans of stacks that migrate together have to agree on.
+
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { areRelated, policyOf } from "@creel/shared/policy";
+import type { Draft } from "./draft.ts";
+
+/** Completes the drafts, in either direction. */
+export function planGroup(drafts: Draft[]): void {
+  for (const draft of drafts)
+    for (const other of drafts.filter((each) => each !== draft)) {
+      shareVolumes(draft, other);
+      checkRenamed(draft, other);
+      if (!needs(drafts, other, draft)) planNeeds(draft, other);
+    }
+}
+
+/** A volume that several stacks mount is copied once, for all of its users. */
+function shareVolumes({ plan, blockers }: Draft, other: Draft): void {
+  for (const ours of plan.volumes)
+    for (const { name, path, users, labels } of other.plan.volumes) {
+      if (name === ours.name && path === ours.path) {
+        ours.users = [...new Set([...ours.users, ...users])];
+        ours.labels = { ...labels, ...ours.labels };
+      } else if (name === ours.name || path === ours.path)
+        blockers.add(
+          `volume ${ours.name} is ${ours.path} in Docker, but stack ${other.stack} has ${path} as volume ${name}: give shared volumes one name`,
+        );
+    }
+}
+
+/** A stack's networks are named after it, and the files of the others have the old names. */
+function checkRenamed({ stack, plan, blockers }: Draft, other: Draft): void {
+  const { project } = plan.source;
+  const network = other.plan.networks.find((name) => name.startsWith(`${project}_`));
+  if (network && project !== stack)
+    blockers.add(`${other.stack} uses the network ${network}, so the stack must keep the name ${project}`);
+}
+
+/** Directly or through other stacks. */
+function needs(drafts: Draft[], draft: Draft, other: Draft): boolean {
+  const direct = drafts.filter(({ stack }) => Object.values(draft.plan.needs).includes(stack));
+  return direct.some((each) => each === other || needs(drafts, each, other));
+}
+
+/** Compose has no `depends_on` across projects, so this goes by the hosts that a service names and its own stack lacks. */
+function planNeeds(draft: Draft, other: Draft): void {
+  const own = new Set(draft.specs.flatMap((spec) => namesOf(draft, spec)));
+  for (const spec of draft.specs) {
+    const hosts = new Set(
+      policyOf(spec)
+        .dependencies()
+        .map(({ service }) => service),
+    ).difference(own);
+    for (const needed of other.specs)
+      if (areRelated({ spec }, { spec: needed }) && namesOf(other, needed).some((name) => hosts.has(name))) {
+        draft.plan.needs[needed.name] = other.stack;
+        draft.lines.add(`start after ${needed.name}`);
+      }
+  }
+}
+
+function namesOf(draft: Draft, spec: ServiceSpec): string[] {
+  const containers = draft.replicasOf(spec).flatMap(({ name, service }) => [name, service]);
+  return [spec.name, ...containers, ...spec.task.networks.flatMap(({ aliases }) => aliases)];
+}

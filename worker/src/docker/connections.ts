@@ -1,0 +1,46 @@
+// Finds the Compose projects that share networks or volumes.
+
+import type { ConnectedProject } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { PREDEFINED_NETWORKS } from "@creel/shared/kinds/docker";
+import { isRunning, type ListedContainer } from "./client.ts";
+import { projectOf } from "./writers.ts";
+
+/** Whether Swarm has started it. */
+export const isTask = ({ Labels }: ListedContainer): boolean => Boolean(Labels?.["com.docker.swarm.task.id"]);
+
+/** Such as `network proxy` and `volume uploads`. */
+export function resourcesOf({ NetworkSettings, Mounts }: ListedContainer): string[] {
+  const networks = Object.keys(NetworkSettings?.Networks ?? {}).filter(
+    (name) => !PREDEFINED_NETWORKS.includes(name),
+  );
+  const volumes = (Mounts ?? []).filter(({ Type }) => Type === "volume");
+  return [...networks.map((name) => `network ${name}`), ...volumes.map(({ Name }) => `volume ${Name}`)];
+}
+
+/** The running projects that are connected to this one, directly or through others. Swarm does not record the files of its stacks. */
+export function connectedProjects(containers: ListedContainer[], start: string): ConnectedProject[] {
+  const resources = new Map<string, Set<string>>();
+  for (const [project, own] of Map.groupBy(
+    containers.filter((each) => !isTask(each)),
+    projectOf,
+  ))
+    if (project && (project === start || own.some(({ State }) => isRunning(State))))
+      resources.set(project, new Set(own.flatMap(resourcesOf)));
+
+  const found: ConnectedProject[] = [{ project: start, reason: "" }];
+  for (const { project: known } of found)
+    for (const [project, used] of resources) {
+      const [shared] = resources.get(known)?.intersection(used) ?? [];
+      if (shared && !found.some((each) => each.project === project))
+        found.push({ project, reason: `shares the ${shared} with ${known}` });
+    }
+  return found.slice(1).sort((a, b) => a.project.localeCompare(b.project));
+}
+
+/** Whether it is a replica of one of these projects. A container of `docker compose run` is not. */
+export function isReplicaOf(container: ListedContainer, projects: string[]): boolean {
+  return (
+    projects.includes(projectOf(container) ?? "") &&
+    container.Labels?.["com.docker.compose.oneoff"] !== "True"
+  );
+}
