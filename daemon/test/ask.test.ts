@@ -5,7 +5,6 @@ import { createServer as http2Server } from "node:http2";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { ask } from "../src/proxy/ask.ts";
-import { listenersOf, listenerText } from "../src/proxy/listeners.ts";
 
 describe("Creel's own requests to a task", () => {
   const servers: Server[] = [];
@@ -82,10 +81,5 @@ describe("Creel's own requests to a task", () => {
     const closed = await listen(server);
     await once(server.close(), "close");
     assert.equal((await askAt(closed)).outcome, Outcome.OUTCOME_REFUSED);
-  });
-
-  it("can say what it listens on", async () => {
-    const port = await listen(createServer());
-    assert.ok((await listenersOf(process.pid)).map(listenerText).includes(`127.0.0.1:${port}`));
   });
 });

@@ -1,5 +1,7 @@
 import { posix } from "node:path";
+import type { TaskSpec } from "./gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "./gen/creel/engine/v1/container.ts";
+import { digestOf } from "./image-reference.ts";
 
 /** A node reports at most this many volumes to the managers. */
 export const MAX_REPORTED_VOLUMES = 2_000;
@@ -63,3 +65,16 @@ export const isUsersLabel = (name: string): boolean => !/^(creel|com\.docker)\./
 /** What belongs to one run or one image: handed on, it would hide the new version's. */
 export const NOT_HANDED_ON: RegExp =
   /^\/(tmp|run|var\/(tmp|run|cache))(\/|$)|\/(node_modules|vendor|\.venv|\.next|__pycache__)$/;
+
+/** By its digest, as each service has its own tag for an image that several build. */
+export const imageOf = ({ container }: TaskSpec): string => digestOf(container.image) ?? container.image;
+
+/** The volumes and directories that hold a task's data. */
+export const dataOf = ({ container }: TaskSpec): string[] =>
+  dataMounts(container.mounts).map(({ source }) => source);
+
+/** The data that `after` takes over from another image, and may convert to a format that this cannot read. */
+export function dataOfOtherImage(before: TaskSpec, after: TaskSpec): string[] {
+  if (imageOf(before) === imageOf(after)) return [];
+  return dataOf(after).filter((source) => dataOf(before).includes(source));
+}

@@ -26,6 +26,7 @@ function worker(engine = new SimulatedEngine()) {
   const { clock, pass } = steppedClock();
   const states = new Map<string, TaskState>();
   const reported: (TaskListeners | undefined)[] = [];
+  const reportedWhileStarting: typeof reported = [];
   const tasks = new Tasks({
     engine,
     clock,
@@ -37,7 +38,7 @@ function worker(engine = new SimulatedEngine()) {
     signal: new AbortController().signal,
     report: (id, { state, listeners }) => {
       states.set(id, state);
-      if (state >= RUNNING) reported.push(listeners);
+      (state >= RUNNING ? reported : reportedWhileStarting).push(listeners);
     },
   });
   /** Assigns a task, and returns its state so much later. */
@@ -48,7 +49,7 @@ function worker(engine = new SimulatedEngine()) {
     await pass(ms);
     return states.get(id);
   }
-  return { engine, clock, tasks, set, pass, reported };
+  return { engine, clock, tasks, set, pass, reported, reportedWhileStarting };
 }
 
 describe("a task that has ended while creeld was away", () => {
@@ -151,12 +152,27 @@ describe("a task's listeners", () => {
     );
   });
 
+  it("are reported during a slow start, and then with the time that each port took", async () => {
+    const { engine, set, pass, reported, reportedWhileStarting } = worker();
+    engine.listening.add(80);
+    await set("old", 5_000);
+    engine.listeners = async () => ({ open: [], loopback: [80] });
+    assert.equal(await set("new", 7_500), STARTING);
+    assert.deepEqual(reportedWhileStarting.at(-1)?.loopback, [80]);
+    engine.listeners = async () => ({ open: [80], loopback: [] });
+    await pass(1_000);
+    assert.deepEqual(
+      reported.map((each) => each?.openedAfter),
+      [{ 80: 0 }, { 80: 7 }],
+    );
+  });
+
   it("are sent again to a leader that lacks them", async () => {
     const { engine, set, reported } = worker();
     engine.listening.add(80);
     await set("t", 1_000);
     await set("t", 1_000, { status: { state: RUNNING } });
-    await set("t", 1_000, { status: { state: RUNNING, listeners: { open: [80] } } });
+    await set("t", 1_000, { status: { state: RUNNING, listeners: reported[0] } });
     assert.deepEqual(
       reported.map((each) => each?.open),
       [[80], [80]],

@@ -10,9 +10,9 @@ import {
 } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ProxyProblem, ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { checksOf, policyOfTask } from "@creel/shared/policy";
+import { conditionText, portCondition } from "@creel/shared/port-condition";
 import type { EngineClient, ProbeFailure } from "@creel/worker";
 import { ask } from "./ask.ts";
-import { listenersOf, listenerText } from "./listeners.ts";
 import { findTask, type LocalTask, obstacleOf } from "./local-tasks.ts";
 
 /** For an answer. While a task is not ready it doubles, as a first page may take long. */
@@ -24,7 +24,6 @@ const OTHER_PORTS_MS = 30_000;
 /** A series of requests begins no further one after this time. */
 const SERIES_MS = 1_000;
 const MAX_SERIES = 50;
-const MAX_LISTED = 4;
 
 interface Tools {
   engine: EngineClient;
@@ -73,7 +72,7 @@ export class TaskChecks {
         if (failed.some(({ answer }) => answer?.outcome === Outcome.OUTCOME_TIMEOUT))
           timeoutMs = Math.min(2 * timeoutMs, ANSWER_MS.longest);
         if (local && failed[0] && waited >= QUIET_MS) {
-          const failure = await explain(local, failed[0]);
+          const failure = await explain(local, failed[0], this.#tools);
           const text = failed[0].answer ? `task ${id} is not ready: ${failure.text}` : failure.text;
           this.#unready.set(id, { text, serviceId, taskId: id });
           tell(failure);
@@ -92,7 +91,7 @@ export class TaskChecks {
     if (!local) return "";
     const tries = await tryPorts(local, checks, ANSWER_MS.only);
     const failed = tries.find(({ answer }) => answer?.outcome !== Outcome.OUTCOME_ANSWERED);
-    return failed ? (await explain(local, failed)).text : "";
+    return failed ? (await explain(local, failed, this.#tools)).text : "";
   }
 
   /** A series of requests, one after the other. None if the task cannot be asked. */
@@ -133,21 +132,21 @@ function tryPorts(local: LocalTask, checks: Check[], timeoutMs: number): Promise
   );
 }
 
-async function explain(local: LocalTask, { check, answer }: Try): Promise<ProbeFailure> {
+async function explain(local: LocalTask, { check, answer }: Try, { engine }: Tools): Promise<ProbeFailure> {
   const { TASK_ERROR_LISTENS_ELSEWHERE: ELSEWHERE, TASK_ERROR_UNREACHABLE: UNREACHABLE } = TaskError;
   if (!answer) return { code: TaskError.TASK_ERROR_UNROUTABLE, text: obstacleOf(local, check.port) };
   // in the node's network, the listeners are those of all programs
   if (answer.outcome !== Outcome.OUTCOME_REFUSED || local.hasHostNetwork)
     return { code: UNREACHABLE, text: `it ${answerText(check, answer)}` };
-  const listeners = (await listenersOf(local.pid)).sort((a, b) => a.port - b.port);
-  const onPort = listeners.filter(({ port }) => port === check.port);
-  const list = (some: typeof listeners) =>
-    [...new Set(some.map(listenerText))].slice(0, MAX_LISTED).join(", ");
-  if (listeners.length === 0 || onPort.some(({ address }) => address === ""))
-    return { code: UNREACHABLE, text: `it does not accept connections on port ${check.port} yet` };
-  const text =
-    onPort.length > 0
-      ? `it listens only on ${list(onPort)}: it must listen on all addresses (0.0.0.0)`
-      : `it listens on ${list(listeners)}, but its route points to port ${check.port}: change the application's port or the label creel.http.port`;
-  return { code: ELSEWHERE, text };
+  const { port } = check;
+  const reading = engine.containers.listeners(
+    { id: local.containerId ?? "" },
+    { timeoutMs: ANSWER_MS.first },
+  );
+  // the container has ended, or its runtime hides its sockets
+  const { open, loopback } = await reading.catch(() => ({ open: [], loopback: [] }));
+  const task = { listeners: { open, loopback, stopped: [], exposed: local.exposed } };
+  return open.length + loopback.length === 0 || portCondition(task, port) === "serving"
+    ? { code: UNREACHABLE, text: `it does not accept connections on port ${port} yet` }
+    : { code: ELSEWHERE, text: `it ${conditionText({ task, port })}` };
 }

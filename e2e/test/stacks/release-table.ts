@@ -66,7 +66,7 @@ export const RELEASES: Release[] = [
     environment: { PORT: 8001 },
     options: SHORT_TIMEOUT,
     status: 1,
-    says: /listens on port 8001, but its route points to port 8000/,
+    says: /listens on port 8001, but not on port 8000/,
     failures: 0,
   },
   {
@@ -76,7 +76,7 @@ export const RELEASES: Release[] = [
     keys: { healthcheck: HEALTHY },
     options: SHORT_TIMEOUT,
     status: 1,
-    says: /listens only on 127\.0\.0\.1:8000/,
+    says: /listens on port 8000 only at localhost/,
     failures: 0,
   },
   {

@@ -215,19 +215,13 @@ describe("a release", () => {
       "only leads its route to a wrong port is no success of service update": async () => {
         const project = await deployFirst(site("label"));
         const update = ["service", "update", "--label-add", "creel.http.port=8001", "label_web"];
-        const cause = "as a task cannot be reached: it listens on port 8000, but not on port 8001";
-        assert.match(
-          await project.fails(...update, "--update-failure-action", "rollback"),
-          /rolled back[\s\S]*label_web\.1 cannot be reached: it listens on port 8000/,
-        );
-        await until("the site is back", () => visit(site("label"), 0));
-        assert.match(await project.fails(...update), RegExp(`paused ${cause}`));
-        const { UpdateStatus } = JSON.parse(
-          await docker(fixture.lab).ok("service", "inspect", "label_web"),
-        )[0];
-        assert.equal(UpdateStatus.State, "paused");
-        await project.ok("service", "rollback", "label_web");
-        await until("the site is back", () => visit(site("label"), 0));
+        for (const options of [["--update-failure-action", "rollback"], []]) {
+          assert.match(
+            await project.fails(...update, ...options),
+            /rolled back[\s\S]*label_web\.1 cannot be reached: it listens on port 8000, but not on port 8001/,
+          );
+          await until("the site is back", () => visit(site("label"), 0));
+        }
       },
       "cannot be reached does not converge with the defaults of docker service update": async () => {
         await deployFirst(site("paused"));
@@ -235,7 +229,18 @@ describe("a release", () => {
         const { code, stdout, stderr } = await docker(fixture.lab).run(update, { timeout: 300_000 });
         assert.equal(code, 1, stdout);
         assert.doesNotMatch(stdout, /converged/);
-        assert.match(stderr, /paused as a new task cannot be reached: it listens only on 127\.0\.0\.1:8000/);
+        assert.match(
+          stderr,
+          /paused as a new task cannot be reached: it listens on port 8000 only at localhost/,
+        );
+      },
+      "cannot be reached is rolled back by service update if the old version had to stop": async () => {
+        const project = await deployFirst(site("sole", { hasVolume: true }));
+        assert.match(
+          await project.fails("service", "update", "--env-add", "FAULT=loopback", "sole_web"),
+          /rolled back[\s\S]*listens on port 8000 only at localhost/,
+        );
+        assert.equal(await until("the site is back", () => visit(site("sole"), 0)), "v1");
       },
     });
   });

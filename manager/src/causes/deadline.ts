@@ -34,7 +34,7 @@ export function lastProgress(
     [
       ...first.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
       ...stopping.map((task) => Math.min(now, endOfGrace(task))),
-      ...awaitedPorts(view, service).map(({ until }) => Math.min(now, until)),
+      ...awaitedPorts(view, service).map(({ task, until }) => (task.runningSince ? Math.min(now, until) : 0)),
       ...stopped.map(({ updatedAt }) => updatedAt),
     ],
     since,

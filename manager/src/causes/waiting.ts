@@ -5,7 +5,6 @@ import { memberWaits } from "../loops/member-turns.ts";
 import { awaitedPorts } from "../loops/updater/port-guard.ts";
 import {
   awaitedByJob,
-  conditionText,
   errorCodeOf,
   isDown,
   isJob,
@@ -35,7 +34,7 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
   if (fault)
     return {
       code: "unreachable",
-      text: `${taskName(view, fault.task)} ${conditionText(fault)}`,
+      text: `${taskName(view, fault.task)} cannot be reached: ${fault.obstacle}`,
       task: fault.task,
     };
   const port = awaitedPortText(view, service);

@@ -1,3 +1,4 @@
+export { conditionText, portCondition } from "@creel/shared/port-condition";
 export { findAttachment } from "./apply-attachments.ts";
 export { mapCoreTimes, mapTimes } from "./apply-rewind.ts";
 export { inBatches } from "./batches.ts";
@@ -42,16 +43,15 @@ export {
   stackOf,
 } from "./service-state.ts";
 export {
-  conditionText,
   fixedPorts,
   hasListened,
   mayServePort,
-  type PortCondition,
   type PortFault,
-  portCondition,
+  type PortRegression,
   portFaults,
-  portRegression,
+  portRegressions,
   preferListening,
+  secondsToOpen,
   targetChanges,
   targetPorts,
 } from "./serving.ts";

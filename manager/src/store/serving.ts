@@ -1,22 +1,11 @@
-// The one answer to "does this task serve this port?". Nodes watch the TCP listeners of their running tasks, and report each change.
-//
-// | condition  | the task                                            | new connections   | may replace a task that serves |
-// |------------|-----------------------------------------------------|-------------------|--------------------------------|
-// | `serving`  | listens on the port                                 | yes               | yes                            |
-// | `unknown`  | is not observed: older node, host network, a job    | yes               | yes                            |
-// | `loopback` | listens on it, but only at localhost or on IPv6     | if no task serves | no                             |
-// | `stopped`  | has listened on it, and no longer does              | if no task serves | no                             |
-// | `closed`   | has never listened on it, however long it has run   | if no task serves | no                             |
+// What follows for a service from the conditions of its tasks' ports. shared/src/port-condition.ts has their table.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
+import { defaultPort, portCondition } from "@creel/shared/port-condition";
 import type { TaskRecord } from "./task-row.ts";
 
 /** From here on, Linux picks ports at random. */
 const FIRST_EPHEMERAL_PORT = 32_768;
-const MAX_LISTED = 4;
-
-/** See the table above. */
-export type PortCondition = "serving" | "unknown" | "loopback" | "stopped" | "closed";
 
 /** A port that a task should serve, and does not. */
 export interface PortFault {
@@ -26,14 +15,15 @@ export interface PortFault {
   mayBeStarting: boolean;
 }
 
-/** Port 0 is the only one that the image exposes. A task that was stopped keeps its last condition. */
-export function portCondition(task: TaskRecord, port: number): PortCondition {
-  const { listeners } = task;
-  if (!listeners) return "unknown";
-  const number = port || defaultPort(task);
-  if (listeners.open.includes(number)) return "serving";
-  if (listeners.loopback.includes(number)) return "loopback";
-  return listeners.stopped.includes(number) ? "stopped" : "closed";
+/** A port that the previous version served. */
+export interface PortRegression extends PortFault {
+  /** Its number in that version. */
+  oldPort: number;
+}
+
+/** How many seconds the task took to open the port, if its node saw that. */
+export function secondsToOpen(task: TaskRecord, port: number): number | undefined {
+  return task.listeners?.openedAfter[port || defaultPort(task)];
 }
 
 /** Whether the task serves the port, or is not known not to. */
@@ -49,22 +39,6 @@ export function hasListened({ spec }: Service, task: TaskRecord): boolean {
   return [...open, ...stopped].some((port) =>
     named.length > 0 ? named.includes(port) : isFixed(task, port),
   );
-}
-
-/** Describes a port that is not served, and where the program listens instead. It follows the task's name. */
-export function conditionText({ task, port }: Pick<PortFault, "task" | "port">): string {
-  const { open = [], loopback = [], exposed = [] } = task.listeners ?? {};
-  const number = port || defaultPort(task);
-  const list = (ports: number[]): string => ports.slice(0, MAX_LISTED).join(", ");
-  if (number === 0)
-    return `has an image that exposes ${exposed.length === 0 ? "no port" : `the ports ${list(exposed)}`}: name one in the label creel.http.port`;
-  const condition = portCondition(task, port);
-  if (condition === "stopped") return `has stopped listening on port ${number}`;
-  if (condition === "loopback")
-    return `listens on port ${number} only at localhost (127.0.0.1) or on IPv6: it must listen on all addresses (0.0.0.0)`;
-  if (open.length > 0) return `listens on port ${list(open)}, but not on port ${number}`;
-  if (loopback.length > 0) return `listens on port ${list(loopback)} at localhost, but not on port ${number}`;
-  return `does not listen on port ${number} or any other TCP port`;
 }
 
 /** The TCP port of the tasks to which each published port and route leads. The keys are the same in each version of a service. */
@@ -118,39 +92,55 @@ export function portFaults(service: Service, tasks: TaskRecord[]): PortFault[] {
 /** Those of the tasks that should get new connections. If none is seen to do better than the others, all do. */
 export function preferListening(service: Service, tasks: TaskRecord[]): TaskRecord[] {
   if (tasks.length < 2 || isDeclaredWorker(service)) return tasks;
-  const faulty = new Set(portFaults(service, tasks).map(({ task }) => task));
-  const sound = tasks.filter((task) => !faulty.has(task));
-  const candidates = sound.length > 0 ? sound : tasks;
+  const faults = portFaults(service, tasks);
+  const excluded = new Set(faults.map(({ task }) => task));
+  const sound = tasks.filter((task) => !excluded.has(task));
+  // a balancer has one list of backends for all ports
+  for (const { task, port } of faults)
+    if (hasServed(task, port) && servesOtherPort(service, task, sound)) excluded.delete(task);
+  const candidates = sound.length > 0 ? tasks.filter((task) => !excluded.has(task)) : tasks;
   // with DNS round robin, replicas may look each other up before they listen
   if (service.spec.endpoint?.mode === "dnsrr") return candidates;
   if (!candidates.some((task) => fixedPorts(task).length > 0)) return candidates;
   return candidates.filter(({ listeners }) => listeners?.open.length !== 0);
 }
 
+/** Whether clients can reach a port of the task that none of `others` serves. */
+function servesOtherPort({ spec }: Service, task: TaskRecord, others: TaskRecord[]): boolean {
+  const ports = [...targetPorts(spec).values(), ...(task.spec.networks.length > 0 ? fixedPorts(task) : [])];
+  return ports.some((port) => serves(task, port) && !others.some((other) => mayServePort(other, port)));
+}
+
 /**
- * A port that `old` tasks serve under the spec `before`, and that `task` does not serve under the current one. Without published ports
+ * The ports that `old` tasks serve under the previous spec, and that `task` does not serve under the current one. Without published ports
  * and routes, a version may move to another port, but not to localhost or to none.
  */
-export function portRegression(
-  service: Service,
-  old: TaskRecord[],
-  task: TaskRecord,
-  before: ServiceSpec | undefined = service.previousSpec,
-): PortFault | undefined {
+export function portRegressions(service: Service, old: TaskRecord[], task: TaskRecord): PortRegression[] {
   const { listeners } = task;
-  if (!listeners || isDeclaredWorker(service)) return undefined;
-  const changes = targetChanges(before, service.spec);
-  const usual = (): Set<number> => new Set(old.flatMap(fixedPorts));
-  for (const { to: port, from: oldPort = port } of changes) {
-    if (serves(task, port) || !old.some((each) => serves(each, oldPort))) continue;
-    return faultOf(task, port, usual().difference(new Set([oldPort])));
-  }
-  const isInternal = changes.length + targetPorts(before).size === 0 && task.spec.networks.length > 0;
-  if (!isInternal || (listeners.open.length > 0 && listeners.loopback.length === 0)) return undefined;
-  const ports = [...usual()];
-  const hidden = ports.find((port) => portCondition(task, port) === "loopback");
-  const port = hidden ?? (listeners.open.length === 0 ? ports[0] : undefined);
-  return port === undefined ? undefined : faultOf(task, port, new Set(ports));
+  const { spec, previousSpec } = service;
+  if (!listeners || isDeclaredWorker(service)) return [];
+  const targets = [...targetPorts(previousSpec).values()];
+  const changes = targetChanges(previousSpec, spec);
+  const regression = (port: number, oldPort: number): PortRegression => {
+    const usual = new Set(old.flatMap((each) => portsBefore(each, oldPort, targets)));
+    return { ...faultOf(task, port, usual), oldPort };
+  };
+  if (changes.length + targets.length > 0 || task.spec.networks.length === 0)
+    return changes
+      .filter(({ to, from = to }) => !serves(task, to) && old.some((each) => serves(each, from)))
+      .map(({ to, from = to }) => regression(to, from));
+  if (listeners.open.length > 0 && listeners.loopback.length === 0) return [];
+  return [...new Set(old.flatMap(fixedPorts))]
+    .filter((port) => listeners.open.length === 0 || portCondition(task, port) === "loopback")
+    .map((port) => regression(port, port));
+}
+
+/** The task's other ports, without the targets that it opened with `port` or later: those show that a start is over. */
+function portsBefore(task: TaskRecord, port: number, targets: number[]): number[] {
+  const seconds = secondsToOpen(task, port) ?? Number.POSITIVE_INFINITY;
+  return fixedPorts(task)
+    .filter((each) => each !== (port || defaultPort(task)))
+    .filter((each) => !targets.includes(each) || (secondsToOpen(task, each) ?? 0) < seconds);
 }
 
 /** `usual`: the ports of replicas that work. A program may open some of them long before the others, as for its metrics. */
@@ -166,10 +156,6 @@ function abandonedPort(task: TaskRecord, usual: ReadonlySet<number>): number | u
   return task.listeners?.stopped.find(
     (port) => isFixed(task, port) && (usual.has(port) || fixedPorts(task).length === 0),
   );
-}
-
-function defaultPort({ listeners }: TaskRecord): number {
-  return listeners?.exposed.length === 1 ? (listeners.exposed[0] ?? 0) : 0;
 }
 
 /** The label `creel.role=worker` says that the service need not listen. */

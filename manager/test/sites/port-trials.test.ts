@@ -34,42 +34,37 @@ class Site extends ListeningCluster {
 }
 
 describe("an update that only leads a route to another port", () => {
-  for (const action of ["pause", "continue"]) {
-    it(`pauses with "${action}" if the tasks do not listen there, as does each update until that is mended`, () => {
-      const site = new Site(action);
-      const tasks = site.live("w");
-      for (const labels of [{ "creel.http.port": "81" }, { other: "label" }] as Record<string, string>[]) {
-        site.label(labels);
-        const { state, cause } = site.verdict;
-        assert.deepEqual(
-          [state, cause?.code, cause?.text],
-          [
-            "paused",
-            "unreachable",
-            "s_web.1 cannot be reached: it listens on port 80, 82, but not on port 81",
-          ],
-        );
-      }
-      assert.match(changeBefore(site.view, site.web, site.now)?.text ?? "", /creel service rollback s_web$/);
-      site.label({ "creel.http.port": "82" });
-      assert.equal(site.verdict.state, "converged");
-      assert.deepEqual(site.live("w"), tasks);
-    });
-  }
-
-  it("is rolled back if its failure action says so, for long enough for Docker's client to see it", () => {
-    const site = new Site("rollback");
-    site.label({ "creel.http.port": "81" });
-    assert.equal(site.web.spec!.labels["creel.http.port"], "80");
-    assert.match(
-      site.web.updateStatus!.message,
-      /^update rolled back as a task cannot be reached: it listens on port 80/,
-    );
-    site.run(3_000);
-    assert.equal(site.web.updateStatus!.state, "rollback_started");
-    site.run(1_000);
-    assert.equal(site.web.updateStatus!.state, "rollback_completed");
+  it('pauses with "continue" if the tasks do not listen there, as does each update until that is fixed', () => {
+    const site = new Site("continue");
+    const tasks = site.live("w");
+    for (const labels of [{ "creel.http.port": "81" }, { other: "label" }] as Record<string, string>[]) {
+      site.label(labels);
+      const { state, cause } = site.verdict;
+      assert.deepEqual(
+        [state, cause?.code, cause?.text],
+        ["paused", "unreachable", "s_web.1 cannot be reached: it listens on port 80, 82, but not on port 81"],
+      );
+    }
+    assert.match(changeBefore(site.view, site.web, site.now)?.text ?? "", /creel service rollback s_web$/);
+    site.label({ "creel.http.port": "82" });
+    assert.equal(site.verdict.state, "converged");
+    assert.deepEqual(site.live("w"), tasks);
   });
+
+  for (const action of ["pause", "rollback"])
+    it(`is rolled back with "${action}", for long enough for Docker's client to see it`, () => {
+      const site = new Site(action);
+      site.label({ "creel.http.port": "81" });
+      assert.equal(site.web.spec!.labels["creel.http.port"], "80");
+      assert.match(
+        site.web.updateStatus!.message,
+        /^update rolled back as a task cannot be reached: it listens on port 80/,
+      );
+      site.run(3_000);
+      assert.equal(site.web.updateStatus!.state, "rollback_started");
+      site.run(1_000);
+      assert.equal(site.web.updateStatus!.state, "rollback_completed");
+    });
 
   it("passes if the nodes do not report listeners", () => {
     const site = new Site("pause", false);

@@ -92,7 +92,7 @@ export class ProbedCluster extends Cluster {
       const open = this.ports(task.spec.container.image);
       if (!open || !isLive(task) || task.containerId === "" || open.join() === task.listeners?.open.join())
         continue;
-      const listeners = { open, loopback: [], stopped: [], exposed: [] };
+      const listeners = { open, loopback: [], stopped: [], exposed: [], openedAfter: {} };
       const updates = [
         { taskId: task.id, status: { ...task.toTask().status!, timestamp: task.statusAt + 1, listeners } },
       ];

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { elapsed, type Millis, type Timer } from "@creel/shared";
-import type { Task, TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Task, type TaskListeners, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerListeners } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
@@ -10,6 +10,12 @@ const LASTING_MS = 10_000;
 const CONFIRM_MS = 1_500;
 /** The managers store the lists. A task with more open ports counts as not observed. */
 const MAX_PORTS = { open: 1_024, other: 32 };
+/** A usual start takes no longer, and needs no report of its own. */
+const QUIET_MS = 3_000;
+/** Each report counts as progress. A starting task whose ports change more often counts as not observed. */
+const MAX_START_REPORTS = 10;
+/** A port that opens later says nothing about the time that a start takes. */
+const LONGEST_START_MS = 10 * 60_000;
 
 /** Keeps track of the TCP ports on which one task listens. */
 export class ListenerWatch {
@@ -23,25 +29,36 @@ export class ListenerWatch {
   #current: TaskListeners | undefined;
   #reading: Promise<void> = Promise.resolve();
   #confirmation: Timer | undefined;
+  #slowStart: Timer | undefined;
+  /** Undefined if an earlier worker started the task. */
+  #startedAt: Millis | undefined;
+  readonly #isAdopted: boolean;
+  #startReports = 0;
   #phase: "starting" | "running" | "ended" = "starting";
 
-  /** `onChange` is called between `follow` and `end`. */
+  /** `onChange` is called until `end`, from `follow` on or once the start is slow. */
   constructor(env: RunnerEnvironment, task: Task, onChange: () => void) {
     this.#env = env;
     this.#serviceId = task.serviceId;
     // in the node's network, the listeners are those of all programs
     this.#isObserved = task.jobIteration === 0 && !task.spec.hostNetwork;
     this.#current = task.status?.listeners;
+    this.#isAdopted = (task.status?.state ?? 0) >= TaskState.TASK_STATE_STARTING;
     this.#onChange = onChange;
   }
 
-  /** Undefined if they are unknown, and while the task starts. */
+  /** Undefined if they are unknown, and in the first seconds of a start. */
   get current(): TaskListeners | undefined {
-    return this.#isObserved && this.#phase !== "starting" ? this.#current : undefined;
+    const isSlow = this.#startReports > 0 && this.#startReports < MAX_START_REPORTS;
+    return this.#isObserved && (this.#phase !== "starting" || isSlow) ? this.#current : undefined;
   }
 
   /** Reads the open ports of a task that is starting. */
   async read(container: Container): Promise<number[]> {
+    const { clock, signal } = this.#env;
+    if (!this.#isAdopted) this.#startedAt ??= elapsed(clock);
+    if (this.#isObserved && this.#phase === "starting")
+      this.#slowStart ??= clock.after(QUIET_MS, () => signal.aborted || this.#reportStart());
     this.#container ??= { id: container.id, exposed: exposedPorts(container) };
     await this.#read();
     return this.#current?.open ?? [];
@@ -51,6 +68,7 @@ export class ListenerWatch {
   follow(container: Container): void {
     if (this.#phase !== "starting" || !this.#isObserved) return;
     this.#phase = "running";
+    this.#slowStart?.cancel();
     this.#rememberServer();
     if (this.#container) this.#confirmLater();
     else void this.read(container);
@@ -58,12 +76,13 @@ export class ListenerWatch {
 
   /** The listeners may have changed. */
   refresh(): void {
-    if (this.#phase === "running") void this.#read();
+    if (this.#isObserved && this.#container && this.#phase !== "ended") void this.#read();
   }
 
   /** The task is being stopped. It keeps its last listeners, with which its replacement is compared. */
   end(): void {
     this.#phase = "ended";
+    this.#slowStart?.cancel();
     this.#confirmation?.cancel();
   }
 
@@ -90,11 +109,31 @@ export class ListenerWatch {
             loopback: loopback.slice(0, MAX_PORTS.other),
             stopped: isRunning && before ? this.#stoppedPorts(before, new Set(open)) : [],
             exposed: exposed.slice(0, MAX_PORTS.other),
+            openedAfter: this.#openedAfter(open.slice(0, MAX_PORTS.other)),
           };
-    if (!isRunning || isDeepStrictEqual(before, this.#current)) return;
-    this.#rememberServer();
+    if (isDeepStrictEqual(before, this.#current)) return;
+    if (isRunning) {
+      this.#rememberServer();
+      this.#confirmLater();
+      this.#onChange();
+    } else if (this.#startReports > 0) this.#reportStart();
+  }
+
+  #reportStart(): void {
+    if (++this.#startReports > MAX_START_REPORTS) return;
     this.#confirmLater();
     this.#onChange();
+  }
+
+  #openedAfter(open: number[]): Record<number, number> {
+    const age = elapsed(this.#env.clock) - (this.#startedAt ?? -Infinity);
+    const now = age <= LONGEST_START_MS ? Math.floor(age / 1000) : undefined;
+    const times: Record<number, number> = {};
+    for (const port of open) {
+      const seconds = this.#current?.openedAfter[port] ?? now;
+      if (seconds !== undefined) times[port] = seconds;
+    }
+    return times;
   }
 
   #stoppedPorts(before: TaskListeners, open: ReadonlySet<number>): number[] {

@@ -43,8 +43,10 @@ export class Readiness {
 
   async isReady(task: Task, container: Container): Promise<boolean> {
     this.#route ??= this.#askRoute(task);
-    if (this.#route === "asked") return false;
+    // the listeners that are reported with the response must not be older than it
+    const isAsked = this.#route === "asked";
     const open = await this.#runner.listeners.read(container);
+    if (isAsked) return false;
     return (
       this.#route === "answered" ||
       container.state?.health === "healthy" ||

@@ -252,7 +252,9 @@ export class TaskRunner {
   }
 
   #reportListeners(): void {
-    if (!this.#status || this.#state !== TaskState.TASK_STATE_RUNNING || this.#isUnwanted) return;
+    const isStarted =
+      this.#state === TaskState.TASK_STATE_STARTING || this.#state === TaskState.TASK_STATE_RUNNING;
+    if (!this.#status || !isStarted || this.#isUnwanted) return;
     // the managers tell a new status by its time
     const timestamp = Math.max(this.#env.clock.now(), this.#status.timestamp + 1);
     this.#status = { ...this.#status, timestamp, listeners: this.listeners.current };

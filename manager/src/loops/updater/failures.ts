@@ -1,23 +1,9 @@
 // What makes an update fail.
-import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  conditionText,
-  errorCodeOf,
-  hasMembers,
-  isLive,
-  isMisdirected,
-  type PortFault,
-  readyTasks,
-  type StoreView,
-  type TaskRecord,
-} from "../../store/mod.ts";
+import { hasMembers, isLive, readyTasks, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { updateSettings } from "./settings.ts";
-
-/** How long a task may be out of the proxy's reach: if it listens on something else, and if it may only be slow. */
-const UNREACHABLE_MS = { elsewhere: 45_000, slow: 5 * 60_000 };
 
 /** The task for which an update fails. */
 export interface Failure {
@@ -28,20 +14,13 @@ export interface Failure {
   obstacle?: string;
   /** It was running before the update. */
   isKept?: boolean;
+  /** The update rolls back instead of pausing, since a port would stay down. */
+  mustRestore?: boolean;
 }
 
 /** The failure of a task that does not serve a port. */
-export function portFailure(fault: Pick<PortFault, "task" | "port">): Failure {
-  const obstacle = `it ${conditionText(fault)}`;
-  return { task: fault.task, text: `cannot be reached: ${obstacle}`, obstacle };
-}
-
-/** When an update gives up on a new task that the proxy cannot reach; infinite for any other. */
-export function unreachableAt({ spec }: Service, task: TaskRecord | undefined, monitor: Millis): Millis {
-  if (!task || !isLive(task) || errorCodeOf(task) !== "unreachable") return Number.POSITIVE_INFINITY;
-  const limit = UNREACHABLE_MS[isMisdirected(task) ? "elsewhere" : "slow"];
-  const startPeriod = (spec?.task?.container?.healthcheck?.startPeriodNanos ?? 0) / 1e6;
-  return task.updatedAt + Math.max(limit + startPeriod, monitor);
+export function portFailure(task: TaskRecord, obstacle: string): Failure {
+  return { task, text: `cannot be reached: ${obstacle}`, obstacle };
 }
 
 /** Whether new tasks have failed in more slots than the service's settings allow. */

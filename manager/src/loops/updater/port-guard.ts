@@ -1,59 +1,83 @@
 // An update goes on only while its new tasks serve the ports that the old ones did.
-import type { Millis } from "@creel/shared";
+//
+// | the new task                                                    | fails after                                    |
+// |-----------------------------------------------------------------|------------------------------------------------|
+// | may be starting                                                 | `slow`                                         |
+// | listens elsewhere; the port is down, and the old start is known | `outage` without a change, plus the old starts |
+// | listens elsewhere, otherwise                                    | `elsewhere`, likewise                          |
+import { isDeepStrictEqual } from "node:util";
+import { type Millis, maxOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { policyOf } from "@creel/shared/policy";
+import { dataOfOtherImage } from "@creel/shared/volume-mounts";
 import {
   acceptsTraffic,
+  conditionText,
+  errorCodeOf,
+  isLive,
+  isMisdirected,
+  mayServePort,
   type PortFault,
+  type PortRegression,
   portCondition,
-  portRegression,
+  portRegressions,
   type StoreView,
+  secondsToOpen,
   type TaskRecord,
   updatePlanOf,
 } from "../../store/mod.ts";
-import type { Failure } from "./failures.ts";
 import { updateSettings } from "./settings.ts";
 
-/** How long a running task may take to open a port: if it listens somewhere else, and if it may only be slow. */
-const OPENING_MS = { elsewhere: 20_000, slow: 5 * 60_000 };
+const OPENING_MS = { outage: 10_000, elsewhere: 45_000, slow: 5 * 60_000 };
+/** A start may take this many times as long as the old version's. */
+const OLD_STARTS = 3;
 
 /** A port for which an update waits. */
-export interface AwaitedPort extends PortFault {
+export interface AwaitedPort {
+  task: TaskRecord;
+  obstacle: string;
+  /** The update has stopped the last task that served it. */
+  isDown: boolean;
   /** When the task counts as failed. */
   until: Millis;
 }
 
-/** The new tasks that run, but cannot replace old ones yet. */
+/** What keeps started tasks of the current version from replacing old ones, the earliest deadline first. */
 export function awaitedPorts(view: StoreView, service: Service): AwaitedPort[] {
   const { updateStatus: status, specVersion } = service;
-  if (status?.state !== "updating" || isForced(view, service)) return [];
   const tasks = view.recordsOfService(service.id);
   const running = tasks.filter(acceptsTraffic);
-  const old = tasks.filter(
-    (task) =>
-      task.specVersion !== specVersion &&
-      (acceptsTraffic(task) || (task.stoppedBy?.at ?? 0) >= status.startedAt),
-  );
-  return running
-    .filter((task) => task.specVersion === specVersion)
-    .flatMap((task) => portRegression(service, old, task) ?? [])
-    .filter((fault) => !isStandby(fault, old, running))
-    .map((fault) => ({ ...fault, until: deadlineOf(service, fault) }));
+  const isNew = (task: TaskRecord): boolean => task.specVersion === specVersion;
+  const wasRunning = (task: TaskRecord): boolean =>
+    acceptsTraffic(task) || (task.runningSince > 0 && (task.stoppedBy?.at ?? 0) >= (status?.startedAt ?? 0));
+  const isGuarded = status?.state === "updating" && !isForced(view, service);
+  const old = isGuarded ? tasks.filter((task) => !isNew(task) && wasRunning(task)) : [];
+  return tasks
+    .filter((task) => isNew(task) && isLive(task))
+    .flatMap((task): AwaitedPort[] => {
+      const faults = isGuarded
+        ? portRegressions(service, old, task).filter((fault) => !isStandby(fault, old, running))
+        : [];
+      if (faults.length === 0) return unanswered(service, task, old.length > 0 && running.length === 0);
+      return faults.map((fault) => {
+        const isDown = !running.some((each) => mayServePort(each, isNew(each) ? fault.port : fault.oldPort));
+        return {
+          task,
+          obstacle: `it ${conditionText(fault)}`,
+          isDown,
+          until: deadlineOf(service, fault, old, isDown),
+        };
+      });
+    })
+    .sort((a, b) => a.until - b.until);
 }
 
-/**
- * Whether an update that fails for a port goes back although its settings say to pause: it has stopped the last task that served. A
- * service with data stays, because the new version may have converted it.
- */
-export function mustRestore(view: StoreView, service: Service, { isKept }: Failure): boolean {
-  // Only a published port has changed, so there is nothing to lose.
-  if (isKept) return policyOf(service.spec).routes.length === 0 && !updatePlanOf(view, service).isSupervised;
-  const faulty = new Set(awaitedPorts(view, service).map(({ task }) => task));
-  if (faulty.size === 0 || policyOf(service.spec).data.written.length > 0) return false;
-  return view
-    .recordsOfService(service.id)
-    .filter(acceptsTraffic)
-    .every((task) => faulty.has(task));
+/** Whether a failed update rolls back although its settings say to pause. As in a deployment, data is not downgraded. */
+export function mustRestore(view: StoreView, service: Service): boolean {
+  const { spec, previousSpec = spec } = service;
+  return (
+    dataOfOtherImage(previousSpec.task, spec.task).length === 0 &&
+    awaitedPorts(view, service).some(({ isDown }) => isDown)
+  );
 }
 
 /** By `--force`, by a deployment that has skipped or passed its probation, or by the failure action `continue`. */
@@ -72,7 +96,30 @@ function isStandby({ port, mayBeStarting }: PortFault, old: TaskRecord[], runnin
   return mayBeStarting && isServed && before.has("serving") && before.has("closed");
 }
 
-function deadlineOf(service: Service, { task, port, mayBeStarting }: PortFault): Millis {
-  const since = portCondition(task, port) === "stopped" ? task.updatedAt : task.runningSince;
-  return since + Math.max(OPENING_MS[mayBeStarting ? "slow" : "elsewhere"], updateSettings(service).monitor);
+/** A task that does not respond on its route, where listeners cannot be compared or do not explain it. */
+function unanswered(service: Service, task: TaskRecord, isDown: boolean): AwaitedPort[] {
+  if (errorCodeOf(task) !== "unreachable") return [];
+  const limit = extended(service, OPENING_MS[isMisdirected(task) ? "elsewhere" : "slow"]);
+  return [{ task, obstacle: task.err, isDown, until: task.updatedAt + limit }];
+}
+
+function deadlineOf(service: Service, fault: PortRegression, old: TaskRecord[], isDown: boolean): Millis {
+  const { task, port, oldPort, mayBeStarting } = fault;
+  // the times count from when the health check passed
+  const seconds = old
+    .filter(({ spec }) => isDeepStrictEqual(spec.container.healthcheck, task.spec.container.healthcheck))
+    .flatMap((each) => secondsToOpen(each, oldPort) ?? []);
+  const allowance = OLD_STARTS * maxOf(seconds, 0) * 1000;
+  const limit = OPENING_MS[isDown && seconds.length > 0 ? "outage" : "elsewhere"];
+  const settled = task.updatedAt + extended(service, limit + allowance);
+  if (portCondition(task, port) === "stopped") return settled;
+  const latest =
+    (task.runningSince || task.updatedAt) + extended(service, Math.max(OPENING_MS.slow, allowance));
+  return mayBeStarting ? latest : Math.min(settled, latest);
+}
+
+/** Adds what the user has said about the time that a start takes. */
+function extended(service: Service, limit: Millis): Millis {
+  const startPeriod = (service.spec.task.container.healthcheck?.startPeriodNanos ?? 0) / 1e6;
+  return Math.max(limit + startPeriod, updateSettings(service).monitor);
 }

@@ -10,10 +10,12 @@ import {
 import { policyOf } from "@creel/shared/policy";
 import {
   acceptsTraffic,
+  conditionText,
   mayServePort,
   portCondition,
   type StoreView,
   targetChanges,
+  updatePlanOf,
 } from "../../store/mod.ts";
 import { type Failure, portFailure } from "./failures.ts";
 
@@ -60,8 +62,14 @@ export function failureOfTrial(view: StoreView, service: Service): Failure | und
         acceptsTraffic(task) && task.specVersion === service.specVersion && task.runningSince <= startedAt,
     );
   const [task] = kept;
-  const port = portTrial.ports.find((each) => !kept.some((other) => mayServePort(other, each)));
-  return task && port !== undefined ? { ...portFailure({ task, port }), isKept: true } : undefined;
+  const isServed = (port: number): boolean => kept.some((each) => mayServePort(each, port));
+  const port = portTrial.ports.find((each) => !isServed(each));
+  if (!task || port === undefined) return undefined;
+  const isDown = targetChanges(service.previousSpec, service.spec).some(
+    ({ to, from = to }) => isServed(from) && !isServed(to),
+  );
+  const mustRestore = isDown && !updatePlanOf(view, service).isSupervised;
+  return { ...portFailure(task, `it ${conditionText({ task, port })}`), isKept: true, mustRestore };
 }
 
 /** For an update that is over, or goes back: nothing is left to try. */

@@ -11,7 +11,6 @@ import {
 } from "../../store/mod.ts";
 import { endedByItself, endedWithin, isRecycled } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
-import { unreachableAt } from "./failures.ts";
 import type { AwaitedPort } from "./port-guard.ts";
 import type { UpdateSettings } from "./settings.ts";
 
@@ -42,7 +41,7 @@ export interface Update {
   service: Service;
   since: Millis;
   settings: UpdateSettings;
-  awaitedPorts: ReadonlyMap<TaskRecord, AwaitedPort>;
+  awaitedPorts: ReadonlyMap<TaskRecord, AwaitedPort[]>;
   /** In a supervised update: the new tasks that are ready and cleared. */
   cleared: ReadonlySet<TaskRecord> | undefined;
 }
@@ -58,7 +57,7 @@ export function readSlot(
   const current = tasks.filter((t) => t.specVersion === service.specVersion);
   const replacement = current.findLast((t) => isWanted(t));
   const ends = current.filter((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since);
-  const awaited = replacement && awaitedPorts.get(replacement);
+  const awaited = replacement && awaitedPorts.get(replacement)?.[0];
   return {
     key,
     old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
@@ -68,8 +67,7 @@ export function readSlot(
     awaited,
     ended: ends.find((t) => !isRecycled(service, t)) ?? ends[0],
     unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
-    unreachableUntil:
-      awaited?.until ?? unreachableAt(service, cleared ? undefined : replacement, settings.monitor),
+    unreachableUntil: awaited && !cleared ? awaited.until : Number.POSITIVE_INFINITY,
   };
 }
 

@@ -83,7 +83,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const plan = updatePlanOf(view, service);
   const settings = updateSettings(service, plan);
   const cleared = plan.isSupervised ? new Set(readyTasks(view, service, plan).fresh) : undefined;
-  const awaited = new Map(awaitedPorts(view, service).map((each) => [each.task, each]));
+  const awaited = Map.groupBy(updating ? awaitedPorts(view, service) : [], ({ task }) => task);
   const update = { service, since, settings, cleared, awaitedPorts: awaited };
   // A paused node keeps its task of a global service: it would get no other.
   const mustWait = (slot: SlotState) =>
@@ -115,12 +115,8 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   // a port trial fails also with `continue`: no further task could do better
   const failure =
     failureOfTrial(view, service) ??
-    (isMonitored ? failureOfSlots(service, settings, slots, context.now) : undefined);
-  if (failure) {
-    const failureAction =
-      failure.obstacle && mustRestore(view, service, failure) ? "rollback" : settings.failureAction;
-    return { actions: pauseOrRollBack(service, { ...settings, failureAction }, failure) };
-  }
+    (isMonitored ? failureOfSlots(view, service, settings, slots, context.now) : undefined);
+  if (failure) return { actions: pauseOrRollBack(service, settings, failure) };
   if (slots.some(({ old }) => old.length > 0))
     return updateSlots(
       view,
@@ -149,20 +145,19 @@ function deadFirst(service: Service, slots: SlotState[]): SlotState[] {
 
 /** The first failure of a new task, if more slots have one than the settings allow. */
 function failureOfSlots(
+  view: StoreView,
   service: Service,
   { monitor }: UpdateSettings,
   slots: SlotState[],
   now: Millis,
 ): Failure | undefined {
   const failures = slots.flatMap((slot): Failure[] => {
-    const { ended, replacement, awaited } = slot;
+    const { ended, awaited } = slot;
     if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
-    if (!replacement || now < slot.unreachableUntil) return [];
-    return [
-      awaited ? portFailure(awaited) : { task: replacement, text: `cannot be reached: ${replacement.err}` },
-    ];
+    return awaited && now >= awaited.until ? [portFailure(awaited.task, awaited.obstacle)] : [];
   });
-  return exceedsFailureRatio(service, failures.length, slots.length) ? failures[0] : undefined;
+  const [first] = exceedsFailureRatio(service, failures.length, slots.length) ? failures : [];
+  return first && { ...first, mustRestore: first.obstacle !== undefined && mustRestore(view, service) };
 }
 
 function start(service: Service, now: Millis): Action {
@@ -256,15 +251,16 @@ function visibleFor({ spec }: Service): Millis {
 
 function pauseOrRollBack(
   service: Service,
-  settings: UpdateSettings,
-  { task: failed, text, obstacle, isKept }: Failure,
+  { failureAction }: UpdateSettings,
+  { task: failed, text, obstacle, isKept, mustRestore }: Failure,
 ): Action[] {
   const reason = text
     ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
     : `due to failure or early termination of task ${failed.id}`;
   const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
   if (obstacle) status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle };
-  if (settings.failureAction !== "rollback" || !service.previousSpec || status.restart) {
+  const rollsBack = failureAction === "rollback" || (failureAction === "pause" && mustRestore);
+  if (!rollsBack || !service.previousSpec || status.restart) {
     const rollback = isRollback(service);
     return [
       setStatus(service, {

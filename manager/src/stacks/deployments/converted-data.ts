@@ -1,23 +1,12 @@
 // A new image may convert its data to a format that the old one cannot read. Going back would then make things worse.
 
-import {
-  type Service,
-  type ServiceSpec,
-  type TaskSpec,
-  TaskState,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { digestOf } from "@creel/shared/image-reference";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { isTemplate, policyOf } from "@creel/shared/policy";
-import { dataMounts } from "@creel/shared/volume-mounts";
+import { dataOf, dataOfOtherImage, imageOf } from "@creel/shared/volume-mounts";
 import { currentTasks } from "../../causes/progress.ts";
 import { acceptsTraffic, couldNotStart, isLive, type StoreView, type TaskRecord } from "../../store/mod.ts";
-
-/** By its digest, as each service has its own tag for an image that several build. */
-const imageOf = ({ container }: TaskSpec): string => digestOf(container.image) ?? container.image;
-const dataOf = ({ container }: TaskSpec): string[] =>
-  dataMounts(container.mounts).map(({ source }) => source);
 
 /** A volume or folder because of which a failed deployment must not give the service the spec `before` again. */
 export function convertedData(
@@ -26,8 +15,6 @@ export function convertedData(
   service: Service,
   before: ServiceSpec,
 ): string | undefined {
-  const { task } = service.spec;
-  if (imageOf(task) === imageOf(before.task)) return undefined;
   const writers = possibleConverters(view, deployment, service);
   // The old image can read the data from which it still serves, as a site does beside its worker or its new version.
   const readers = deployment.steps
@@ -38,8 +25,8 @@ export function convertedData(
   const isRead = (source: string, { nodeId }: TaskRecord): boolean =>
     !isTemplate(source) &&
     readers.some((each) => each.nodeId === nodeId && dataOf(each.spec).includes(source));
-  return dataOf(task).find(
-    (source) => dataOf(before.task).includes(source) && writers.some((writer) => !isRead(source, writer)),
+  return dataOfOtherImage(before.task, service.spec.task).find((source) =>
+    writers.some((writer) => !isRead(source, writer)),
   );
 }
 

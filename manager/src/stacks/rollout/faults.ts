@@ -10,15 +10,13 @@ import { progressTimeoutOf } from "../../causes/deadline.ts";
 import { nodeName, taskName } from "../../causes/format.ts";
 import { STARTED_MS } from "../../causes/progress.ts";
 import { endedByItself, endedWithin, isRecycled } from "../../loops/restart-policy.ts";
-import { exceedsFailureRatio, unreachableAt } from "../../loops/updater/failures.ts";
+import { exceedsFailureRatio } from "../../loops/updater/failures.ts";
 import {
-  conditionText,
   couldNotStart,
   errorCodeOf,
   hasFailed,
   isDown,
   isJob,
-  isLive,
   isMisdirected,
   isPerNode,
   isUpdating,
@@ -143,20 +141,15 @@ function updateFailure({ round: { view }, step, service, verdict: { state, cause
  * A new task that does not serve a port. It has as long as in a `service update`, unless the deployment has its own timeout. One that
  * is still starting has that timeout while old tasks serve.
  */
-function unreachable({ round, service, ready, verdict, awaited }: Observation, { earlier }: Rollout): Fault {
-  const isSiteDown = earlier.length > 0 && ready.old.length + ready.fresh.length === 0;
-  const hasTimeout = round.deployment.timeout !== 0;
-  const port = awaited.find(({ until }) => round.now >= (hasTimeout ? verdict.deadline : until));
-  const task =
-    port?.task ??
-    verdict.progress.tasks.find(
-      (each) =>
-        !hasTimeout &&
-        (each.errCode === TaskError.TASK_ERROR_UNROUTABLE || (isMisdirected(each) && isSiteDown)) &&
-        round.now >= unreachableAt(service, each, service.spec.update?.monitor ?? 0),
-    );
-  if (!task) return undefined;
-  const reason = port ? `it ${conditionText(port)}. To deploy it anyway: creel up --now` : task.err;
+function unreachable({ round, verdict, awaited }: Observation, { earlier }: Rollout): Fault {
+  const port = awaited.find(({ task, isDown, until }) => {
+    const isRunning = task.runningSince > 0;
+    if (round.deployment.timeout !== 0) return isRunning && round.now >= verdict.deadline;
+    return round.now >= until && (isRunning || isDown || task.errCode === TaskError.TASK_ERROR_UNROUTABLE);
+  });
+  if (!port) return undefined;
+  const { task, obstacle } = port;
+  const reason = task.err === "" ? `${obstacle}. To deploy it anyway: creel up --now` : obstacle;
   const text = `${taskName(round.view, task)} cannot be reached: ${reason}`;
   return headed(earlier.length > 0 ? "could not be updated" : "cannot converge", {
     code: "unreachable",
@@ -167,10 +160,8 @@ function unreachable({ round, service, ready, verdict, awaited }: Observation, {
 
 /** Waiting is probably of no use, and the next deployment may be the fix. */
 function superseded({ round, step, verdict, awaited }: Observation, { waiting }: Rollout): Fault {
-  const tasks = verdict.progress.tasks.filter((task) => isLive(task) && errorCodeOf(task) === "unreachable");
-  const isLate =
-    (tasks.length + awaited.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
-  if (!round.isAwaited || !(isLate || tasks.some(isMisdirected))) return undefined;
+  const isLate = (awaited.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
+  if (!round.isAwaited || !(isLate || awaited.some(({ task }) => isMisdirected(task)))) return undefined;
   return headed(SUPERSEDED, waiting ? objectionCause(round.view, waiting) : verdict.cause);
 }
 
