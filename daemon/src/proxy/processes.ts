@@ -12,6 +12,8 @@ const STABLE_MS = 30_000;
 /** A port of another program is taken once it was free at three looks in a row: that program may only be restarting. */
 const PORT_LOOK_MS = 4_000;
 const FREE_LOOKS = 3;
+/** A port that a service has given up is taken as soon as it is free, since visitors are waiting. */
+const HANDOVER = { forMs: 60_000, lookMs: 200 };
 
 /**
  * Keeps one creel-proxy accepting connections. It is replaced by a successor when it has ended or got SIGTERM, after an upgrade, and
@@ -33,6 +35,7 @@ export class ProxyProcesses {
   readonly #backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
   #startedAt = 0;
   #freeLooks = 0;
+  #handoverUntil = 0;
   #detached = false;
 
   constructor(paths: ProxyPaths, entries: ReadonlyMap<string, string>, clock: Clock, logger: Logger) {
@@ -71,6 +74,10 @@ export class ProxyProcesses {
   /** Sends the entries to all processes. `ports`: undefined if no proxy is needed. */
   sync(ports: Ports | undefined): void {
     if (this.#detached) return;
+    const isHandedOver = (["http", "https"] as const).some(
+      (name) => this.#ports?.[name] === 0 && ports?.[name],
+    );
+    if (isHandedOver) this.#handoverUntil = elapsed(this.#clock) + HANDOVER.forMs;
     this.#ports = ports;
     // a proxy that has ended gets the table with its next start
     for (const each of this.#all) this.#send(each).catch(() => {});
@@ -123,7 +130,10 @@ export class ProxyProcesses {
     if (!ports) this.error = "";
     else if (!current || this.#isUnfit(current, ports)) void this.#replace(ports, current);
     else if (current.ports.some(({ error }) => error !== ""))
-      this.#timer ??= this.#clock.after(PORT_LOOK_MS, () => void this.#lookAtPorts(current));
+      this.#timer ??= this.#clock.after(
+        elapsed(this.#clock) < this.#handoverUntil ? HANDOVER.lookMs : PORT_LOOK_MS,
+        () => void this.#lookAtPorts(current),
+      );
   }
 
   #isUnfit(current: ProxyProcess, ports: Ports): boolean {
