@@ -24,6 +24,8 @@ type Name = (typeof PROJECTS)[number];
 
 const WAIT_MS = 300_000;
 const PAUSE_MS = 200;
+/** A request that hangs in the switch would count as downtime. */
+const WRITE_TIMEOUT_MS = 2_000;
 const IN_DATABASE = {
   add: 'psql -Xqc "insert into rows values ($QUERY_STRING)"',
   list: 'psql -XAtc "select id from rows"',
@@ -193,7 +195,7 @@ export class ComposeServer {
   async #keepWriting(site: Site): Promise<void> {
     for (; !this.#stopped.signal.aborted; await delay(PAUSE_MS)) {
       const id = String(++this.#lastId);
-      await this.#request(site, `/add.sh?${id}`, 2_000).then(
+      await this.#request(site, `/add.sh?${id}`, WRITE_TIMEOUT_MS).then(
         () => this.writes[site].push({ id, at: Date.now() }),
         (error: NodeJS.ErrnoException) => this.errors.add(error.code ?? error.name),
       );

@@ -47,7 +47,9 @@ export function planDiscovery(drafts: Draft[], isSupported: boolean): void {
 /** The plan by which the stack has come from Docker, unless it has gone back. */
 export function originOf(view: StoreView, stack: string): MigrationPlan | undefined {
   const origin = view.of(DOCKER_ORIGINS).get(stack);
-  return origin?.returned ? undefined : origin?.plan;
+  if (!origin?.plan || origin.returned) return undefined;
+  // nothing stays tied to a node that was removed
+  return { ...origin.plan, discoveryNodeId: view.node(origin.plan.discoveryNodeId ?? "")?.id };
 }
 
 /** The socket lists only the containers of its node, so the proxy and its sites stay there, unless they have constraints. */

@@ -34,7 +34,8 @@ export async function plan(
 ): Promise<Plan> {
   const { name, stack, keys, named, prune, source } = project;
   const prepared = await convert(context, project, cluster, release, o);
-  if (cluster.paths.Nodes.length > 1)
+  // a migration keeps such a proxy and its sites on one node
+  if (cluster.paths.Nodes.length > 1 && !cluster.takeover)
     for (const warning of localProxyWarnings(stack.model, keys)) context.warn(warning);
   recordKeptName(project, prepared, o);
   const summary = summaryOf(
