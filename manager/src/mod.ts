@@ -12,6 +12,7 @@ export {
 } from "./ca/join.ts";
 export { parseUnlockKey } from "./ca/unlock-key.ts";
 export type { PlannedMigration } from "./docker/admin.ts";
+export type { Draft as MigrationDraft } from "./docker/plan/draft.ts";
 export type { ClusterEvent } from "./events.ts";
 export { nodeAddress } from "./grpc/addresses.ts";
 export { Manager, type ManagerStatus, startManager } from "./manager.ts";

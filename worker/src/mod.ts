@@ -8,6 +8,7 @@ export type {
   HttpProxy,
   ProbeFailure,
 } from "./dependencies.ts";
+export { MigratedLayers } from "./docker/layers.ts";
 export { doDockerStep } from "./docker/steps.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";

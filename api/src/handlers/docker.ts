@@ -17,7 +17,9 @@ import { MIGRATING, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
 import { validStackName } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
 import type { ApiContext } from "../context.ts";
+import { planReturnOfLayers } from "../docker/layers.ts";
 import { toDockerFiles } from "../docker/project.ts";
+import { reviewMigration } from "../docker/review.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { findNode } from "../map/find.ts";
@@ -125,6 +127,7 @@ export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deploye
         }),
       );
       const planned = await docker.planMigration(wanted, !body.SkipSiteCheck);
+      planned.drafts.forEach(reviewMigration);
       if (!body.DryRun) {
         requireConsent(toResponse(planned), body.AcceptRisks);
         await docker.importObjects(planned.drafts);
@@ -147,6 +150,7 @@ export function dockerHandlers(rest: RestTable, { cluster }: ApiContext, deploye
     const options = { withConnected: Boolean(body.WithConnected), checksSites: !body.SkipSiteCheck };
     const { docker, nodeId } = await open(body.Node, options.withConnected);
     const planned = await docker.planReturn(stack, { nodeId, project: body.Project ?? "" }, options);
+    planned.drafts.forEach(planReturnOfLayers);
     if (body.DryRun) return toResponse(planned);
     requireConsent(toResponse(planned), body.AcceptRisks);
     return toResponse(planned, await start(planned));

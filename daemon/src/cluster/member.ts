@@ -16,6 +16,7 @@ import {
   changeRole,
   dispatcherConnector,
   leaseRenewal,
+  MigratedLayers,
   Reconciler,
   Shutdown,
   sentFileWriter,
@@ -289,7 +290,7 @@ export class Member {
       connect: withOwnManager(dispatcherConnector(this.identity), addresses, (addr) =>
         this.#isOwnManager(addr),
       ),
-      engine: workerPort,
+      engine: MigratedLayers.of({ engine, clock, dir: this.#dependencies.volumes.dir }).attach(workerPort),
       files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
       storage: assignmentFile(this.#files.dir, this.#raftKey, () => this.#isManager()),
       places: this.#dependencies.places,

@@ -79,7 +79,8 @@ async function thereAndBack(
   note(await world.ok(["plan", "up", PRODUCTION, "--from-docker"]));
   await interrupted(
     world,
-    ["up", PRODUCTION, "--from-docker"],
+    // Swarm deletes what its tasks have written outside their volumes
+    ["up", PRODUCTION, "--from-docker", ...(app === wordpress ? ["--accept-risks"] : [])],
     [/disk space/, /Copied image/, /Copied volume/, /Stopping Docker/, /: ready$/m],
   );
   await assertAllWrites(production);

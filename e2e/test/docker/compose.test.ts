@@ -11,11 +11,11 @@ import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 import { DEADLINE_MS, until } from "../../src/wait.ts";
 
-/** Appends the query to a named volume, an anonymous one and a bind mount, and returns all three. */
+/** Appends the query to a named volume, an anonymous one, a bind mount and the writable layer, and returns all four. */
 const SCRIPT = `#!/bin/sh
-for dir in /named /anonymous /bound; do echo "$QUERY_STRING" >> $dir/rows || exit; done
+for dir in /named /anonymous /bound /www; do echo "$QUERY_STRING" >> $dir/rows || exit; done
 busybox printf 'Content-Type: text/plain\\r\\n\\r\\n'
-for dir in /named /anonymous /bound; do echo $(cat $dir/rows); done; echo end`;
+for dir in /named /anonymous /bound /www; do echo $(cat $dir/rows); done; echo end`;
 
 const file = (more: object = {}) =>
   JSON.stringify({
@@ -63,9 +63,9 @@ describe("a Compose project beside Creel", function () {
       const row = String(++count);
       const url = `http://${lab.node("node1").address}:8080/cgi-bin/add?${row}`;
       const lines = (await (await fetch(url, { signal: AbortSignal.timeout(10_000) })).text()).split("\n");
-      if (lines[3] !== "end") throw new Error("the response is cut off");
+      if (lines[4] !== "end") throw new Error("the response is cut off");
       acknowledged.push(row);
-      return lines.slice(0, 3);
+      return lines.slice(0, 4);
     };
     let isWriting = true;
     const writer = (async () => {
@@ -147,10 +147,10 @@ describe("a Compose project beside Creel", function () {
     const refused = await laptop.run(["up", "--from-docker", "--yes"]);
     assert.match(
       `${refused.code} ${refused.stdout}`,
-      /^1 .*different environment variables than in Docker: KEY$/ms,
+      /^1 .*differs from what Docker runs: environment.KEY$/ms,
     );
     laptop.write({ "compose.yaml": file({ command: ["/missing"] }) });
-    assert.match(await laptop.fails("up", "--from-docker"), /^Rolling back to Docker$/m);
+    assert.match(await laptop.fails("up", "--from-docker", "--accept-risks"), /^Rolling back to Docker$/m);
     await servedBy("docker");
 
     const late = {
@@ -160,7 +160,11 @@ describe("a Compose project beside Creel", function () {
       deploy: { mode: "replicated-job", restart_policy: { condition: "none" } },
     };
     laptop.write({ "compose.yaml": file(), "compose.override.yaml": JSON.stringify({ services: { late } }) });
-    assert.match(await laptop.fails("up", "--from-docker"), /with the data written in the meantime/);
+    const files = ["-f", "compose.yaml", "-f", "compose.override.yaml"];
+    assert.match(
+      await laptop.fails("up", "--from-docker", "--accept-risks", ...files),
+      /with the data written in the meantime/,
+    );
     await servedBy("docker");
   });
 

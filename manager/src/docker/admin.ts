@@ -84,6 +84,7 @@ export class DockerAdmin {
     const Replicas = replicas.map((each) => ({
       Service: each.service,
       NodeID: each.nodeId,
+      Running: each.running,
       Image: each.imageId && each.image,
       ImageVolumes: each.imageVolumes,
       Binds: each.mounts

@@ -35,12 +35,12 @@ export function writtenPaths(spec: ServiceSpec, mounts: Mount[] = spec.task.cont
 
 /** Names a second writer, and the command that stops it. */
 export function writerTexts(
-  { container, database, running }: DatabaseWriter,
+  { container, path, database, running }: DatabaseWriter,
   node: string,
 ): [what: string, advice: string] {
   const does = running ? "can write to" : "starts again with dockerd, and then writes to";
   return [
-    `Docker's container ${container} on ${node} ${does} the database in ${database}`,
+    `Docker's container ${container} on ${node} ${does} ${database ? `the database in ${database}` : path}`,
     `to stop it permanently, run on ${node}: docker update --restart=no ${container} && docker stop ${container}. If both are meant to share the files, give the service the label creel.docker.shared=true`,
   ];
 }

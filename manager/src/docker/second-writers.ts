@@ -1,5 +1,6 @@
-// Reports containers of Docker that start writing to a service's database after it was deployed.
+// Reports containers of Docker that start writing to a service's directory after it was deployed.
 
+import { isDeepStrictEqual } from "node:util";
 import type { SecondWriter } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
@@ -34,7 +35,11 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
             .filter(occupiesNode)
             .map(({ nodeId }) => nodeId),
         );
-        const query = { project: stackOf(service), writtenPaths: writtenPaths(service.spec) };
+        const query = {
+          project: stackOf(service),
+          writtenPaths: writtenPaths(service.spec),
+          allWriters: true,
+        };
         const { byNode, errors } = await surveyNodes(
           peers,
           [...ids].flatMap((id) => view().node(id) ?? []),
@@ -46,14 +51,15 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
         for (const [nodeId, { writers }] of byNode)
           for (const writer of writers) {
             const id = `${service.id}/${nodeId}/${writer.container}`;
-            found.set(id, { id, meta: undefined, serviceId: service.id, nodeId, writer });
+            if (!found.get(id)?.writer.database)
+              found.set(id, { id, meta: undefined, serviceId: service.id, nodeId, writer });
           }
       };
       await Promise.all(services.map(look));
       const writes = [
         ...stored.list().flatMap(({ id }) => (found.has(id) ? [] : SECOND_WRITERS.remove(id))),
         ...[...found.values()]
-          .filter(({ id, writer }) => stored.get(id)?.writer.running !== writer.running)
+          .filter(({ id, writer }) => !isDeepStrictEqual(stored.get(id)?.writer, writer))
           .map((each) => SECOND_WRITERS.put(each)),
       ];
       if (writes.length > 0) await propose([write(writes)]);
@@ -73,9 +79,9 @@ export function secondWriterFindings(view: StoreView): Finding[] {
       return {
         ID: `second-writer/${id}`,
         Kind: "second-writer",
-        Severity: writer.running ? "critical" : "warning",
+        Severity: writer.running && writer.database ? "critical" : "warning",
         Subject: serviceSubject(service),
-        Summary: `the database of ${service.spec.name} ${writer.running ? "has" : "will get"} a second writer`,
+        Summary: `${writer.database ? "the database" : "a directory"} of ${service.spec.name} ${writer.running ? "has" : "will get"} a second writer`,
         since: meta.createdAt,
         alertDelay: 0,
         silencedWith: [stackOf(service) ?? service.spec.name],

@@ -3,6 +3,7 @@ import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/action
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
@@ -15,6 +16,7 @@ import {
   isWanted,
   occupiesNode,
   type StoreView,
+  stackOf,
   type TaskGroup,
   type TaskRecord,
 } from "../store/mod.ts";
@@ -157,10 +159,22 @@ function assignToContainer(
   task: TaskRecord,
 ): TaskAssignment[] {
   const source = task.madeBy?.kind === CauseKind.CAUSE_RESTART ? containerSource(view, task) : undefined;
-  if (!source || source.id !== task.madeBy?.subject || couldNotStart(source)) return [];
-  if (usage.node(source.nodeId)?.manyFailures(task.serviceId, now)) return [];
-  const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId: source.nodeId });
+  const restarts = source && source.id === task.madeBy?.subject && !couldNotStart(source);
+  const nodeId = restarts ? source.nodeId : nodeInDocker(view, task);
+  if (!nodeId || usage.node(nodeId)?.manyFailures(task.serviceId, now)) return [];
+  const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
   return typeof result === "string" ? [] : [result];
+}
+
+/** The first task of a migrated replica gets the files of Docker's container, on that container's node. */
+function nodeInDocker(view: StoreView, { serviceId, slot, madeBy }: TaskRecord): string | undefined {
+  const service = view.service(serviceId);
+  const origin = view.of(DOCKER_ORIGINS).get(stackOf(service) ?? "");
+  if (!origin || origin.returned || service?.previousSpec || madeBy?.kind !== CauseKind.CAUSE_MODE)
+    return undefined;
+  return origin.plan?.containers.find(
+    ({ layer, nodeId }) => layer?.replica === `${service?.spec.name}.${slot || nodeId}`,
+  )?.nodeId;
 }
 
 /** `place` returns a task's assignment, or the reason why there is none. */
@@ -221,12 +235,15 @@ function assignToVolumes(
 ): AssignmentBatch {
   const restoreCounts = excludeReplacedTasks(view, usage, [...tasks.values()]);
   const batch = assignEach(tasks, limit, (task) => {
-    const { placements, err } = placeTasks(
-      usage,
-      { ...requirements, data: besideNeighbours(view, task, volumes.nodesFor(task)) },
-      [task.id],
-      now,
-    );
+    const needs = { ...requirements, data: besideNeighbours(view, task, volumes.nodesFor(task)) };
+    const migrated = assignToPresetNode(usage, needs, {
+      id: task.id,
+      nodeId: nodeInDocker(view, task) ?? "",
+    });
+    const { placements, err } =
+      typeof migrated === "string"
+        ? placeTasks(usage, needs, [task.id], now)
+        : { placements: [migrated], err: "" };
     if (!placements[0]) return err;
     if (task.spec.members || volumes.isShared(task)) volumes.claim(task, placements[0].nodeId);
     return { taskId: task.id, err: "", ...placements[0] };

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { append } from "@creel/shared";
+import { composeKeys } from "@creel/shared/compose-keys";
 import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deployment,
@@ -15,7 +16,6 @@ import { sentParts } from "@creel/shared/stack";
 import { withRuledReplicas } from "../scaling-rule.ts";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
 import { isJob, type StoreView } from "../store/mod.ts";
-import { composeKeys } from "./compose-keys.ts";
 import { updatedNetwork } from "./networks.ts";
 import { renamedHostWarnings } from "./renamed-hosts.ts";
 import { hasFailedRun, rerunsOf } from "./reruns.ts";

@@ -1,8 +1,8 @@
 import { CreelError } from "@creel/shared";
 import type { Deploy, Deployment, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
+import { specDifferences } from "@creel/shared/spec-differences";
 import type { StoreView } from "../store/mod.ts";
-import { specDifferences } from "./differences.ts";
 import { targetOf } from "./target.ts";
 
 /**

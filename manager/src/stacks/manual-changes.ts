@@ -6,8 +6,8 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { deploymentsOf, hasEnded, MANUAL_CHANGES } from "@creel/shared/kinds/deployment";
+import { specDifferences } from "@creel/shared/spec-differences";
 import { isJob, type StoreView, stackOf } from "../store/mod.ts";
-import { specDifferences } from "./differences.ts";
 
 /** Follows the service's name in the deployment's error. */
 export const CHANGED_MANUALLY =

@@ -167,6 +167,7 @@ function haveSameMeaning(a: StackContent, b: StackContent): boolean {
         buildInputs: "",
         ignored: [],
         ownImage: undefined,
+        hasRun: undefined,
       })),
     }).id;
   return meaning(a) === meaning(b);

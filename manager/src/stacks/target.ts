@@ -7,11 +7,11 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { specDifferences } from "@creel/shared/spec-differences";
 import { credentialsFor } from "@creel/shared/stack";
 import { withKeptReplicas } from "../scaling-rule.ts";
 import { CONFIGS, SECRETS, SECRETS_AND_CONFIGS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
 import type { StoreView } from "../store/mod.ts";
-import { specDifferences } from "./differences.ts";
 
 /** The label with a service's image as its stack's file names it. */
 const STACK_IMAGE = "com.docker.stack.image";

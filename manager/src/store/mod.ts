@@ -1,4 +1,5 @@
 export { conditionText, portCondition } from "@creel/shared/port-condition";
+export { withRequestedPorts } from "@creel/shared/spec-differences";
 export { findAttachment } from "./apply-attachments.ts";
 export { mapCoreTimes, mapTimes } from "./apply-rewind.ts";
 export { inBatches } from "./batches.ts";
@@ -31,7 +32,7 @@ export {
   LEFT,
 } from "./node-state.ts";
 export { isPreview } from "./preview-state.ts";
-export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./published-ports.ts";
+export { findPortClash, isIngress, taskPorts } from "./published-ports.ts";
 export { answersPings, mayStillServe, unmanagedTasks } from "./reachability.ts";
 export {
   isGlobal,

@@ -5,17 +5,6 @@ export function isIngress(port: PortConfig): boolean {
   return port.publishMode !== "host";
 }
 
-/** The spec as it was requested, with the ports that the service still awaits as published ones. */
-export function withRequestedPorts(spec: ServiceSpec): ServiceSpec {
-  if (!spec.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return spec;
-  const ports = spec.endpoint.ports.map((port) => ({
-    ...port,
-    publishedPort: port.awaitedPort || port.publishedPort,
-    awaitedPort: undefined,
-  }));
-  return { ...spec, endpoint: { ...spec.endpoint, ports } };
-}
-
 /** The part of the published ports that tasks are created with: host-mode ports, and whether to join the ingress network. */
 export function taskPorts(ports: PortConfig[]): { host: PortConfig[]; ingress: boolean } {
   // `ipv6` replaces no task: earlier releases do not store it, so it also appears when an unchanged file is deployed again

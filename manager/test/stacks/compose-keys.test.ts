@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { composeKeys } from "@creel/shared/compose-keys";
 import { type DeepPartial, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { composeKeys } from "../../src/stacks/compose-keys.ts";
-import { specDifferences } from "../../src/stacks/differences.ts";
+import { specDifferences } from "@creel/shared/spec-differences";
 
 const specOf = (more: DeepPartial<ServiceSpec>) =>
   ServiceSpec.fromPartial({

@@ -62,10 +62,12 @@ export interface DockerFiles {
 export interface DockerReplica {
   Service: string;
   NodeID: string;
+  /** Absent before 0.6.0. */
+  Running?: boolean;
   /** Empty if Docker no longer has it. */
   Image: string;
   ImageVolumes: string[];
-  /** `Digest`: of the content of a small read-only one. */
+  /** `Digest`: of the content of a small one, unless it is a writable folder. */
   Binds: { Source: string; Target: string; Digest: string }[];
 }
 

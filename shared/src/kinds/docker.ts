@@ -1,11 +1,14 @@
 import type { Feature } from "../features.ts";
+import type { DockerContainer, UploadedFile } from "../gen/creel/cluster/v1/docker.ts";
 import {
   DockerOrigin,
   type MigratedStack,
   type Migration,
   SecondWriter,
 } from "../gen/creel/cluster/v1/docker.ts";
+import type { ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 import { defineKind, type Kind } from "../kind.ts";
+import { SENT_SUBPATH } from "../stack.ts";
 
 /** For each stack that came from Docker, how its containers were. */
 export const DOCKER_ORIGINS: Kind<DockerOrigin> = defineKind("docker-origin", DockerOrigin);
@@ -28,4 +31,17 @@ export const PREDEFINED_NETWORKS: string[] = ["bridge", "host", "none", "ingress
 /** All stacks of a migration. The first is the subject of its procedure. */
 export function stacksOf(subject: string, { plan, deploymentId, connected }: Migration): MigratedStack[] {
   return [{ stack: subject, plan, deploymentId }, ...connected];
+}
+
+/** Nodes that report Docker's `inspect`, and hand over writable layers. */
+export const EXACT_MIGRATION: Feature = { what: "migrating a container's files", level: 5, everywhere: true };
+
+/** The writable files of a container that the service gets from the client. Of writable mounts, only files have a digest. */
+export function uploadedFiles({ task }: ServiceSpec, { mounts }: DockerContainer): UploadedFile[] {
+  return mounts.flatMap(({ target, path, writable, digest }) => {
+    const ours = task.container.mounts.find(
+      (each) => each.target === target && each.subpath === SENT_SUBPATH,
+    );
+    return ours && writable && digest ? { volume: ours.source, path, digest } : [];
+  });
 }

@@ -234,7 +234,7 @@ export const OTHER_LABELS = {
   "creel.docker.shared": {
     value: boolean,
     meaning:
-      "`true`: [Docker's containers](../migrate/docker-compose.md#run-creel-alongside-docker) may write to the databases in the service's bind mounts. A migrated proxy keeps Docker's socket.",
+      "`true`: [Docker's containers](../migrate/docker-compose.md#run-creel-alongside-docker) may write to the service's bind mounts. A migrated proxy keeps Docker's socket.",
     default: "`creel up` refuses, and `status` reports it",
   },
   "creel.failover": {

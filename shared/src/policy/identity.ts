@@ -44,13 +44,16 @@ export function hostnameSource(task: PolicySpec["task"]): string | undefined {
   return runOptions?.networkOf ? `shares the network of ${runOptions.networkOf}` : undefined;
 }
 
+/** Such programs find their own container by taking the host name for its id. */
+export function mountsApiSocket(task: PolicySpec["task"]): boolean {
+  const { mounts = [], runOptions } = task?.container ?? {};
+  return Boolean(runOptions?.apiSocket) || mounts.some((mount) => API_SOCKET.test(mount.source));
+}
+
 function resolveHostname(data: DataPolicy, { task }: PolicySpec): Kept {
   const source = hostnameSource(task);
   if (source) return notKept(source);
-  const { mounts = [], runOptions } = task?.container ?? {};
-  // such programs find their own container by taking the host name for its id
-  if (runOptions?.apiSocket || mounts.some((mount) => API_SOCKET.test(mount.source)))
-    return notKept("mounts the API socket");
+  if (mountsApiSocket(task)) return notKept("mounts the API socket");
   const [mount] = data.isCache ? [] : dataMounts(data.written);
   return mount ? { isKept: true, reason: `keeps data in ${mountText(mount)}` } : notKept("has no data");
 }

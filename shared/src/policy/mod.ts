@@ -3,7 +3,7 @@ export { backupExclusion, volumeBackupOf } from "./backup.ts";
 export { checksOf } from "./checks.ts";
 export { isOftenEnough, isTemplate, localVolumes, mountText } from "./data.ts";
 export { areRelated } from "./dependencies.ts";
-export { hostnameSource, type Identity } from "./identity.ts";
+export { hostnameSource, type Identity, mountsApiSocket } from "./identity.ts";
 export { policyOf, policyOfTask, type ServicePolicy, sharedWith, validPolicyOf } from "./policy.ts";
 export { ONE_OFF_MS, type Role } from "./role.ts";
 export { addressesOf, type LabelledRoute, type RouteOptions, secretsOfRoute } from "./routes.ts";

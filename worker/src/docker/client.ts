@@ -26,10 +26,13 @@ export interface ListedContainer {
 
 /** The response of `GET /containers/ID/json`. */
 export interface InspectedContainer extends Pick<ListedContainer, "Mounts"> {
+  Id: string;
   Image: string;
-  State: { Status: string; ExitCode: number; StartedAt: string };
+  Driver: string;
+  GraphDriver?: { Data: { UpperDir?: string } | null };
+  State: { Pid: number; Status: string; ExitCode: number; StartedAt: string };
   Config: { Image: string; Env: string[] | null };
-  HostConfig: { RestartPolicy: { Name: string; MaximumRetryCount: number } };
+  HostConfig: { Tmpfs?: Record<string, string>; RestartPolicy: { Name: string; MaximumRetryCount: number } };
 }
 
 /** The response of `GET /info`. */

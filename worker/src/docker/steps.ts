@@ -6,6 +6,7 @@ import { CreelError, sleep, unless } from "@creel/shared";
 import type {
   DockerResult,
   DockerStep,
+  LayerStep,
   MigratedContainer,
   MigratedImage,
 } from "@creel/shared/gen/cluster/v1/docker.ts";
@@ -15,15 +16,17 @@ import { failure, type StepContext } from "../volumes/environment.ts";
 import { withinRoom } from "../volumes/room.ts";
 import { findCertificates, findTaskCertificates } from "./certificates.ts";
 import { Docker, isRunning, LONG_TIMEOUT_MS, unreachable } from "./client.ts";
+import { MigratedLayers } from "./layers.ts";
 import { findSites, visitSites } from "./sites.ts";
 import { survey } from "./survey.ts";
 import { holdVolumes, readSwarmFile, requireRunning, switchService } from "./swarm.ts";
+import { requireUnchanged, returnFile } from "./uploaded-files.ts";
 import { requireNoWriter } from "./writers.ts";
 
 const POLL_MS = 100;
 const STEADY_MS = 3_000;
 
-/** Only a survey and the search for the certificates of a task succeed on a node without Docker. */
+/** Most steps fail on a node without Docker. */
 export async function doDockerStep(
   context: StepContext,
   { kind }: DockerStep,
@@ -32,6 +35,7 @@ export async function doDockerStep(
     return { certificates: await findTaskCertificates(context, kind.value.taskId, kind.value.hosts) };
   const docker = await Docker.find(context);
   if (kind?.$case === "survey") return { survey: docker && (await survey(context, docker, kind.value)) };
+  if (kind?.$case === "layer") return { warnings: await handOver(context, docker, kind.value) };
   if (!docker) throw unreachable("dockerd is not running");
   switch (kind?.$case) {
     case "importImage":
@@ -72,6 +76,39 @@ export async function doDockerStep(
     case undefined:
       throw failure("this step was added in a newer release");
   }
+}
+
+/** Returns warnings. */
+async function handOver(
+  context: StepContext,
+  docker: Docker | undefined,
+  { action, container, image, suffix, isForward, isRollback, redeploys }: LayerStep,
+): Promise<string[]> {
+  if (!container?.layer) return [];
+  const { id, name, layer } = container;
+  const layers = MigratedLayers.of(context);
+  if (action === "release") {
+    const wasWaiting = await layers.release(layer, redeploys);
+    return wasWaiting && layer.path && isForward
+      ? [
+          `${layer.replica} has not started on the node of ${name}, whose files outside volumes are only in Docker`,
+        ]
+      : [];
+  }
+  const needsStop = action === "stage-last" || action === "give-back";
+  if (needsStop && isRunning((await docker?.container(id))?.State.Status ?? ""))
+    throw failure(`Docker's container ${name} has been started again`);
+  if (action === "give-back") {
+    await layers.giveBack(layer, suffix, context.signal);
+    return (
+      await Promise.all(layer.uploads.map((file) => returnFile(context, file, suffix, isRollback)))
+    ).flat();
+  }
+  if (action !== "hold") {
+    layer.uploads.forEach(requireUnchanged);
+    await withinRoom(context, (inner) => layers.stage(inner, layer, image, needsStop));
+  } else if (layer.path) await layers.hold(layer, image);
+  return [];
 }
 
 /** Swarm stops its own tasks, so these are only waited for. */

@@ -21,6 +21,7 @@ import { connectedProjects, isReplicaOf } from "./connections.ts";
 import { readSmallFile, sha256 } from "./files.ts";
 import { isAnonymous, secretsFolder, surveySwarm } from "./swarm.ts";
 import { databaseWriters, type ListedVolume, listVolumes, nameOf, pathOf } from "./writers.ts";
+import { surveyLayer } from "./written-files.ts";
 
 interface InspectedImage {
   Size: number;
@@ -46,7 +47,7 @@ export async function survey(
     const container = describe(each, volumes, replica);
     for (const mount of replica ? container.mounts : [])
       mount.hasContent = Boolean(await fingerprintOf(mount.path));
-    containers.push(replica && info ? await withDetails(docker, info, container) : container);
+    containers.push(replica && info ? await withDetails(context, docker, info, container) : container);
   }
   const used = containers.flatMap(({ service, mounts }) =>
     service ? mounts.map(({ volume }) => volume) : [],
@@ -71,11 +72,20 @@ export async function survey(
     sockets: query.mountedPaths.filter((path) => resolved(path) === docker.socket),
     ownSocket: context.sockets?.own,
     connected: connectedProjects(all, query.project),
+    rootDir: info?.DockerRootDir,
+    hostGateway: info && (await hostGateway(docker)),
     swarmNodeId: info?.Swarm.NodeID,
     swarm: info?.Swarm.ControlAvailable ? await surveySwarm(docker, query.project) : undefined,
     remapsUsers: info?.SecurityOptions?.some((option) => /^name=(userns|rootless)/.test(option)),
     spareBytes: Math.floor(spareRoom(context.dir)),
   });
+}
+
+/** After its first start, Docker reports only the subnet. */
+async function hostGateway(docker: Docker): Promise<string | undefined> {
+  type Network = { IPAM: { Config: { Subnet?: string; Gateway?: string }[] | null } };
+  const [config] = (await docker.inspect<Network>("/networks/bridge"))?.IPAM.Config ?? [];
+  return config?.Gateway ?? config?.Subnet?.replace(/0\/\d+$/, "1");
 }
 
 type Replica = Pick<DockerContainer, "service" | "slot" | "isTask">;
@@ -120,6 +130,7 @@ function describe(
 }
 
 async function withDetails(
+  context: StepContext,
   docker: Docker,
   info: DockerInfo,
   container: DockerContainer,
@@ -129,7 +140,7 @@ async function withDetails(
   const { Config, HostConfig, Image } = inspected;
   const image = await docker.inspect<InspectedImage>(`/images/${Image}/json`);
   for (const mount of container.mounts)
-    if (!mount.volume && !mount.writable && !isSystemPath(mount.path))
+    if (!mount.volume && !isSystemPath(mount.path) && (!mount.writable || (await readSmallFile(mount.path))))
       mount.digest = treeDigest(mount.path) ?? "";
   const folder = secretsFolder(info, container.id);
   // only a running task with secrets has the folder
@@ -144,6 +155,9 @@ async function withDetails(
   const { Name, MaximumRetryCount } = HostConfig.RestartPolicy;
   return {
     ...container,
+    ...(await surveyLayer(context, docker, inspected)),
+    inspect: JSON.stringify(inspected),
+    imageConfig: JSON.stringify(image?.Config ?? {}),
     restart: MaximumRetryCount ? `${Name}:${MaximumRetryCount}` : Name || "no",
     image: Config.Image,
     imageId: image ? Image : "",

@@ -64,12 +64,13 @@ export async function databaseWriters(
     for (const { container, theirs } of pairs) {
       const isNested =
         projectOf(container) === query.project && (isWithin(theirs, ours) || isWithin(ours, theirs));
-      if (ours !== theirs && !isNested) continue;
+      if (ours !== theirs && !isNested && !(query.allWriters && isWithin(ours, theirs))) continue;
       const running = isRunning(container.State);
       if (!running && (await docker.container(container.Id))?.HostConfig.RestartPolicy.Name !== "always")
         continue;
       const database = await findDatabase(ours.length > theirs.length ? ours : theirs);
-      if (database) writers.push({ path, database, container: nameOf(container), running });
+      if (database || query.allWriters)
+        writers.push({ path, database: database ?? "", container: nameOf(container), running });
     }
   }
   return writers;

@@ -49,7 +49,7 @@ async function pull(context: StepContext, request: Copy, options: string[], to: 
 
 /** Copies between two folders of this node. */
 export async function rsyncLocally(
-  context: StepContext,
+  context: Pick<StepContext, "signal" | "clock">,
   request: Pass,
   options: string[],
   from: string,

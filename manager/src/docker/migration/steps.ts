@@ -6,6 +6,7 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { ProcedureStep, ProcedureType } from "../../procedures/procedure.ts";
 import { prepareStop, startDocker, stopDocker } from "./containers.ts";
 import { advanceEach, dependenciesFirst, dependentsFirst, performEach, stackTurns } from "./group.ts";
+import { layerStep } from "./layers.ts";
 import { checkSites } from "./sites.ts";
 import {
   awaitDeployment,
@@ -31,10 +32,12 @@ const FORWARD: MigrationStep[] = [
   { name: "digests", advance: advanceEach(pinImages) },
   { name: "certificates", perform: performEach(importCertificates) },
   { name: "copy", perform: copyVolumes },
+  layerStep("stage"),
   { name: "catch-up", perform: catchUp },
   { name: "check", perform: performEach(prepareStop) },
   { name: "stop-docker", irreversible: true, perform: performEach(stopDocker, dependentsFirst) },
   { name: "last-pass", perform: lastPass },
+  layerStep("stage-last"),
   { name: "install", perform: installVolumes },
   { name: "places", advance: advanceEach(recordPlaces) },
   { name: "deploy", advance: awaitDeployment },
@@ -44,8 +47,10 @@ const FORWARD: MigrationStep[] = [
 const BACK: MigrationStep[] = [
   { name: "copy-back", applies: hasWrites, perform: copyVolumes },
   { name: "catch-up-back", applies: hasWrites, perform: catchUp },
+  layerStep("hold", hasWrites),
   { name: "stop-creel", irreversible: true, advance: stopStacks },
   { name: "last-pass-back", applies: hasWrites, perform: lastPass },
+  layerStep("give-back", hasWrites),
   { name: "install-back", applies: hasWrites, perform: installVolumes },
   {
     name: "start-docker",
@@ -62,6 +67,7 @@ export const MIGRATION: ProcedureType<"migration"> = {
   steps: [
     ...FORWARD.map((step) => directed("forward", step)),
     ...BACK.map((step) => directed("back", step)),
+    layerStep("release"),
     { name: "clean-up", perform: removeScratch },
     directed("abandoned", {
       name: "redeploy",
@@ -122,7 +128,7 @@ function afterFailure(turn: MigrationTurn, cause: string): MigrationProgress {
   const failure = [data.failure, cause].filter(Boolean).join("\n");
   if (data.direction !== "forward") {
     const isInDocker = ["start-docker", "remove", "sites-back"].includes(procedure.step);
-    const redeploys = ["last-pass-back", "install-back"].includes(procedure.step);
+    const redeploys = ["last-pass-back", "layers-give-back", "install-back"].includes(procedure.step);
     const warnings = isInDocker
       ? []
       : ["Creel has the current data, and Docker's containers stay stopped. creel up deploys the stack"];

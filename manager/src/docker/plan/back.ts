@@ -4,13 +4,13 @@ import { isWithin } from "@creel/shared/data-files";
 import { MigratedContainer, type MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf } from "@creel/shared/image-reference";
-import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import { DOCKER_ORIGINS, uploadedFiles } from "@creel/shared/kinds/docker";
 import { isNodeData, recordOf } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { Locations, replacementOf, stateOf } from "../../locations/mod.ts";
 import { type StoreView, stackOf } from "../../store/mod.ts";
-import { checkOtherUsers, matchData, volumeNames } from "./data.ts";
+import { checkOtherUsers, matchData, slotOf, volumeNames } from "./data.ts";
 import { originOf } from "./discovery.ts";
 import type { Draft } from "./draft.ts";
 import { checkSource, planOrder } from "./forward.ts";
@@ -82,7 +82,7 @@ export function planReturn(draft: Draft): Draft {
   return draft;
 }
 
-/** What ran before the migration starts again, and so does all that Creel runs now. If nothing ran, that includes a replaced proxy. */
+/** Docker starts the replicas that Creel runs now, and otherwise what ran before. If nothing ran, that includes a replaced proxy. */
 function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
   const { plan } = draft;
   const wasStopped = !origin?.containers.some(({ running }) => running);
@@ -96,13 +96,24 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
             : wasStopped && draft.specs.some((spec) => policyOf(spec).routes.length > 0),
         );
   };
+  const isReplicated = (key: string): boolean =>
+    draft.specs.some(
+      (spec) =>
+        plan.source.services[spec.name] === key &&
+        spec.mode?.$case === "replicated" &&
+        !policyOf(spec).scaling,
+    );
   plan.containers = draft.replicas
     .filter(({ isTask }) => !isTask)
     .map((each) => {
       const before = origin?.containers.find(({ id }) => id === each.id);
+      const slot = slotOf(draft, each);
       return MigratedContainer.fromPartial({
         ...(before ?? each),
-        running: (before?.running ?? true) || wanted(each.service) > 0,
+        slot,
+        running: isReplicated(each.service)
+          ? slot <= wanted(each.service)
+          : (before?.running ?? true) || wanted(each.service) > 0,
       });
     });
   plan.services = (draft.swarm?.services ?? []).map((each) => {
@@ -110,6 +121,16 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
     return before.replicas === 0 ? { ...before, replicas: wanted(each.service) } : before;
   });
 }
+
+const uploadsOf = (draft: Draft, nodeId: string): string[] =>
+  draft.specs
+    .flatMap((spec) =>
+      draft
+        .replicasOf(spec)
+        .filter((each) => each.nodeId === nodeId && !each.isTask)
+        .flatMap((each) => uploadedFiles(spec, each)),
+    )
+    .map(({ volume }) => volume);
 
 /** Data goes back on the node where Docker has it. */
 function checkPlaces(draft: Draft): void {
@@ -119,6 +140,8 @@ function checkPlaces(draft: Draft): void {
   for (const name of names)
     for (const copy of copiesOf(name)) {
       const targets = plan.volumes.filter((each) => each.name === name).map(({ nodeId }) => nodeId);
+      // single files return with their containers' layers
+      if (uploadsOf(draft, copy.nodeId).includes(name)) continue;
       if (!targets[0]) draft.risks.add(`Docker has no mount for the data of volume ${name}`);
       else if (stateOf(view, name, copy) !== "present" || replacementOf(view, name))
         blockers.add(`volume ${name} is missing, or is being moved or restored`);

@@ -51,7 +51,26 @@ export function volumeNames(specs: ServiceSpec[]): string[] {
   ];
 }
 
-/** Swarm's slots have gaps after a service was scaled down. */
+/** A container's slot in Creel. Docker's numbers may have gaps, and running containers come first. */
+export function slotOf(
+  { view, stack, replicas, specs, plan }: Draft,
+  { id, service, slot }: Located,
+): number {
+  const own = replicas.filter((each) => each.service === service);
+  const running = own.filter((each) => each.running);
+  const origin = running.length === 0 ? view.of(DOCKER_ORIGINS).get(stack) : undefined;
+  const earlier = origin?.returned ? undefined : origin?.plan?.containers.find((each) => each.id === id);
+  const isRenumbered = origin?.plan?.containers.some(({ layer }) => layer);
+  if (slot === 0 || (earlier && isRenumbered)) return earlier?.slot ?? 0;
+  const first = running.length > 0 ? running : own;
+  const spec = specs.find(({ name }) => plan.source.services[name] === service);
+  const inPlace = first
+    .slice(0, spec && slotsOf(spec).length)
+    .map((_, i) => first.find((each) => each.slot === i + 1));
+  const spare = [...new Set([...first, ...own])].filter((each) => !inPlace.includes(each));
+  return [...inPlace.map((each) => each ?? spare.shift()), ...spare].findIndex((each) => each?.id === id) + 1;
+}
+
 function successorsOf(draft: Draft, spec: ServiceSpec): Successor[] {
   const [containers, service, slots] = [draft.replicasOf(spec), Service.fromPartial({ spec }), slotsOf(spec)];
   if (isPerNode(service))
@@ -60,11 +79,12 @@ function successorsOf(draft: Draft, spec: ServiceSpec): Successor[] {
       slot: 0,
       container,
     }));
-  const spare = containers.filter(({ slot }) => !slots.includes(slot));
   return slots.map((slot) => ({
     user: isJob(service) ? spec.name : `${spec.name}.${slot}`,
     slot,
-    container: containers.find((each) => each.slot === slot) ?? spare.shift(),
+    container:
+      containers.find((each) => slotOf(draft, each) === slot) ??
+      containers.filter((each) => each.slot === 0)[slot - 1],
   }));
 }
 
@@ -165,7 +185,7 @@ export function checkData(draft: Draft): void {
       const theirs = draft.volumeOn(nodeId, volume);
       const isData = theirs
         ? theirs.path !== "" && !(theirs.anonymous && NOT_HANDED_ON.test(target))
-        : writable && !isSystemPath(path);
+        : writable && !isSystemPath(path) && !isUploaded(draft, service, target);
       if (
         isData &&
         hasContent &&
@@ -176,6 +196,12 @@ export function checkData(draft: Draft): void {
           `${name} on ${draft.hostname(nodeId)} has data at ${target} (${volume || path}) that no task of Creel would get`,
         );
     }
+}
+
+/** The client compares the files that it uploads with Docker's. */
+function isUploaded({ specs, plan }: Draft, key: string, target: string): boolean {
+  const sent = specs.find(({ name }) => plan.source.services[name] === key)?.task.container.sent?.files ?? [];
+  return sent.some((each) => each.target === target && each.parts.length > 0);
 }
 
 /** The anonymous volumes of a job last for one run. */

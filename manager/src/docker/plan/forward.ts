@@ -6,9 +6,9 @@ import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { inOrder } from "../../stacks/requests.ts";
 import { stackOf } from "../../store/mod.ts";
 import { writerTexts } from "../guard.ts";
-import { checkData, matchData } from "./data.ts";
+import { checkData, matchData, slotOf } from "./data.ts";
 import { type Draft, megabytes } from "./draft.ts";
-import { checkVariables, planFiles, planImages, planNodes } from "./settings.ts";
+import { planFiles, planImages, planNodes } from "./settings.ts";
 import { planNetworks, planPorts } from "./traffic.ts";
 
 /** An image takes its space twice while it is unpacked. */
@@ -24,23 +24,15 @@ export function planMigration(draft: Draft): Draft {
   matchData(draft);
   checkSource(draft);
   if (blockers.size > 0) return draft;
-  for (const part of [
-    planImages,
-    checkData,
-    planFiles,
-    planNodes,
-    planNetworks,
-    planContainers,
-    planPorts,
-    checkVariables,
-  ])
+  for (const part of [planImages, checkData, planFiles, planNodes, planNetworks, planContainers, planPorts])
     part(draft);
   for (const [nodeId, { spareBytes, writers }] of surveys.byNode) {
     const node = draft.hostname(nodeId);
     const sum = (list: { nodeId: string; bytes: number }[]): number =>
       list.reduce((total, each) => total + (each.nodeId === nodeId ? each.bytes : 0), 0);
     const images = new Map(plan.images.map((each) => [each.nodeId + each.id, each]));
-    const needed = sum(plan.volumes) + IMAGE_FACTOR * sum([...images.values()]);
+    const layers = draft.replicas.map((each) => ({ ...each, bytes: each.layerBytes }));
+    const needed = sum(plan.volumes) + sum(layers) + IMAGE_FACTOR * sum([...images.values()]);
     const text = `${megabytes(needed)} of disk space on ${node}, where ${megabytes(Math.max(0, spareBytes))} are available`;
     if (needed > 0 && needed > spareBytes) blockers.add(`the migration needs ${text}`);
     else if (needed > 0) lines.add(`use up to ${text}`);
@@ -114,11 +106,14 @@ function planContainers(draft: Draft): void {
   // an earlier migration may have stopped them
   const earlier = draft.view.of(DOCKER_ORIGINS).get(draft.stack);
   const origin = earlier?.returned ? undefined : earlier?.plan;
-  plan.containers = replicas.map(
-    (each) =>
-      (!each.running && origin?.containers.find(({ id }) => id === each.id)) ||
-      MigratedContainer.fromPartial(each),
-  );
+  plan.containers = replicas.map((each) => {
+    const before = each.running ? undefined : origin?.containers.find(({ id }) => id === each.id);
+    return MigratedContainer.fromPartial({
+      ...(before ?? each),
+      slot: slotOf(draft, each),
+      layer: undefined,
+    });
+  });
   plan.services = (swarm?.services ?? []).map(
     (each) =>
       (each.nodeIds.length === 0 && origin?.services.find(({ id }) => id === each.id)) ||

@@ -1,4 +1,4 @@
-// The images, variables, secrets, configs and node labels of a migration.
+// The images, secrets, configs and node labels of a migration.
 
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
@@ -19,7 +19,9 @@ export function planImages(draft: Draft): void {
   const { plan } = draft;
   for (const spec of draft.specs) {
     const containers = draft.replicasOf(spec);
-    const first = containers.find(({ imageId }) => imageId);
+    const first =
+      containers.find(({ imageId, running }) => imageId && running) ??
+      containers.find(({ imageId }) => imageId);
     const name = withDefaultTag(withoutDigest(spec.task.container.image));
     if (!first || !plan.source.imported.includes(spec.name)) {
       if (containers[0])
@@ -43,29 +45,6 @@ export function planImages(draft: Draft): void {
         digest: "",
       });
     draft.lines.add(`copy image ${name} on ${draft.hostname(nodeId)} (${megabytes(bytes)})`);
-  }
-}
-
-/** A laptop's `.env` is often not the server's. */
-export function checkVariables(draft: Draft): void {
-  for (const spec of draft.specs) {
-    const [container] = draft.replicasOf(spec);
-    if (!container) continue;
-    const ours = new Map(
-      spec.task.container.env
-        .filter((line) => line.includes("="))
-        .map((line) => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)]),
-    );
-    const differs = (name: string): boolean => {
-      const value = ours.get(name);
-      if (value === undefined) return name !== "PATH" && !container.imageEnv.includes(name);
-      return !value.includes("{{") && sha256(value) !== container.env[name];
-    };
-    const names = [...new Set([...ours.keys(), ...Object.keys(container.env)])].filter(differs).sort();
-    if (names.length > 0)
-      draft.risks.add(
-        `${spec.name} gets different environment variables than in Docker: ${names.join(", ")}`,
-      );
   }
 }
 

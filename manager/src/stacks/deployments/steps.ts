@@ -162,12 +162,16 @@ export function targetFor(round: Round, step: DeploymentStep): Target {
 function apply(round: Round, step: DeploymentStep): void {
   const current = round.view.serviceByName(step.service);
   const { spec, differences } = targetFor(round, step);
-  const { origin } = serviceIn(round, step.service);
+  const { origin, hasRun } = serviceIn(round, step.service);
   try {
     if (step.attempts++ >= MAX_ATTEMPTS) throw invalid("it keeps being modified concurrently");
     if (!current) {
       const value = { spec: withAwaitedPorts("", spec, round.view).spec };
-      beginRollout(round, request(round, { $case: "createService", value }), spec);
+      const serviceId = request(round, { $case: "createService", value });
+      beginRollout(round, serviceId, spec);
+      const status = { iteration: 1, restingIteration: 1, lastExecution: round.now, schedule: undefined };
+      if (hasRun)
+        round.actions.push({ kind: { $case: "setJobStatus", value: { serviceId, status, ifVersion: 0 } } });
     } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
       request(round, { $case: "removeService", value: current.id });
     // An earlier leader has got so far. A second update would make the new spec the one that a rollback restores.

@@ -2,7 +2,7 @@
 
 import type { MigratedStackBody, MigrationResponse } from "@creel/shared/api/docker";
 import type { Procedure } from "@creel/shared/api/procedures";
-import type { DeployBody, StackPaths } from "@creel/shared/api/stacks";
+import type { DeployBody } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import type { DeployedService } from "../../../compose/convert/deployment.ts";
 import { clusterName } from "../../../compose/convert/names.ts";
@@ -43,7 +43,6 @@ export async function inspectDocker(
   context: Context,
   name: string,
   stack: LoadedStack,
-  paths: StackPaths,
   o: Options,
 ): Promise<Takeover | undefined> {
   const query = { project: o.dockerProject, node: o.dockerNode };
@@ -58,7 +57,7 @@ export async function inspectDocker(
     context.print(
       `Stack ${name} has already been migrated from Docker. Nothing was deployed: use a plain creel up for changes`,
     );
-  else return takeoverOf(stack, paths, found.Replicas);
+  else return takeoverOf(stack, found.Replicas);
   return undefined;
 }
 
@@ -67,12 +66,7 @@ function requestFor({ name, takeover, prepared, body }: PreparedProject): Migrat
   const Services = prepared.services
     .filter(isMain)
     .map(({ key, Spec }) => ({ Name: Spec.Name, Key: key, ImportImage: takeover.images.has(key) }));
-  // an earlier trial may have put these paths into volumes
-  const Record = body.Record && {
-    ...body.Record,
-    Reset: prepared.places.filter(({ record }) => record.NodePath).map(({ record }) => record.Path),
-  };
-  return { Stack: name, Services, Deployment: { ...body, Record } };
+  return { Stack: name, Services, Deployment: body };
 }
 
 /** Shows the plan, and starts the migration. `prepare` reads a connected project. */

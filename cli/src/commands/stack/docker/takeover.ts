@@ -1,41 +1,43 @@
-// Makes a deployment use the images and bind mounts that Docker's containers have.
+// Makes a deployment use the images, replicas and bind mounts that Docker's containers have.
 
 import { posix } from "node:path";
 import type { DockerReplica } from "@creel/shared/api/docker";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
-import type { StackPaths } from "@creel/shared/api/stacks";
 import { isSystemPath } from "@creel/shared/data-files";
 import { digestOf, fullName, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { treeDigest } from "@creel/shared/tree-digest";
+import { roleOf } from "../../../compose/convert/jobs.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
+import type { Model } from "../../../compose/model.ts";
+import type { ClusterPaths } from "../../../compose/paths/known.ts";
 import { boundPaths, MountedPath } from "../../../compose/paths/mounted.ts";
+import type { Place } from "../../../compose/paths/places.ts";
+import { applyScale } from "../../../compose/scale.ts";
+
+/** A bind mount of Docker, with the path that the compose file has for it. */
+type Bind = DockerReplica["Binds"][number] &
+  Pick<MountedPath, "path" | "shown" | "isLocal"> & { NodeIDs: string[] };
 
 /** What a deployment takes over. */
 export interface Takeover {
   /** By the keys of the services that keep Docker's image: its `VOLUME` paths. */
   images: Map<string, string[]>;
-  /** With the bind mounts that stay on their nodes. */
-  paths: StackPaths;
+  binds: Bind[];
   risks: string[];
 }
 
-/** Compares the user's files with Docker's containers. */
-export function takeoverOf(stack: LoadedStack, paths: StackPaths, replicas: DockerReplica[]): Takeover {
+/** Matches the user's files with Docker's containers, and scales the model's services like them. */
+export function takeoverOf(stack: LoadedStack, replicas: DockerReplica[]): Takeover {
   const images = new Map<string, string[]>();
   for (const [key, { image }] of Object.entries(stack.model.services)) {
     const replica = replicas.find(({ Service, Image }) => Service === key && Image !== "");
     if (replica && (!image || isSameImage(image, replica.Image))) images.set(key, replica.ImageVolumes);
   }
-  const risks: string[] = [];
-  const records = [...boundPaths(stack)].flatMap(
-    ([path, uses]) => recordOf(new MountedPath(stack, path, uses), replicas, risks) ?? [],
+  keepScale(stack.model, replicas);
+  const binds = [...boundPaths(stack)].flatMap(
+    ([path, uses]) => bindOf(new MountedPath(stack, path, uses), replicas) ?? [],
   );
-  const others = paths.Memory.Paths.filter(({ Path }) => !records.some((each) => each.Path === Path));
-  return {
-    images,
-    risks,
-    paths: { ...paths, Memory: { ...paths.Memory, Paths: [...others, ...records] } },
-  };
+  return { images, binds, risks: [] };
 }
 
 /** Swarm adds the digest that it has resolved. */
@@ -44,13 +46,18 @@ function isSameImage(wanted: string, running: string): boolean {
   return fullName(withDefaultTag(wanted)) === fullName(withDefaultTag(withoutDigest(running)));
 }
 
-/** What containers can write to stays where it is, and so does what this machine lacks. The rest is sent as usual. */
-function recordOf(
-  mounted: MountedPath,
-  replicas: DockerReplica[],
-  risks: string[],
-): RecordedPath | undefined {
-  const { shown, path, uses, declared, isLocal } = mounted;
+/** Gives the services as many replicas as Docker runs. A project that is stopped as a whole is started. */
+function keepScale(model: Model, replicas: DockerReplica[]): void {
+  if (!replicas.some(({ Running }) => Running)) return;
+  for (const [key, own] of Map.groupBy(replicas, ({ Service }) => Service)) {
+    const service = model.services[key];
+    if (!service || service.deploy?.mode === "global" || roleOf(key, model).kind === "job") continue;
+    applyScale(model, [`${key}=${own.filter(({ Running }) => Running).length}`]);
+  }
+}
+
+/** What Docker mounts in place of a path of the compose file. */
+function bindOf({ path, shown, uses, isLocal }: MountedPath, replicas: DockerReplica[]): Bind | undefined {
   const binds = uses.flatMap(({ service, mount }) =>
     replicas
       .filter(({ Service }) => Service === service)
@@ -62,15 +69,47 @@ function recordOf(
       ),
   );
   const [first] = binds;
-  if (!first || (!isLocal && (isSystemPath(path) || first.Source !== path))) return undefined;
-  const isData = declared ? declared === "data" : mounted.isWritten;
-  if (isData || !mounted.hasContent) {
-    const NodeIDs = [...new Set(binds.map(({ NodeID }) => NodeID))];
-    return { Path: shown, Kind: isData ? "data" : "configuration", NodePath: first.Source, NodeIDs };
+  return (
+    first && { ...first, path, shown, isLocal, NodeIDs: [...new Set(binds.map(({ NodeID }) => NodeID))] }
+  );
+}
+
+/** Places the paths as if Docker's containers were the stack's last deployment, and adds a risk for each whose content changes. */
+export function placeLikeDocker(
+  { binds, risks }: Takeover,
+  cluster: ClusterPaths,
+  place: (cluster: ClusterPaths) => Map<string, Place>,
+): Map<string, Place> {
+  const kept = binds.filter(
+    ({ isLocal, path, Source }) => isLocal || (Source === path && !isSystemPath(path)),
+  );
+  const Paths: RecordedPath[] = [
+    ...cluster.Memory.Paths.filter(({ Path }) => !kept.some(({ shown }) => shown === Path)),
+    // a record of configuration says only where a path is, and leaves open what it is
+    ...kept.map(({ shown, Source, NodeIDs }) => ({
+      Path: shown,
+      Kind: "configuration" as const,
+      NodePath: Source,
+      NodeIDs,
+    })),
+  ];
+  const places = place({
+    ...cluster,
+    // those of an earlier trial do not have Docker's data
+    Volumes: [],
+    Memory: { ...cluster.Memory, Paths },
+    mountsOf: (service) => (service ? [] : kept.map(({ Source }) => ({ Type: "bind", Source }))),
+  });
+  for (const { path, shown, Source, Digest } of binds) {
+    const found = places.get(path);
+    if (!found) continue;
+    found.isReset = true;
+    const { NodePath } = found.record;
+    if (NodePath && NodePath !== Source) risks.push(`${NodePath} is mounted in place of Docker's ${Source}`);
+    else if (!NodePath && Digest !== treeDigest(path))
+      risks.push(
+        `${shown} is uploaded from this machine, and ${Digest ? "differs" : "may differ"} from ${Source}, which Docker mounts. To keep Docker's copy, set x-creel-kind: data on the mount`,
+      );
   }
-  if (first.Source !== path && first.Digest !== treeDigest(path))
-    risks.push(
-      `${shown} is uploaded from this machine, and ${first.Digest ? "differs" : "may differ"} from ${first.Source}, which Docker mounts. To keep Docker's copy, set x-creel-kind: data on the mount`,
-    );
-  return undefined;
+  return places;
 }

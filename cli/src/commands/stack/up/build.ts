@@ -6,7 +6,7 @@ import { ImageLookups } from "../images.ts";
 import { commitOf } from "./commit.ts";
 import { type BuildOptions, type Built, buildImages } from "./compose-builds.ts";
 import type { Inspection } from "./inspect.ts";
-import { servicesKeepingImages } from "./kept-images.ts";
+import { servicesKeepingImages, servicesKeepingMigratedImages } from "./kept-images.ts";
 import type { Project, Selection } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 import { promote } from "./promote.ts";
@@ -33,9 +33,15 @@ export async function build(
   const { stack, keys } = project;
   const promotion =
     o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from });
+  const migrated = servicesKeepingMigratedImages(project, cluster, { ...o, promotion });
+  if (migrated.length > 0)
+    context.warn(
+      `Keeping the image from Docker for ${migrated.join(", ")}: to update, change the tag or add --pull always`,
+    );
+  const keeping = [...servicesKeepingImages(project, o), ...migrated];
   const [commit, images] = await Promise.all([
     promotion?.built.size ? promotion.commit : (promotion?.commit ?? commitOf(stack.folder)),
-    resolveImages(context, project, cluster, { ...o, promotion }, servicesKeepingImages(project, o)),
+    resolveImages(context, project, cluster, { ...o, promotion }, keeping),
   ]);
   return { ...images, commit };
 }

@@ -9,10 +9,11 @@ import type { LoadedStack } from "../../../compose/load.ts";
 import type { ClusterPaths } from "../../../compose/paths/known.ts";
 import { boundPaths, type Mounting } from "../../../compose/paths/mounted.ts";
 import { type Place, type PlaceOptions, placePaths } from "../../../compose/paths/places.ts";
+import { applyScale } from "../../../compose/scale.ts";
 import type { Context } from "../../../context.ts";
 import { fetchStackPaths } from "../../../rest/stack-paths.ts";
 import { inspectDocker } from "../docker/migrate.ts";
-import type { Takeover } from "../docker/takeover.ts";
+import { placeLikeDocker, type Takeover } from "../docker/takeover.ts";
 import { explainNoManager } from "../no-manager.ts";
 import { fetchObjects } from "../objects.ts";
 import { openPreview } from "../preview.ts";
@@ -60,8 +61,10 @@ export async function inspect(
   if (printsHeading) (o.isPlan ? context.print : context.warn)(heading);
   if (!o.isPlan) await openPreview(context, name, stack);
 
-  const takeover = o.fromDocker ? await inspectDocker(context, name, stack, paths, o) : undefined;
+  const takeover = o.fromDocker ? await inspectDocker(context, name, stack, o) : undefined;
   if (o.fromDocker && !takeover) return "already migrated";
+  // the option overrides Docker's numbers too
+  if (takeover) applyScale(stack.model, o.scale);
   const objects = await (early ?? fetchObjects(context.client, name));
   const inspection = await inspectServices(context, project, { paths, objects, takeover }, o);
   return { ...inspection, heading: printsHeading ? undefined : heading };
@@ -77,8 +80,9 @@ export async function inspectServices(
   const { objects, takeover } = found;
   // a migration would leave the volumes behind
   if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
-  const paths = clusterPaths(name, takeover?.paths ?? found.paths, objects.services);
-  const places = placePaths(name, stack, paths, { ...o, keys });
+  const paths = clusterPaths(name, found.paths, objects.services);
+  const place = (cluster: ClusterPaths) => placePaths(name, stack, cluster, { ...o, keys });
+  const places = takeover ? placeLikeDocker(takeover, paths, place) : place(paths);
   const names = keys.map((key) => clusterName(name, key));
   // a migration brings the external objects along
   if (!takeover) checkExternal(stackSpecs(name, stack), objects, names);

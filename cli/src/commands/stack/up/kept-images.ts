@@ -1,7 +1,9 @@
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { roleOf } from "../../../compose/convert/jobs.ts";
-import { imageName } from "../../../compose/convert/names.ts";
+import { clusterName, imageName } from "../../../compose/convert/names.ts";
+import { IMAGE } from "../../../compose/convert/specs.ts";
 import type { ImageOptions } from "../images.ts";
+import type { Inspection } from "./inspect.ts";
 import type { Project } from "./load.ts";
 
 /**
@@ -21,4 +23,19 @@ export function servicesKeepingImages(
       roleOf(key, model).kind !== "job" &&
       model.services[key]?.pull_policy !== "always",
   );
+}
+
+/** Compose pulls no image that it has, so the tag of a migrated database may by now mean a version that cannot read its data. */
+export function servicesKeepingMigratedImages(
+  { name, stack: { model }, keys }: Project,
+  { paths, objects }: Inspection,
+  o: ImageOptions,
+): string[] {
+  if (o.pull === "always" || o.resolveImage === "always" || o.promotion) return [];
+  return keys.filter((key) => {
+    const { image, build, pull_policy } = model.services[key] ?? {};
+    const deployed = objects.services.find(({ Spec }) => Spec.Name === clusterName(name, key))?.Spec;
+    const isMigrated = deployed && paths.Memory.MigratedImages?.includes(deployed.Name);
+    return isMigrated && deployed.Labels?.[IMAGE] === image && !build && pull_policy !== "always";
+  });
 }

@@ -1,7 +1,6 @@
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isObject } from "@creel/shared/objects";
-import { labelsFor } from "@creel/shared/service-facts";
-import { withRequestedPorts } from "../store/mod.ts";
+import type { ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
+import { isObject } from "./objects.ts";
+import { labelsFor } from "./policy/facts.ts";
 
 type Plain = Record<string, unknown>;
 
@@ -138,4 +137,15 @@ function compare(a: unknown, b: unknown, path: string[]): string[] {
     return [path.map((key) => API_NAMES[key] ?? key.charAt(0).toUpperCase() + key.slice(1)).join(".")];
   const keys = new Set([...Object.keys(left), ...Object.keys(right)]);
   return [...keys].flatMap((key) => compare(left[key], right[key], [...path, key]));
+}
+
+/** The spec as it was requested, with the ports that the service still awaits as published ones. */
+export function withRequestedPorts(spec: ServiceSpec): ServiceSpec {
+  if (!spec.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return spec;
+  const ports = spec.endpoint.ports.map((port) => ({
+    ...port,
+    publishedPort: port.awaitedPort || port.publishedPort,
+    awaitedPort: undefined,
+  }));
+  return { ...spec, endpoint: { ...spec.endpoint, ports } };
 }

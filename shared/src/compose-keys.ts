@@ -1,7 +1,7 @@
 // Names what a deployment changes as the compose file does.
 
-import { byOption } from "@creel/shared/api/service-options";
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { byOption } from "./api/service-options.ts";
+import type { ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
 
 const MAX_NAMED = 20;
 const CONTAINER = "TaskTemplate.ContainerSpec.";

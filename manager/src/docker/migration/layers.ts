@@ -1,0 +1,42 @@
+// The nodes hand over the containers' writable layers: see worker/src/docker/layers.ts.
+
+import { messageOf } from "@creel/shared";
+import type { LayerStep, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { replacedAt } from "../../backups/operations/replacements.ts";
+import type { ProcedureStep } from "../../procedures/procedure.ts";
+import { allEnded, inDocker } from "./work.ts";
+
+const containersOf = (data: Migration) =>
+  [data, ...data.connected].flatMap(({ plan }) => plan.containers.filter(({ layer }) => layer));
+
+/** The step that does this with all layers. */
+export function layerStep(
+  action: LayerStep["action"],
+  applies: (data: Migration) => boolean = () => true,
+): ProcedureStep<Migration> {
+  return {
+    name: `layers-${action}`,
+    applies: (data) => applies(data) && containersOf(data).length > 0,
+    async perform(turn, io) {
+      const { data, procedure } = turn;
+      const images = [data, ...data.connected].flatMap(({ plan }) => plan.images);
+      const suffix = replacedAt(procedure.meta?.createdAt ?? 0);
+      const outcome = {
+        isForward: data.direction === "forward",
+        isRollback: data.failure !== "",
+        redeploys: data.redeploys,
+      };
+      const work = containersOf(data).map((container) => {
+        const image = images.find(({ id }) => id === container.layer?.imageId)?.digest ?? "";
+        const value = { action, container, image, suffix, ...outcome };
+        return inDocker(turn, io, container.nodeId, { $case: "layer", value });
+      });
+      try {
+        return { warnings: (await allEnded(work)).flatMap(({ warnings }) => warnings) };
+      } catch (error) {
+        if (action !== "release") throw error;
+        return { warnings: [`A node may have kept a copy of a container's files: ${messageOf(error)}`] };
+      }
+    },
+  };
+}

@@ -1,0 +1,253 @@
+// Hands a replica's writable layer and host name from Docker's container to Creel's, and back. Both engines keep the layer in an
+// overlayfs upper directory, so a copy of it also has the deletions, and nothing of the volumes.
+//
+//   step or event          the replica's staged files
+//   stage                  are copied from Docker
+//   a container starts     move into it, which makes it the heir
+//   hold                   will be taken from the current container when that is removed
+//   give back              replace Docker's layer
+//   release                are deleted
+
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { mkdir, rename } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { syncDirectory, writeDurably } from "@creel/shared/durable-file";
+import type { MigratedLayer } from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import { digestOf } from "@creel/shared/image-reference";
+import { removeTree } from "@creel/shared/remove-tree";
+import type { Engine } from "../dependencies.ts";
+import { changesOf } from "../volumes/changes.ts";
+import { applyChanges } from "../volumes/copy.ts";
+import { failure, type StepContext } from "../volumes/environment.ts";
+import { flush } from "../volumes/programs.ts";
+import { rsyncLocally } from "../volumes/rsync.ts";
+import { LONG_TIMEOUT_MS } from "./client.ts";
+
+const TASK_NAME = "com.docker.swarm.task.name";
+/** These attributes refer to the other engine's directories. rsync copies ACLs by other means. */
+const FILTERS = ["trusted.overlay.origin", "trusted.overlay.uuid", "security.selinux", "system.*"].map(
+  (name) => `--filter=-x ${name}`,
+);
+
+type Environment = Pick<StepContext, "engine" | "dir" | "clock">;
+
+/** What the node remembers of a replica. */
+interface Handover {
+  hostname: string;
+  /** The digest of the image that the files belong to. */
+  image: string;
+  /** The next container gets the host name and the staged files. */
+  isWaiting: boolean;
+  /** While a migration from Docker is under way: when its first pass began. */
+  stagedAt?: number | undefined;
+  /** The container that has got them. */
+  heir?: string | undefined;
+  /** The container whose files go back to Docker. */
+  held?: string | undefined;
+}
+
+/** SERVICE.SLOT */
+const replicaOf = ({ labels }: ContainerSpec): string => (labels[TASK_NAME] ?? "").replace(/\.[^.]*$/, "");
+
+const instances = new WeakMap<Environment["engine"], MigratedLayers>();
+
+/** The handovers of a node. Every method can be repeated after a crash. */
+export class MigratedLayers {
+  readonly #env: Environment;
+  readonly #dir: string;
+  readonly #handovers = new Map<string, Handover>();
+  readonly #queues = new Map<string, Promise<unknown>>();
+
+  private constructor(env: Environment) {
+    this.#env = env;
+    this.#dir = join(env.dir, "docker-layers");
+    for (const replica of existsSync(this.#dir) ? readdirSync(this.#dir) : []) {
+      const path = this.#path(replica, "handover.json");
+      if (existsSync(path)) this.#handovers.set(replica, JSON.parse(readFileSync(path, "utf8")));
+    }
+  }
+
+  /** A migration's steps and the node's tasks share one instance. */
+  static of({ engine, dir, clock }: Environment): MigratedLayers {
+    return instances.getOrInsertComputed(engine, () => new MigratedLayers({ engine, dir, clock }));
+  }
+
+  /** The engine for tasks, whose containers take part in the handovers. */
+  attach(engine: Engine): Engine {
+    return {
+      ...engine,
+      createContainer: (name, spec, reuse) =>
+        engine.createContainer(name, this.#withHostname(spec, reuse), reuse),
+      startContainer: (id) => this.#start(id, () => engine.startContainer(id)),
+      removeContainer: async (id) => {
+        await this.#beforeRemoval(id);
+        await engine.removeContainer(id);
+      },
+    };
+  }
+
+  /** One pass from Docker's layer. `last`: its container has stopped. */
+  stage(context: StepContext, layer: MigratedLayer, image: string, last: boolean): Promise<void> {
+    const { replica, path, hostname } = layer;
+    return this.#inTurn(replica, async () => {
+      const files = this.#path(replica, "files");
+      if (!last) {
+        await this.#forget(replica);
+        await this.#record(replica, { hostname, image, isWaiting: false, stagedAt: context.clock.now() });
+      }
+      const stagedAt = this.#handovers.get(replica)?.stagedAt ?? 0;
+      if (path) {
+        await mkdir(files, { recursive: true });
+        const changes = await changesOf(context, path, { changedSince: last ? stagedAt : 0, last });
+        await applyChanges(context, changes, files, (options) =>
+          rsyncLocally(context, { volume: path, last }, [...FILTERS, ...options], path, files),
+        );
+      }
+      if (last) await this.#record(replica, { hostname, image, isWaiting: true, stagedAt });
+    });
+  }
+
+  /** Marks the replica's current container, if it has the image of Docker's. */
+  hold({ replica, hostname }: MigratedLayer, image: string): Promise<void> {
+    return this.#inTurn(replica, async () => {
+      if (this.#handovers.get(replica)?.held) return;
+      const { containers } = await this.#env.engine.containers.list({ all: true, labels: {} });
+      const current = containers
+        .filter(({ spec }) => replicaOf(spec) === replica && digestOf(spec.image) === image)
+        .sort((a, b) => Number(b.createdNanos) - Number(a.createdNanos));
+      const held = (current.find(({ state }) => state.status === "running") ?? current[0])?.id;
+      const { heir, isWaiting } = this.#handovers.get(replica) ?? {};
+      if (held && !isWaiting) await this.#record(replica, { hostname, image, heir, held, isWaiting: false });
+    });
+  }
+
+  /** Gives Docker's stopped container the files of the held one. Its former layer stays beside it, with this suffix. */
+  giveBack({ replica, path }: MigratedLayer, suffix: string, signal: AbortSignal): Promise<void> {
+    return this.#inTurn(replica, async () => {
+      const { held, heir } = this.#handovers.get(replica) ?? {};
+      const [files, next, former] = [this.#path(replica, "files"), `${path}.creel`, `${path}.${suffix}`];
+      if (!held) return;
+      await this.#save(replica);
+      if (!existsSync(former)) {
+        await removeTree(next);
+        if (held === heir) await this.#copy(files, next, [`--link-dest=${files}`], signal);
+        else {
+          // A later container lacks what Compose has put into Docker's, and has empty files as the mount points of configs.
+          await this.#copy(path, next, [], signal);
+          for (const option of ["--ignore-existing", "--min-size=1"])
+            await this.#copy(files, next, [option], signal);
+        }
+        await rename(path, former);
+      }
+      if (!existsSync(path)) await rename(next, path);
+      syncDirectory(dirname(path));
+    });
+  }
+
+  /** Ends the handover. With `keepsFiles`, staged files stay for the stack's next deployment. Returns whether any were waiting. */
+  release({ replica }: MigratedLayer, keepsFiles: boolean): Promise<boolean> {
+    return this.#inTurn(replica, async () => {
+      const handover = this.#handovers.get(replica);
+      if (handover && (handover.isWaiting ? keepsFiles : handover.heir))
+        await this.#record(replica, { ...handover, held: undefined, stagedAt: undefined });
+      else await this.#forget(replica);
+      return handover?.isWaiting ?? false;
+    });
+  }
+
+  #withHostname(spec: ContainerSpec, reuse: string | undefined): ContainerSpec {
+    const handover = this.#handovers.get(replicaOf(spec));
+    const inherits = handover && (handover.isWaiting || (reuse && reuse === handover.heir));
+    return inherits && spec.hostname === "" ? { ...spec, hostname: handover.hostname } : spec;
+  }
+
+  async #start(id: string, start: () => Promise<void>): Promise<void> {
+    if (!this.#handovers.values().some(({ isWaiting }) => isWaiting)) return await start();
+    const { spec } = await this.#env.engine.containers.inspect({ id });
+    const replica = replicaOf(spec);
+    await this.#inTurn(replica, async () => {
+      const handover = this.#handovers.get(replica);
+      if (!handover?.isWaiting || handover.held) return await start();
+      const files = this.#path(replica, "files");
+      if (handover.heir !== id && existsSync(files) && digestOf(spec.image) === handover.image)
+        await this.#copy(files, await this.#layerOf(id), [`--link-dest=${files}`]);
+      // a failed deployment may remove the container before the rollback begins
+      const held = handover.stagedAt && existsSync(files) ? id : undefined;
+      // first, so that the files never replace what the container has written
+      await this.#record(replica, { ...handover, heir: id, held, isWaiting: false });
+      try {
+        await start();
+      } catch (error) {
+        // either another container follows, or this one runs and only the answer was lost
+        await this.#record(replica, { ...handover, heir: id });
+        throw error;
+      }
+      await removeTree(files);
+    });
+  }
+
+  async #beforeRemoval(id: string): Promise<void> {
+    const [replica] = this.#handovers.entries().find(([, { held, heir }]) => (held ?? heir) === id) ?? [];
+    if (replica === undefined) return;
+    await this.#inTurn(replica, async () => {
+      const { held, isWaiting } = this.#handovers.get(replica) ?? {};
+      if (held === id) await this.#save(replica);
+      else if (!held && !isWaiting) await this.#forget(replica);
+    });
+  }
+
+  /** Stages the files of the held container, which has stopped. */
+  async #save(replica: string): Promise<void> {
+    const handover = this.#handovers.get(replica);
+    if (!handover?.held || handover.isWaiting) return;
+    const layer = await this.#layerOf(handover.held);
+    await this.#copy(layer, this.#path(replica, "files"), ["--delete", `--link-dest=${layer}`]);
+    await this.#record(replica, { ...handover, isWaiting: true });
+  }
+
+  async #layerOf(id: string): Promise<string> {
+    const path = (await this.#env.engine.containers.inspect({ id })).graphDriverData.UpperDir;
+    if (!path) throw failure("a container's files can only be migrated with the overlay storage driver");
+    return path;
+  }
+
+  async #copy(
+    from: string,
+    to: string,
+    options: string[],
+    signal: AbortSignal = AbortSignal.timeout(LONG_TIMEOUT_MS),
+  ): Promise<void> {
+    const context = { clock: this.#env.clock, signal };
+    await mkdir(to, { recursive: true });
+    await rsyncLocally(context, { volume: from, last: true }, [...FILTERS, ...options], from, to);
+    await flush(context, to);
+  }
+
+  async #record(replica: string, handover: Handover): Promise<void> {
+    await mkdir(this.#path(replica), { recursive: true, mode: 0o700 });
+    await writeDurably(this.#path(replica, "handover.json"), JSON.stringify(handover));
+    this.#handovers.set(replica, handover);
+  }
+
+  async #forget(replica: string): Promise<void> {
+    await removeTree(this.#path(replica, "handover.json"));
+    this.#handovers.delete(replica);
+    await removeTree(this.#path(replica));
+  }
+
+  #path(replica: string, name = ""): string {
+    return join(this.#dir, replica, name);
+  }
+
+  /** Work on one replica never overlaps. */
+  async #inTurn<T>(replica: string, work: () => Promise<T>): Promise<T> {
+    const result = (this.#queues.get(replica) ?? Promise.resolve()).then(work, work);
+    this.#queues.set(replica, result);
+    try {
+      return await result;
+    } finally {
+      if (this.#queues.get(replica) === result) this.#queues.delete(replica);
+    }
+  }
+}
