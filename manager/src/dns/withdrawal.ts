@@ -33,7 +33,8 @@ export function withdrawalOf(view: StoreView, nodeId: string, now: Millis): DnsW
       )
     )
       result.Waiting ??= `resolvers may have cached the address of ${name} for ${host.id}`;
-    else if (published.length === 0) continue;
+    // an unpublished address counts too: without a pause, it may be added just before the node stops
+    else if (own.length === 0) continue;
     if (published.some((each) => desired.includes(each)))
       result.Warning = `${name} stays in the DNS records of ${host.id}, as no other address can replace it`;
     result.LimitSeconds = maxOf(hosts.map(({ ttl }) => ttl)) + PROVIDER_SECONDS;

@@ -21,7 +21,7 @@ export interface DnsWithdrawal {
   Waiting?: string;
   /** Why visitors will keep coming anyway. */
   Warning?: string;
-  /** The default limit for that wait. 0: no visitor has the node's address from Creel's records. */
+  /** The default limit for that wait. 0: Creel's records cannot lead to the node. */
   LimitSeconds: number;
 }
 
