@@ -48,6 +48,8 @@ describe(`PostgreSQL behind nginx and an application (seed ${SEED})`, () => {
     assert.deepEqual(await databaseTasks(), before);
     await COMMANDS["docker restart"](atHome());
     await ledger.verify();
+    // a restart keeps the container, so only an update leaves a stopped one
+    await docker(fixture.lab).ok("service", "update", "--force", "ledger_db");
     const home = docker(fixture.lab, ledger.home);
     const [ended] = (await home.ok("ps", "-aq", "-f", "name=ledger_db", "-f", "status=exited")).split("\n");
     assert.match((await home.fails("start", ended!)).stderr, /belongs to a task that does not run/);
