@@ -27,7 +27,7 @@ import { volumeNames } from "./plan/data.ts";
 import { originOf, planDiscovery, withDiscovery } from "./plan/discovery.ts";
 import { Draft, nameInDocker, replicasIn } from "./plan/draft.ts";
 import { planMigration } from "./plan/forward.ts";
-import { planGroup } from "./plan/group.ts";
+import { planGroup, planSpace } from "./plan/group.ts";
 import { labelsFor } from "./plan/settings.ts";
 import { keepsSite } from "./plan/traffic.ts";
 
@@ -103,6 +103,7 @@ export class DockerAdmin {
         await servedCertificates(peers, draft.view, draft.plan.certificates, clock.now()),
       );
     planGroup(drafts);
+    planSpace(drafts);
     planDiscovery(drafts, this.#supportsGroups);
     const [first] = drafts;
     if (!first) throw invalid("the migration has no stack");

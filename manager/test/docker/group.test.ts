@@ -7,7 +7,7 @@ import { dependenciesFirst, dependentsFirst, performEach } from "../../src/docke
 import { planDiscovery, withDiscovery } from "../../src/docker/plan/discovery.ts";
 import { Draft } from "../../src/docker/plan/draft.ts";
 import { planMigration } from "../../src/docker/plan/forward.ts";
-import { planGroup } from "../../src/docker/plan/group.ts";
+import { planGroup, planSpace } from "../../src/docker/plan/group.ts";
 import type { StepIo } from "../../src/procedures/procedure.ts";
 import { Sim } from "../support/sim.ts";
 
@@ -48,6 +48,7 @@ describe("projects that migrate together", () => {
   const calling = (host: string) => ({ env: [`API_URL=http://${host}/`] });
   function planned(...drafts: Draft[]): Draft[] {
     planGroup(drafts);
+    planSpace(drafts);
     planDiscovery(drafts, true);
     return drafts;
   }
@@ -62,6 +63,11 @@ describe("projects that migrate together", () => {
       blockersOf(planned(project("x", mounting("files")), project("y", mounting("copy")))),
       /one name/,
     );
+  });
+
+  it("need disk space for all of their volumes", () => {
+    const drafts = planned(...["x", "y"].map((volume) => project(volume, mounting(volume), { volume })));
+    assert.match(blockersOf(drafts), /needs 12 MB/);
   });
 
   it("wait for the services that they name and reach, but never in a circle", () => {

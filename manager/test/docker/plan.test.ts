@@ -5,6 +5,7 @@ import { planCertificates } from "../../src/docker/certificates.ts";
 import { guardQuery, judgeDeployment } from "../../src/docker/guard.ts";
 import { Draft } from "../../src/docker/plan/draft.ts";
 import { planMigration } from "../../src/docker/plan/forward.ts";
+import { planSpace } from "../../src/docker/plan/group.ts";
 import { Sim } from "../support/sim.ts";
 
 type Fields = Parameters<typeof DockerSurvey.fromPartial>[0];
@@ -46,6 +47,7 @@ describe("Creel beside Docker", () => {
     const plan = (byNode: Record<string, Fields>, content = contentOf()) => {
       const source = FromDocker.fromPartial({ project: "s", services: { s_db: "db" }, imported: ["s_db"] });
       const draft = planMigration(new Draft(sim.view, "s", content, source, surveysOf(byNode)));
+      planSpace([draft]);
       planCertificates(draft, new Map());
       const copies = draft.plan.volumes.map(({ nodeId, path, name }) => `${nodeId}:${path} ${name}`);
       return { copies, risks: [...draft.risks].join("\n"), blockers: [...draft.blockers].join("\n") };

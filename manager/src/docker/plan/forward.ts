@@ -7,16 +7,13 @@ import { inOrder } from "../../stacks/requests.ts";
 import { stackOf } from "../../store/mod.ts";
 import { writerTexts } from "../guard.ts";
 import { checkData, matchData, slotOf } from "./data.ts";
-import { type Draft, megabytes } from "./draft.ts";
+import type { Draft } from "./draft.ts";
 import { planFiles, planImages, planNodes } from "./settings.ts";
 import { planNetworks, planPorts } from "./traffic.ts";
 
-/** An image takes its space twice while it is unpacked. */
-const IMAGE_FACTOR = 2;
-
 /** Completes the draft. */
 export function planMigration(draft: Draft): Draft {
-  const { plan, surveys, lines, blockers } = draft;
+  const { plan, surveys, blockers } = draft;
   if (draft.view.services().some((service) => stackOf(service) === draft.stack))
     blockers.add(
       `stack ${draft.stack} is already deployed: remove it with creel down, which keeps its volumes`,
@@ -26,16 +23,8 @@ export function planMigration(draft: Draft): Draft {
   if (blockers.size > 0) return draft;
   for (const part of [planImages, checkData, planFiles, planNodes, planNetworks, planContainers, planPorts])
     part(draft);
-  for (const [nodeId, { spareBytes, writers }] of surveys.byNode) {
+  for (const [nodeId, { writers }] of surveys.byNode) {
     const node = draft.hostname(nodeId);
-    const sum = (list: { nodeId: string; bytes: number }[]): number =>
-      list.reduce((total, each) => total + (each.nodeId === nodeId ? each.bytes : 0), 0);
-    const images = new Map(plan.images.map((each) => [each.nodeId + each.id, each]));
-    const layers = draft.replicas.map((each) => ({ ...each, bytes: each.layerBytes }));
-    const needed = sum(plan.volumes) + sum(layers) + IMAGE_FACTOR * sum([...images.values()]);
-    const text = `${megabytes(needed)} of disk space on ${node}, where ${megabytes(Math.max(0, spareBytes))} are available`;
-    if (needed > 0 && needed > spareBytes) blockers.add(`the migration needs ${text}`);
-    else if (needed > 0) lines.add(`use up to ${text}`);
     for (const writer of writers)
       if (
         !draft.replicas.some(({ name }) => name === writer.container) &&

@@ -2,7 +2,10 @@
 
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { areRelated, policyOf } from "@creel/shared/policy";
-import type { Draft } from "./draft.ts";
+import { type Draft, megabytes } from "./draft.ts";
+
+/** An image takes its space twice while it is unpacked. */
+const IMAGE_FACTOR = 2;
 
 /** Completes the drafts, in either direction. */
 export function planGroup(drafts: Draft[]): void {
@@ -12,6 +15,27 @@ export function planGroup(drafts: Draft[]): void {
       checkRenamed(draft, other);
       if (!needs(drafts, other, draft)) planNeeds(draft, other);
     }
+}
+
+/** Checks that the copies of all stacks fit on Creel's disks. Shared volumes and images count once. */
+export function planSpace(drafts: Draft[]): void {
+  const [first] = drafts;
+  if (!first) return;
+  const copies = drafts.flatMap(({ plan, replicas }) => [
+    ...plan.volumes.map(({ nodeId, name, bytes }) => ({ nodeId, id: name, bytes })),
+    ...plan.images.map(({ nodeId, id, bytes }) => ({ nodeId, id, bytes: IMAGE_FACTOR * bytes })),
+    ...replicas.map(({ nodeId, id, layerBytes }) => ({ nodeId, id: `layer ${id}`, bytes: layerBytes })),
+  ]);
+  for (const [nodeId, { spareBytes }] of first.surveys.byNode) {
+    const sizes = new Map(
+      copies.filter((each) => each.nodeId === nodeId).map(({ id, bytes }) => [id, bytes]),
+    );
+    const needed = sizes.values().reduce((total, bytes) => total + bytes, 0);
+    if (needed === 0) continue;
+    const text = `${megabytes(needed)} of disk space on ${first.hostname(nodeId)}${drafts.length > 1 ? " for all projects" : ""}, where ${megabytes(Math.max(0, spareBytes))} are available`;
+    if (needed > spareBytes) first.blockers.add(`the migration needs ${text}`);
+    else first.lines.add(`use up to ${text}`);
+  }
 }
 
 /** A volume that several stacks mount is copied once, for all of its users. */
