@@ -73,10 +73,10 @@ export async function refresh(context: Refreshing, group: Group): Promise<void> 
       copy = await store(context, blank, {
         nodeId: chooseTarget(context.view(), group.holdings, context.clock.now()),
       });
-    const { ready } = await ask(context, copy.nodeId, { action: "prune", copy });
+    const { ready, numbers } = await ask(context, copy.nodeId, { action: "prune", copy });
     if (!ready && copy.generation)
       copy = await store(context, copy, { generation: "", time: 0, offeredAt: 0, fingerprint: "" });
-    const update = await transfer(context, copy);
+    const update = await transfer(context, copy, numbers.room);
     // a restore may have been planned with the last generation meanwhile
     if (sources.some(({ name }) => replacementOf(context.view(), name))) return;
     copy = await store(context, copy, { ...update, error: "" });
@@ -99,12 +99,16 @@ function needsNode({ view, clock }: Refreshing, { nodeId }: StandbyCopy, { holdi
   return holdings.some(({ services }) => services.some(({ spec }) => !fitsSpec(spec.task, node)));
 }
 
-async function transfer(context: Refreshing, copy: StandbyCopy): Promise<Partial<StandbyCopy>> {
+async function transfer(
+  context: Refreshing,
+  copy: StandbyCopy,
+  room?: number,
+): Promise<Partial<StandbyCopy>> {
   const began = Math.floor(context.clock.now());
   const source = context.view().node(copy.sourceNodeId);
-  const { captured } = await ask(context, copy.sourceNodeId, { action: "capture", copy });
+  const { captured } = await ask(context, copy.sourceNodeId, { action: "capture", copy, room });
   if (!captured || !source) throw invalid("its node has captured nothing");
-  const { offers, fingerprint, delay, version } = captured;
+  const { offers, fingerprint, delay, version, pausedFor } = captured;
   if (!offers[0]) return { time: began };
   const generation = randomId(context);
   await ask(context, copy.nodeId, {
@@ -116,5 +120,5 @@ async function transfer(context: Refreshing, copy: StandbyCopy): Promise<Partial
   });
   if ((await ask(context, source.id, { action: "version", copy })).message !== version)
     throw invalid("the local copy changed during the transfer");
-  return { generation, fingerprint, time: began + delay, offeredAt: offers[0].at };
+  return { generation, fingerprint, pausedFor, time: began + delay, offeredAt: offers[0].at };
 }
