@@ -79,8 +79,7 @@ async function thereAndBack(
   note(await world.ok(["plan", "up", PRODUCTION, "--from-docker"]));
   await interrupted(
     world,
-    // Swarm deletes what its tasks have written outside their volumes
-    ["up", PRODUCTION, "--from-docker", ...(app === wordpress ? ["--accept-risks"] : [])],
+    ["up", PRODUCTION, "--from-docker"],
     [/disk space/, /Copied image/, /Copied volume/, /Stopping Docker/, /: ready$/m],
   );
   await assertAllWrites(production);
