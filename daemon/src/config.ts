@@ -16,7 +16,7 @@ import { registryOptions } from "./registry-options.ts";
 const CONFIG_FILE = "/etc/creel/daemon.json";
 
 /** The daemon's configuration, from flags, the configuration file and defaults. */
-export interface DaemonConfig extends Omit<EngineOptions, "binary" | "socket"> {
+export interface DaemonConfig extends Omit<EngineOptions, "hangLimitMs" | "binary" | "socket"> {
   hosts: string[];
   pidfile: string;
   group: string;

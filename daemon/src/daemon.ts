@@ -50,12 +50,13 @@ import { writePidfile } from "./pidfile.ts";
 import { ProxySupervisor } from "./proxy/supervisor.ts";
 import { isSystemService, mountOrder } from "./systemd.ts";
 import { UserPort } from "./users/port.ts";
+import { hangLimitMs, runWatchdog } from "./watchdog.ts";
 
 /** A running daemon. */
 export interface Daemon {
   /** Resolves with an error after which the process has to exit. */
   readonly fatal: Promise<CreelError>;
-  /** To be called before `stop` if the machine shuts down. It may take a minute. */
+  /** To be called before `stop` if the machine shuts down. It may take two minutes. */
   handOver(): Promise<void>;
   /** Stops the daemon; containers and creel-engine keep running. */
   stop(): Promise<void>;
@@ -105,8 +106,10 @@ export async function startDaemon(
       onFatal(error);
       throw error;
     };
+    const limitMs = (): number => hangLimitMs(cluster.member?.holdsLease() ?? false);
     const engineOptions = {
       ...config,
+      hangLimitMs: limitMs,
       beforeLaunch,
       binary: config.engineBinary,
       socket: config.engineSocket,
@@ -238,6 +241,13 @@ export async function startDaemon(
     cleanups.push(() => stopping.abort());
     void returnMemory(clock, logger, stopping.signal);
     void rotateLogs(dataRoot, clock, logger, stopping.signal);
+    void runWatchdog({
+      pidfile: join(config.execRoot, "watchdog.pid"),
+      limitMs,
+      clock,
+      logger,
+      signal: stopping.signal,
+    });
     cluster.resume();
     logger.info(
       { hosts: config.hosts, dataRoot: config.dataRoot, version: facts.version },

@@ -66,6 +66,8 @@ export interface EngineOptions {
   usernsRemap: string;
   bridges?: BridgeSettings;
   logLevel: string;
+  /** An engine that has not responded for this long is restarted. */
+  hangLimitMs(): number;
   /** Throws if the engine must not be started. */
   beforeLaunch?(): void;
 }
@@ -78,7 +80,7 @@ export interface DataPath {
 
 /**
  * Keeps creel-engine running. Its process is independent of creeld: an engine that is already running is adopted, and one that
- * exits is restarted.
+ * exits or hangs is restarted.
  */
 export class EngineSupervisor {
   readonly #options: EngineOptions;
@@ -88,6 +90,8 @@ export class EngineSupervisor {
   readonly #stop = new AbortController();
   #logLevel: string;
   #suspended = false;
+  /** The timeouts of the health checks that have failed in a row. A pause of creeld itself adds only one. */
+  #silentMs = 0;
   #isChild = false;
   #lastHealthCheck = 0;
   #watching: Promise<void> | undefined;
@@ -165,15 +169,29 @@ export class EngineSupervisor {
     }
   }
 
-  /** Waits for an existing process, which may still be starting; otherwise starts one. */
+  /** Waits for an existing process, and replaces it if it hangs; otherwise starts one. */
   async #waitOrLaunch(): Promise<void> {
     const end = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
     while (livePid(this.#pidfile, PROGRAM) !== undefined) {
       if (await this.#isResponding()) return;
-      if (elapsed(this.#clock) > end) throw this.#unresponsive();
+      if (elapsed(this.#clock) > end + HEALTH_TIMEOUT_MS) throw this.#unresponsive();
+      if (elapsed(this.#clock) > end) this.#kill();
       await sleep(this.#clock, 100);
     }
     await this.#launch();
+  }
+
+  /** Containers keep running. */
+  #kill(): void {
+    const pid = livePid(this.#pidfile, PROGRAM);
+    if (pid === undefined) return;
+    this.#logger.error({ pid }, "creel-engine hangs; killing it");
+    this.#silentMs = 0;
+    try {
+      process.kill(pid, "SIGKILL");
+    } catch {
+      // it has just exited
+    }
   }
 
   #unresponsive(): CreelError {
@@ -274,16 +292,21 @@ export class EngineSupervisor {
     }
   }
 
-  /** Suspends calls to an unresponsive engine. It is not killed, since it may be in the middle of an operation. */
+  /** Suspends calls to an unresponsive engine, and kills it if that lasts. */
   async #checkHealth(): Promise<void> {
     // with some slack, as a timer of HEALTH_CHECK_MS may fire early
     if (!this.#suspended && elapsed(this.#clock) - this.#lastHealthCheck < HEALTH_CHECK_MS - PROCESS_CHECK_MS)
       return;
+    const timeoutMs = this.#suspended ? RECOVERY_TIMEOUT_MS : HEALTH_TIMEOUT_MS;
     try {
-      await this.#client.ready(this.#suspended ? RECOVERY_TIMEOUT_MS : HEALTH_TIMEOUT_MS, this.#stop.signal);
+      await this.#client.ready(timeoutMs, this.#stop.signal);
       this.#suspend(false);
     } catch (error) {
-      if (isCreelError(error, "timeout") && !this.#stop.signal.aborted) this.#suspend(true);
+      if (isCreelError(error, "timeout") && !this.#stop.signal.aborted) {
+        this.#suspend(true);
+        this.#silentMs += timeoutMs;
+        if (this.#silentMs >= this.#options.hangLimitMs()) this.#kill();
+      }
     }
     this.#lastHealthCheck = elapsed(this.#clock);
   }
@@ -297,6 +320,7 @@ export class EngineSupervisor {
       this.#client.suspend(error);
     } else {
       this.#logger.info({}, "creel-engine responds again");
+      this.#silentMs = 0;
       this.#client.resume();
     }
   }

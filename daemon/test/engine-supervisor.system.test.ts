@@ -27,6 +27,7 @@ describe("the engine supervisor", () => {
       buildCacheSize: undefined,
       usernsRemap: "nobody-has-this-name",
       logLevel: "info",
+      hangLimitMs: () => 120_000,
     };
     const supervisor = new EngineSupervisor(options, client, systemClock, createLogger("fatal"));
     try {

@@ -10,7 +10,7 @@ import { loadTestImages } from "./images.ts";
 import { until } from "./wait.ts";
 
 /** A node's programs that are restarted when they are killed. */
-export type Program = "creeld" | "engine";
+export type Program = "creeld" | "engine" | "watchdog";
 
 /** Makes the cluster notice the loss of a node within seconds. On a busy machine, it may then take a slow node for lost. */
 export async function shortenHeartbeat(lab: Lab): Promise<void> {
@@ -32,7 +32,7 @@ export async function serveWeb(lab: Lab, port: number): Promise<void> {
 
 /** The file with the process id of a node's program. */
 export function programFile(lab: Lab, node: string, program: Program): string {
-  return join(lab.dir, node, program === "creeld" ? "creeld.pid" : "run/engine.pid");
+  return join(lab.dir, node, program === "creeld" ? "creeld.pid" : `run/${program}.pid`);
 }
 
 /** The process id of a node's program, as its host sees it. */

@@ -1,11 +1,11 @@
 // Faults that leave a lab's hosts running.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../tools/src/lab/lab.ts";
-import { pidOf } from "./faults.ts";
+import { pidOf, programFile } from "./faults.ts";
 
 /** Ends a fault. */
 export type Repair = () => void | Promise<void>;
@@ -28,10 +28,14 @@ export function cutOff(lab: Lab, node: string): Repair {
   return () => lab.heal(node);
 }
 
+/** A suspended creeld stays so, since its watchdog is suspended too. */
 export function suspend(lab: Lab, node: string, program: Parameters<typeof pidOf>[2]): Repair {
-  const pid = pidOf(lab, node, program);
+  // an earlier release has none
+  const hasWatchdog = program === "creeld" && existsSync(programFile(lab, node, "watchdog"));
+  const pid = `${pidOf(lab, node, program)} ${hasWatchdog ? pidOf(lab, node, "watchdog") : ""}`;
   shell(lab, node, `kill -STOP ${pid}`);
-  return () => shell(lab, node, `kill -CONT ${pid}`);
+  // creeld replaces an engine that hangs for long
+  return () => void lab.exec(node, ["sh", "-c", `kill -CONT ${pid}`]);
 }
 
 /** Gives the host another address, as a new lease does. */

@@ -60,6 +60,8 @@ export interface Worker {
   connected(): boolean;
   /** Why it has none; empty while it has one. */
   sessionError(): string;
+  /** Whether tasks of this node stop unless it keeps renewing a failover lease. */
+  holdsLease(): boolean;
   /** Faults of this node that affect some of its tasks. */
   warnings(): string[];
   /** The container of a task on this node, or undefined. */
@@ -261,6 +263,7 @@ export function startWorker(options: WorkerOptions): Worker {
   void watchDescription();
   return {
     connected: () => session.connected,
+    holdsLease: () => leases?.holdsAny ?? false,
     sessionError: () => session.error,
     containerOf: (taskId) => tasks.containerOf(taskId),
     refreshDescription: () => void session.sendDescription(),

@@ -221,6 +221,10 @@ export class Member {
     await this.#shutdown().handOver(this.#worker?.stop);
   }
 
+  holdsLease(): boolean {
+    return this.#worker?.holdsLease() ?? false;
+  }
+
   async expectShutdown(): Promise<void> {
     await this.#worker?.expectShutdown(this.#shutdown());
   }

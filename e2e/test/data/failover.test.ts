@@ -67,12 +67,14 @@ describe("automatic failover", function () {
   });
   afterEach(() => remove());
 
-  it("stops the old writer while its creeld and engine hang, and keeps its data [main]", async () => {
+  it("stops the old writer while its creeld, watchdog and engine hang, and keeps its data [main]", async () => {
     assert.match(
       await creel(lab).ok("plan", "failure", home),
       /service db: fails over.*data data: loses up to/s,
     );
-    const programs = [pidOf(lab, home, "creeld"), pidOf(lab, home, "engine")].join(" ");
+    const programs = (["creeld", "watchdog", "engine"] as const)
+      .map((each) => pidOf(lab, home, each))
+      .join(" ");
     lab.exec(home, ["sh", "-c", `kill -STOP ${programs}`]);
     const next = await until(
       "the new writer",

@@ -63,6 +63,10 @@ export class LeaseKeeper {
     this.#options = options;
   }
 
+  get holdsAny(): boolean {
+    return this.#leases?.some(({ state }) => state !== "revoked") ?? false;
+  }
+
   /** To be called with all assignments, before they are carried out. */
   assigned({ full, leases }: Assignments): void {
     if (!leases && (!full || this.#leases?.length === 0)) return;

@@ -1,0 +1,76 @@
+// A hung creeld cannot notice that itself. A small process kills it, and the service manager starts it again.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { type Clock, elapsed, type Logger, messageOf, sleep } from "@creel/shared";
+
+/** For how long creeld or the engine may be unresponsive. With a failover lease, its successor has to renew that in time. */
+export function hangLimitMs(holdsLease: boolean): number {
+  return holdsLease ? 12_000 : 120_000;
+}
+
+/** The limit is counted in several waits, so that a pause of the whole machine uses up only one. */
+const WAITS = 6;
+const CHECK_MS = 1_000;
+
+/** Each line of input is a heartbeat with the seconds of one wait. The input ends with creeld. */
+const SCRIPT = `
+read -r seconds || exit
+missed=0
+while [ $missed -lt ${WAITS} ]; do
+  line=$(timeout "$seconds" head -n 1)
+  case $?,$line in
+    0,) exit ;;
+    0,*) seconds=$line missed=0 ;;
+    124,*) missed=$((missed + 1)) ;;
+    *) exit 1 ;;
+  esac
+done
+kill -KILL $PPID
+echo "creeld did not respond, and was killed by its watchdog" >&2
+`;
+
+/** What {@link runWatchdog} works with. */
+export interface WatchdogOptions {
+  pidfile: string;
+  limitMs(): number;
+  clock: Clock;
+  logger: Logger;
+  signal: AbortSignal;
+}
+
+/** Until the signal aborts, has this process killed if its event loop stands still for longer than the limit. */
+export async function runWatchdog(options: WatchdogOptions): Promise<void> {
+  const { clock, logger, signal } = options;
+  while (!signal.aborted) {
+    await feedWatchdog(options).catch((error: unknown) =>
+      logger.warn({ error: messageOf(error) }, "cannot start the watchdog; retrying"),
+    );
+    await sleep(clock, hangLimitMs(true), signal);
+  }
+}
+
+async function feedWatchdog({ pidfile, limitMs, clock, signal }: WatchdogOptions): Promise<void> {
+  const child = spawn("sh", ["-c", SCRIPT, "creel-watchdog"], {
+    stdio: ["pipe", "ignore", "inherit"],
+    cwd: "/",
+  });
+  await once(child, "spawn");
+  // the loop notices its exit
+  child.stdin.on("error", () => {});
+  try {
+    writeFileSync(pidfile, `${child.pid}\n`);
+    let last = { at: -Infinity, waitMs: 0 };
+    while (!signal.aborted && child.stdin.writable) {
+      const waitMs = limitMs() / WAITS;
+      if (waitMs !== last.waitMs || elapsed(clock) >= last.at + waitMs / 2) {
+        child.stdin.write(`${waitMs / 1000}\n`);
+        last = { at: elapsed(clock), waitMs };
+      }
+      await sleep(clock, CHECK_MS, signal);
+    }
+  } finally {
+    child.stdin.end();
+  }
+}

@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+
+/** Runs a process that is watched with this limit, and does `action` after `ms`. Returns its exit code and signal. */
+async function watched(limitMs: number, ms: number, action: string): Promise<unknown[]> {
+  const script = `
+    import { createLogger, systemClock as clock } from "@creel/shared";
+    import { runWatchdog } from "../src/watchdog.ts";
+    const { signal } = new AbortController();
+    runWatchdog({ pidfile: "/dev/null", limitMs: () => ${limitMs}, clock, logger: createLogger("fatal"), signal });
+    setTimeout(() => { ${action} }, ${ms});`;
+  const child = spawn(process.execPath, ["--input-type=module", "-e", script], { cwd: import.meta.dirname });
+  // the watchdog shares its standard error, so this also waits for the watchdog's exit
+  return await once(child, "close");
+}
+
+describe("the watchdog of creeld", function () {
+  this.timeout(120_000);
+
+  it("kills a process whose event loop is blocked", async () => {
+    const block = "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60_000); process.exit(0)";
+    assert.deepEqual(await watched(1_800, 200, block), [null, "SIGKILL"]);
+  });
+
+  it("leaves a responsive process alone, and exits with it", async () => {
+    assert.deepEqual(await watched(4_200, 5_000, "process.exit(0)"), [0, null]);
+  });
+});
