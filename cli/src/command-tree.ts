@@ -416,6 +416,7 @@ export const groups: CommandGroup[] = [
         failover.ls,
         "list",
       ),
+      command("promote", "move a service to its standby copy", failover.promote),
     ],
   },
   {

@@ -15,7 +15,7 @@ const NO_REPORT = [
   ...list(`ack, add, adopt, build, cancel, commit, connect, cp, create, disable, disconnect, enable, grant, import, init, install, join,
     kill, leave, load, login, logout, maintenance, move, password, pause, prune, publish, pull, push, reboot, recover, rename, renew,
     restart, restore, resume, revoke, rm, rmi, rotate, set, set-address, silence, start, stop, tag, undo, unlock, unpause, unpublish,
-    update, upgrade, use, wait, cluster up, cluster down, lab up, lab down`),
+    update, upgrade, use, wait, cluster up, cluster down, failover promote, lab up, lab down`),
   // they print a container's output, a file or a credential
   ...list(
     `attach, exec, run, logs, export, save, ca, join-token, unlock-key, completion, dial-stdio, route convert, cluster backup`,

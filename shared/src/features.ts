@@ -64,6 +64,9 @@ export const KEPT_HOST_NAMES: Feature = { what: "keeping host names", level: 5 }
 /** Nodes that record the disks of their volumes and host directories. */
 export const PLACES: Feature = { what: "adopting a host directory", level: 5, everywhere: true };
 
+/** `Operation.lastCopy` and `Lease.activeUntil` */
+export const PROMOTION: Feature = { what: "promoting a standby copy", level: 5 };
+
 /** Leases on data, which every node has to honour. */
 export const FAILOVER: Feature = {
   what: "the label creel.failover",

@@ -1,6 +1,6 @@
 import { CreelError, invalid, type Random } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
-import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeDescription, type Place } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   Container,
   type ContainerListeners,
@@ -8,6 +8,7 @@ import {
 } from "@creel/shared/gen/engine/v1/container.ts";
 import { type SetLeaseRequest, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Balancer, Network } from "@creel/shared/gen/engine/v1/network.ts";
+import { DATA_ROOT } from "@creel/shared/places";
 import type { LeasePorts } from "@creel/worker";
 import { type Engine, TASK_LABEL, volumeFacts } from "@creel/worker";
 import type { Process, VirtualTime } from "./time.ts";
@@ -48,6 +49,8 @@ export class SimulatedEngine {
   #boot = 1;
   /** Whether all calls fail. */
   unresponsive = false;
+  /** Of the data root, as the node reports it. */
+  diskCondition: Place["condition"] = "ok";
   /** Called before a container runs. */
   onStart: (container: Container) => void = () => {};
 
@@ -158,6 +161,10 @@ export class SimulatedEngine {
                 Volume.fromPartial({ name, driver: "local", labels: this.#volumeLabels.get(name) }),
               ),
             ),
+            places:
+              this.diskCondition === "ok"
+                ? undefined
+                : { places: [{ name: DATA_ROOT, condition: this.diskCondition }] },
             engineId: this.#machine,
             proxyKey: this.#machine,
             featureLevel: FEATURE_LEVEL,

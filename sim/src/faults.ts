@@ -51,6 +51,26 @@ export class Faults {
     if (fault) this.#begin(fault, ms);
   }
 
+  /** The machine's data root turns read-only or unreadable for a while. Its Raft log is not affected. */
+  failDisk({ name, engine }: Machine, ms: number): void {
+    const condition = this.#world.chance(0.7) ? "read-only" : "failed";
+    const fault: Fault = {
+      description: `${name}'s disk is ${condition}`,
+      begin: () => {
+        engine.diskCondition = condition;
+      },
+      end: () => {
+        engine.diskCondition = "ok";
+      },
+    };
+    this.#begin(fault, ms);
+  }
+
+  shutDown(machine: Machine, ms: number): void {
+    const fault = this.#reboot(machine);
+    if (fault) this.#begin(fault, ms);
+  }
+
   #next(): void {
     const { time, random } = this.#world;
     time.after(random.next() * this.maxPauseMs, () => {

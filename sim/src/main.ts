@@ -30,6 +30,7 @@ const minutes = Number(values.minutes);
 let failed = 0;
 let passed = 0;
 let failovers = 0;
+let lossless = 0;
 const start = Date.now();
 for (let seed = first; seed < first + Number(values.seeds); seed++) {
   const result = await simulate(
@@ -38,6 +39,7 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
     values.failover ? "failover" : values.releases ? "releases" : "commands",
   );
   failovers += result.trace.filter((line) => line.includes("has failed over")).length;
+  lossless += result.trace.filter((line) => /has failed over.*without loss/.test(line)).length;
   const { failure, events, entries, acknowledged, digest } = result;
   if (failure === undefined) passed++;
   else {
@@ -50,7 +52,7 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
     console.log(`trace ${digest}`);
   }
 }
-if (values.failover) console.log(`${failovers} failovers`);
+if (values.failover) console.log(`${failovers} failovers, ${lossless} without loss`);
 const { user, system } = process.cpuUsage();
 const seconds = (ms: number) => `${Math.round(ms / 1000)} s`;
 const took = `${seconds(Date.now() - start)}, ${seconds((user + system) / 1000)} of processor time`;

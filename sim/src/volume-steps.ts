@@ -24,6 +24,11 @@ export class VolumeSteps {
   /** Steps of standby copies that fail, or never end. */
   failing: StandbyStep["action"] | undefined;
   hanging: StandbyStep["action"] | undefined;
+  /** What a standby copy notes of a volume when it is captured. */
+  stampOf: (volume: string) => number = () => 0;
+  /** The stamp of each content that has come from a standby copy. */
+  readonly stamps = new Map<number, number | undefined>();
+  readonly #generations = new Map<string, number | undefined>();
   #unpacked = 0;
   readonly #versions = new Map<string, number>();
   readonly #installed = new Set<string>();
@@ -79,10 +84,17 @@ export class VolumeSteps {
         return {};
       }
       case "standby": {
-        const { action, volume } = kind.value;
+        const { action, volume, copy, generation, offers } = kind.value;
         if (action === this.failing) throw new CreelError("conflict", { message: "the disk is full" });
-        if (action === "unpack") contents.set(scratch(volume), ++this.#unpacked);
-        return { ready: true, captured: Captured.fromPartial({ offers: [{}] }) };
+        if (engine.diskCondition === "failed" || (engine.diskCondition !== "ok" && !kind.value.last))
+          throw new CreelError("operation_failed", { message: "the disk has failed" });
+        if (action === "receive") this.#generations.set(generation, offers[0]?.bytes);
+        if (action === "unpack") {
+          contents.set(scratch(volume), ++this.#unpacked);
+          this.stamps.set(this.#unpacked, this.#generations.get(copy.generation));
+        }
+        const bytes = this.stampOf(copy.sources[0]?.name ?? "");
+        return { ready: true, captured: Captured.fromPartial({ offers: [{ bytes }] }) };
       }
       case "offer": {
         const bytes = contents.get(`${name}/${kind.value.volume}`) ?? 0;

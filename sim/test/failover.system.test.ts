@@ -102,12 +102,99 @@ describe("automatic failover", () => {
     assert.ok(hasMoved(), "the long term has ended with creeld's return");
   });
 
-  it("gives an orderly shutdown ten minutes", async () => {
+  it("gives an orderly shutdown ten minutes, and loses no write", async () => {
     await done(home.shutDown());
     await world.advance(580_000, hasMoved);
     assert.equal(place(), undefined);
     await world.advance(60_000, hasMoved);
+    assert.ok(hasMoved() && databases.lossless.has("db"));
+    await world.advance(5_000);
+    assert.match(String((await problems("failed-over"))[0]?.Summary), /no write was lost/);
+  });
+
+  for (const condition of ["read-only", "failed"] as const)
+    it(`leaves a ${condition} disk, with all writes if they can be read`, async () => {
+      home.engine.diskCondition = condition;
+      await world.advance(40_000, hasMoved);
+      assert.deepEqual([hasMoved(), databases.lossless.has("db")], [true, condition === "read-only"]);
+      await world.advance(5_000);
+      assert.match(
+        String((await problems("failed-over"))[0]?.Summary),
+        condition === "failed" ? /may be missing/ : /no write was lost/,
+      );
+    });
+
+  it("restores from a read-only disk by hand, without loss", async () => {
+    await relabel({ "creel.standby": "20s" });
+    home.engine.diskCondition = "read-only";
+    await world.advance(60_000);
+    await done(leader().features.backups.restore({ Volume: "db", OnlyIfLost: true }));
+    await world.advance(30_000, hasMoved);
+    assert.ok(hasMoved() && databases.lossless.has("db"));
+  });
+
+  it("promotes a standby on request, and only with a last copy", async () => {
+    databases.steps.failing = "capture";
+    await done(leader().features.failover.promote("db", false));
+    await world.advance(50_000);
+    assert.equal(place(), home.name);
+    databases.steps.failing = undefined;
+    await done(leader().features.failover.promote("db", false));
+    await world.advance(20_000, hasMoved);
+    assert.ok(hasMoved() && databases.lossless.has("db"));
+  });
+
+  it("lets the lease of a cut-off writer end before a forced promotion", async () => {
+    link("block");
+    await world.advance(25_000);
+    await done(assert.rejects(leader().features.failover.promote("db", false), /--accept-loss/));
+    await done(leader().features.failover.promote("db", true));
+    await world.advance(40_000, hasMoved);
     assert.ok(hasMoved());
+  });
+
+  it("does not count a power cut of all nodes as loss", async () => {
+    for (const machine of world.machines) machine.powerOff();
+    await world.advance(3_600_000);
+    for (const machine of others()) machine.start();
+    await world.advance(640_000, hasMoved);
+    assert.ok(hasMoved());
+  });
+
+  it("copies a pinned service, and never stops it", async () => {
+    const spec = ServiceSpec.fromPartial({
+      name: "pinned",
+      labels: { "creel.standby": "20s", "creel.failover": "2m" },
+      task: {
+        container: { image: "db:1", mounts: [{ type: "volume", source: "pinned", target: "/data" }] },
+        placement: { constraints: [`node.hostname==${home.name}`] },
+      },
+      mode: { $case: "replicated", value: { replicas: 1 } },
+    });
+    await done(leader().control({ kind: { $case: "createService", value: { spec } } }));
+    await world.advance(40_000);
+    const volumes = await done(leader().features.backups.volumes(false));
+    assert.ok(volumes.find(({ Name }) => Name === "pinned")?.Standby);
+    home.kill();
+    await world.advance(90_000);
+    assert.equal(databases.writerOf("pinned")?.name, home.name);
+  });
+
+  it("keeps the service running when two managers die one after the other", async () => {
+    others()[0]?.powerOff();
+    await world.advance(30_000);
+    assert.match(JSON.stringify(await state()), /not ready.*would lose their quorum/);
+    others()[1]?.powerOff();
+    await world.advance(90_000);
+    assert.equal(place(), home.name);
+  });
+
+  it("does not stop a cut-off service whose copy is too old", async () => {
+    databases.steps.failing = "capture";
+    await world.advance(150_000);
+    link("block");
+    await world.advance(90_000);
+    assert.deepEqual([place(), (await state())?.State], [home.name, "blocked"]);
   });
 
   for (const role of ["leader", "follower"])
@@ -159,7 +246,7 @@ describe("automatic failover", () => {
 
   it("refuses a copy that is too old, until the label allows it", async () => {
     databases.steps.failing = "capture";
-    await world.advance(130_000);
+    await world.advance(118_000);
     assert.equal((await state())?.State, "not ready");
     home.powerOff();
     await world.advance(90_000);

@@ -6,10 +6,13 @@ import {
   type ShutdownReply,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type StandbysServer, StandbysService } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { callLeader, type NodeConnector } from "@creel/shared/tls";
 
 /** The longest time by which slow replacements delay a shutdown. */
 const HANDOVER_TIMEOUT_MS = 60_000;
+/** The same for the writers of data with a standby copy to stop, and for the copy. */
+const LAST_COPY_TIMEOUT_MS = 60_000;
 const CALL_TIMEOUT_MS = 5_000;
 const POLL_MS = 250;
 /** For the other nodes to learn of a change, and for requests in flight. */
@@ -26,6 +29,7 @@ export interface ShutdownOptions {
 export class Shutdown {
   readonly #options: ShutdownOptions;
   #isHeard = true;
+  #leader = "";
 
   constructor(options: ShutdownOptions) {
     this.#options = options;
@@ -45,6 +49,8 @@ export class Shutdown {
     const { clock } = this.#options;
     await this.announce();
     if (!this.#isHeard) return;
+    // without a session, no task could be stopped
+    if (endSession) await this.#makeLastCopies();
     await endSession?.();
     if (await this.#send("stopping")) await sleep(clock, SETTLE_MS);
   }
@@ -52,6 +58,21 @@ export class Shutdown {
   /** No container runs any more. */
   async stopped(): Promise<void> {
     await this.#send("stopped");
+  }
+
+  async #makeLastCopies(): Promise<void> {
+    const { peers, logger } = this.#options;
+    try {
+      using peer = peers.open<StandbysServer>(
+        StandbysService,
+        this.#leader,
+        { role: NodeRole.NODE_ROLE_MANAGER },
+        LAST_COPY_TIMEOUT_MS,
+      );
+      await peer.calls.makeLastCopies({});
+    } catch (error) {
+      logger.warn({ error: messageOf(error) }, "cannot refresh standby copies before the shutdown");
+    }
   }
 
   async #send(stage: ShutdownNotice["stage"]): Promise<ShutdownReply | undefined> {
@@ -65,6 +86,7 @@ export class Shutdown {
           { role: NodeRole.NODE_ROLE_MANAGER },
           CALL_TIMEOUT_MS,
         );
+        this.#leader = addr;
         return await peer.calls.announceShutdown({ stage });
       });
       this.#isHeard = !reply.isIgnored;

@@ -1,5 +1,5 @@
 import type { ApiContext } from "../context.ts";
-import { text } from "../http/query.ts";
+import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { findNode } from "../map/find.ts";
 
@@ -12,6 +12,13 @@ export function failoverHandlers(rest: RestTable, { cluster }: ApiContext): void
   rest.add("POST /creel/failover/acknowledge", "admin:cluster", async ({ query }) => ({
     Services: await (await cluster.requireManager()).features.failover.acknowledge(text(query, "service")),
   }));
+
+  rest.add("POST /creel/failover/promote", "admin:cluster", async ({ query }) =>
+    (await cluster.requireManager()).features.failover.promote(
+      text(query, "name"),
+      flag(query, "acceptLoss"),
+    ),
+  );
 
   rest.add("GET /creel/plan/failures", "read:cluster", async ({ query }) => {
     const node = text(query, "node");

@@ -4,7 +4,6 @@ import type {
   BackupSnapshot,
   BackupStatus,
   InitBackupsRequest,
-  RestoreVolumeRequest,
   SettingsChange,
 } from "@creel/shared/api/backups";
 import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
@@ -27,7 +26,7 @@ import { type Listing, readCatalog } from "./plan/catalog.ts";
 import { standbyFor } from "./plan/standby.ts";
 import { requireWriting } from "./recovery.ts";
 import { backupsOf, draft, moveOf, numbered, requireIdle, verificationsOf } from "./requests.ts";
-import { replayedBy, restoreOf } from "./restore.ts";
+import { type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
 import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { doStep } from "./steps.ts";
 import { surveyNodes } from "./survey.ts";
@@ -215,13 +214,13 @@ export class VolumeAdmin {
   }
 
   /** `request.Node` is a node's id. `at`: a time, as users write it. */
-  async restore(request: RestoreVolumeRequest, at?: string): Promise<OperationsStarted> {
+  async restore(request: RestoreRequest, at?: string): Promise<OperationsStarted> {
     const plan = await this.planRestore(request, at);
     return await this.#start((view) => [plan(view)]);
   }
 
   /** Reads what can be restored. The result makes the operation for a state of the cluster. */
-  async planRestore(request: RestoreVolumeRequest, at?: string): Promise<(view: StoreView) => Operation> {
+  async planRestore(request: RestoreRequest, at?: string): Promise<(view: StoreView) => Operation> {
     const { peers, clock } = this.#parts;
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);

@@ -21,6 +21,7 @@ import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { streamProblems } from "./continuous/status.ts";
 import type { Holding } from "./holding.ts";
+import { isLost } from "./holding.ts";
 import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
 import { stepsLeft } from "./operations/phases.ts";
 import { placesOf } from "./places.ts";
@@ -59,6 +60,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         NodeID: holding.nodeId,
         Node: holding.hostname,
         State: holding.state,
+        ...(holding.state === "present" && isLost(view, holding) && { DiskFailed: true }),
         Recorded: holding.copy !== undefined,
         Services: holding.services.map(({ spec }) => spec.name).sort(),
         PerNode: isPerNodeHolding(holding),

@@ -1,8 +1,11 @@
 import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
 import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { placeNameOf } from "@creel/shared/places";
+import { policyOf } from "@creel/shared/policy";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { isUnreadable } from "../locations/places.ts";
-import { isDown, isReady } from "../store/mod.ts";
+import { failedDiskOf, isUnreadable } from "../locations/places.ts";
+import { isDown, isReady, type StoreView } from "../store/mod.ts";
+import { writersOf } from "./labels.ts";
 
 /** A named volume or a folder of one node, with all that the managers know of it. */
 export interface Holding {
@@ -31,4 +34,12 @@ export function holdingText(name: string): string {
 export function stateOn(node: Node | undefined, name: string, state: ClusterVolumeState): ClusterVolumeState {
   if (!node || isReady(node)) return isUnreadable(node, name) ? "missing" : state;
   return isDown(node) ? "node down" : "unknown";
+}
+
+/** Whether the data's services cannot go on where it is. A failed disk under one of their volumes strands the others too. */
+export function isLost(view: StoreView, { name, nodeId, state, services }: Holding): boolean {
+  const written = writersOf(services, name).flatMap(({ spec }) =>
+    policyOf(spec).data.written.flatMap((mount) => placeNameOf(mount) ?? []),
+  );
+  return state !== "present" || [name, ...written].some((each) => failedDiskOf(view.node(nodeId), each));
 }

@@ -12,6 +12,7 @@ import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts
 import { isPerNode, type StoreView } from "../store/mod.ts";
 import { folderHoldings, foreignReason, isNodeInterface, type Reason } from "./folders.ts";
 import type { Holding } from "./holding.ts";
+import { isLost } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
 import { resultOf } from "./results.ts";
@@ -48,6 +49,7 @@ function placeOf(view: StoreView, holding: Holding): BackupPlace {
     ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
     Node: holding.hostname,
     State: holding.state,
+    ...(holding.state === "present" && isLost(view, holding) && { DiskFailed: true }),
     PerNode: services.some(isPerNode),
     Backup: resultOf(view, holding.series),
   };

@@ -3,7 +3,13 @@
 import { posix } from "node:path";
 import { CreelError, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
-import { type Feature, requireFeatures, requireSupported } from "@creel/shared/features";
+import {
+  type Feature,
+  nodesWithout,
+  PROMOTION,
+  requireFeatures,
+  requireSupported,
+} from "@creel/shared/features";
 import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
@@ -13,7 +19,7 @@ import { placeBlockingRestore } from "../locations/places.ts";
 import { acceptsTasks, isReady, type StoreView, unmanagedTasks } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { isSystemPath } from "./folders.ts";
-import { type Holding, holdingText } from "./holding.ts";
+import { type Holding, holdingText, isLost } from "./holding.ts";
 import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import { momentsOf } from "./moments.ts";
@@ -29,12 +35,15 @@ const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 /** Older managers replay a log only into the first volume of a restore. */
 const SEVERAL_REPLAYS: Feature = { what: "restoring several databases together", level: 4 };
 
+/** `promotes`: the operator wants the service on its standby node, with its latest data. */
+export type RestoreRequest = RestoreVolumeRequest & { promotes?: boolean };
+
 type Planned = VolumePlan & { name: string };
 
 /** The restore of a volume, and of those that go with it. `request.Node` is a node's id. `time`: 0 for the newest data. */
 export function restoreOf(
   view: StoreView,
-  request: RestoreVolumeRequest,
+  request: RestoreRequest,
   catalog: Catalog,
   now: Millis,
   time: Millis = 0,
@@ -51,6 +60,7 @@ export function restoreOf(
       standby.copy.sourceNodeId,
       standby.copy.nodeId,
     );
+  if (request.promotes) throw refusal(`${holdingText(name)} has no standby copy on a node that is up`);
   if (!request.Snapshot && !time && name === request.Volume) refuseExcluded(view, name);
   const plan = planVolume(catalog, request, time);
   const { snapshot } = plan;
@@ -60,7 +70,7 @@ export function restoreOf(
   const toNodeId = request.Node || defaultTarget(view, name, replaced, originals, now);
   const isAlone = !replaced || request.Only || name !== request.Volume;
   const others = isAlone ? [] : plansBeside(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
-  return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId);
+  return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId, time);
 }
 
 /** Prefers the node of the tasks' other data, then the data's own, then a new machine with that one's name. */
@@ -87,10 +97,11 @@ function defaultTarget(
 
 function operationOf(
   view: StoreView,
-  request: RestoreVolumeRequest,
+  request: RestoreRequest,
   plans: Planned[],
   fromNodeId: string | undefined,
   toNodeId: string,
+  time: Millis = 0,
 ): Operation {
   const volumes = plans.toSorted((a, b) => Number(!a.replay) - Number(!b.replay));
   if (volumes[1]?.replay) requireFeatures([SEVERAL_REPLAYS], view.nodes());
@@ -104,7 +115,18 @@ function operationOf(
     snapshot: volumes[0]?.snapshot,
     replay: volumes[0]?.replay,
     onlyIfLost: request.OnlyIfLost ?? undefined,
+    lastCopy: time || fromNodeId === toNodeId ? undefined : lastCopyFor(view, request, fromNodeId),
   });
+}
+
+/** A restore of lost data whose node still responds saves what can be read there. */
+function lastCopyFor(view: StoreView, request: RestoreRequest, fromNodeId = ""): Operation["lastCopy"] {
+  if (request.promotes) return request.AcceptLoss ? "tried" : "required";
+  const hasFailed = holdingsNamed(view, request.Volume).some(
+    (each) => each.nodeId === fromNodeId && each.state === "present" && isLost(view, each),
+  );
+  const wantsNewest = !request.Snapshot && !request.To;
+  return hasFailed && wantsNewest && nodesWithout(PROMOTION, view.nodes()).length === 0 ? "tried" : undefined;
 }
 
 /** A node that is marked down may still be serving the original, unless its failover lease stops the writers. */
@@ -120,7 +142,7 @@ function refuseServing(view: StoreView, volumes: Planned[], nodeId: string): voi
 
 /** The volumes whose logs the request may replay. */
 export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeRequest): string[] {
-  const lost = holdingsNamed(view, Volume).filter(({ state }) => state !== "present");
+  const lost = holdingsNamed(view, Volume).filter((each) => isLost(view, each));
   const others = momentsOf(view, lost)
     .flat()
     .map(({ name }) => name)
@@ -174,7 +196,7 @@ export function checkRestore(
 /** Where these volumes are, or are being restored. */
 function nodeOfAll(view: StoreView, holdings: Holding[]): string | undefined {
   return holdings
-    .map((each) => replacementOf(view, each.name)?.toNodeId ?? (each.state === "present" ? each.nodeId : ""))
+    .map((each) => replacementOf(view, each.name)?.toNodeId ?? (isLost(view, each) ? "" : each.nodeId))
     .find((id) => id !== "");
 }
 
@@ -221,15 +243,15 @@ function plansBeside(
   plan: VolumePlan,
   isChosen: boolean,
 ): Planned[] {
-  const isLost = holding.state !== "present";
-  if (!isLost && plan.snapshot.base && (plan.replay || !isChosen)) return [];
+  const isGone = isLost(view, holding);
+  if (!isGone && plan.snapshot.base && (plan.replay || !isChosen)) return [];
   const { moment, hostname } = plan.snapshot;
   const [, ...others] = momentsOf(view, [holding])[0] ?? [];
   return others.flatMap(({ name, series, services }) => {
     const all = catalog.snapshots.filter(({ volume }) => volume === name);
     const same = all.find((each) => moment !== "" && each.moment === moment);
     const isDatabase = continuousOf(services, name) !== undefined;
-    if (isLost && (isDatabase || !isChosen)) {
+    if (isGone && (isDatabase || !isChosen)) {
       const last =
         all.findLast((each) => isOwn(view, each) && (series === name || each.hostname === hostname)) ?? same;
       return last ? { name, ...planVolume(catalog, sourceOf(last)) } : [];

@@ -5,8 +5,10 @@ import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation, OperationVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { isUnderLease } from "@creel/shared/leases";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOfTasks } from "../causes/task-verdict.ts";
+import { leasesOn } from "../dispatcher/leases.ts";
 import { mountsData, mountsFolder } from "../locations/directories.ts";
 import {
   concerns,
@@ -24,10 +26,18 @@ import { newCause, setDesiredState } from "../loops/actions.ts";
 import { memberWait, memberWaits } from "../loops/member-turns.ts";
 import { endedByItself } from "../loops/restart-policy.ts";
 import type { StepProgress } from "../runner/workflow.ts";
-import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
+import {
+  isDown,
+  isLive,
+  isShuttingDown,
+  isWanted,
+  occupiesNode,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { downNodeOf, giveUpAt } from "./down-nodes.ts";
-import type { Holding } from "./holding.ts";
+import { type Holding, isLost } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";
 import { switchFolders } from "./switch-folders.ts";
 
@@ -56,8 +66,8 @@ export function stop({ view, operation, now }: OperationTurn): OperationProgress
   const { kind, fromNodeId, toNodeId, phaseSince } = operation;
   const down = downNodeOf(view, operation);
   if (down) return awaitNode(view, operation, down, now);
-  const isBack = ({ name, nodeId, state }: Holding) =>
-    nodeId === fromNodeId && state === "present" && concerns(operation, name);
+  const isBack = (each: Holding): boolean =>
+    each.nodeId === fromNodeId && !isLost(view, each) && concerns(operation, each.name);
   if (operation.onlyIfLost && allHoldings(view).some(isBack))
     return {
       failure: `${nodeName(view, fromNodeId)} is back with newer data than the backup; the data is unchanged`,
@@ -85,9 +95,23 @@ export function stop({ view, operation, now }: OperationTurn): OperationProgress
   const cause = newCause(CauseKind.CAUSE_VOLUME, { detail: replacementText(view, operation) });
   const wanted = [...new Set(tasks.filter(isWanted).map(({ id }) => id))];
   const actions = setDesiredState(wanted, TaskState.TASK_STATE_SHUTDOWN, cause);
-  if (wanted.length === 0 && tasks.every(({ nodeId }) => isDown(view.node(nodeId)))) return {};
+  if (wanted.length === 0 && tasks.every((task) => countsAsStopped(view, operation, task))) return {};
   if (now < phaseSince + PHASE_TIMEOUT_MS) return { actions, wakeAt: phaseSince + PHASE_TIMEOUT_MS };
   return { failure: "its tasks did not stop within 15 minutes; the data is unchanged" };
+}
+
+/** For a task that has not reported its end. A promotion waits for a lease that is about to expire. */
+function countsAsStopped(
+  view: StoreView,
+  { id, lastCopy }: Operation,
+  { nodeId, spec }: TaskRecord,
+): boolean {
+  const [node, leases] = [view.node(nodeId), leasesOn(view, nodeId)];
+  if (leases.some(({ operationId }) => operationId === id)) return true;
+  const isExpiring = leases.some(
+    (lease) => lease.state === "held" && !lease.extended && isUnderLease(lease, spec.container.mounts),
+  );
+  return isDown(node) && !(lastCopy && isExpiring && !isShuttingDown(node));
 }
 
 function awaitNode(
@@ -179,7 +203,7 @@ function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[
     view.recordsInState(state),
   );
   // another replica, or a task with a further volume, waits for a restore of its own
-  const lost = allHoldings(view).filter(({ state }) => state !== "present");
+  const lost = allHoldings(view).filter((each) => isLost(view, each));
   const awaitsOther = (task: TaskRecord) => {
     const service = view.service(task.serviceId);
     return lost.some(

@@ -14,7 +14,6 @@ import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
-import { leaseTermMs } from "@creel/shared/leases";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { VolumeAdmin } from "../backups/admin.ts";
@@ -24,16 +23,24 @@ import { checkRestore } from "../backups/restore.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import type { ManagerParts } from "../feature.ts";
 import { ended, isActive } from "../locations/mod.ts";
-import { type ChangeSet, changesOf, isDown, isReady, isShuttingDown, type StoreView } from "../store/mod.ts";
+import {
+  type ChangeSet,
+  changesOf,
+  isReady,
+  isShuttingDown,
+  occupiesNode,
+  type StoreView,
+} from "../store/mod.ts";
 import { Grants } from "./grants.ts";
-import { isFailoverOn, isLeaseOf, type Protected, protectedIn } from "./policy.ts";
-import { bestSource } from "./readiness.ts";
+import { hasSourceFailed, isFailoverOn, isLeaseOf, leaseOf, type Protected, protectedIn } from "./policy.ts";
+import { bestSource, hasRecentCopies, setupBlocker } from "./readiness.ts";
 import { changed, recordWrites, restoreUnder } from "./records.ts";
-import { checkLoss, requestFor } from "./restore.ts";
+import { excessLoss, requestFor } from "./restore.ts";
+import { revocationOf, tasksUnder } from "./revocation.ts";
 
 const TICK_MS = 1_000;
-/** How long a dead node usually counts as down before its lease has expired. One that still renewed it has written for longer. */
-const DOWN_TO_EXPIRY_MS = 30_000;
+/** A failing disk may break the copies before its node reports it. */
+const STALE_COPY_MS = 15_000;
 const RETRY_MS = { first: 5_000, max: 60_000 };
 
 /** Keeps a lease for each protected group of volumes, and restores the group elsewhere once its lease has expired. */
@@ -43,6 +50,9 @@ export class FailoverController implements Controller {
   #hasBegun = false;
   /** By lease. `nextAt` is infinite during an attempt. */
   readonly #attempts = new Map<string, { count: number; nextAt: number }>();
+
+  /** Since when each lease could not have led to a failover, on the monotonic clock. */
+  readonly #uselessSince = new Map<string, number>();
 
   constructor(parts: ManagerParts) {
     this.#parts = parts;
@@ -70,9 +80,11 @@ export class FailoverController implements Controller {
         if (lease.state === "held") await commit([changed(lease, { extended: true })]);
     this.#hasBegun = true;
 
-    await commit(recordWrites(view(), activeGroups(view()), () => newId(random)));
-    for (const id of this.#attempts.keys()) if (!view().of(LEASES).get(id)) this.#attempts.delete(id);
     const grants = this.#grants;
+    const leased = activeGroups(view()).filter((group) => this.#needsLease(context, grants, group));
+    await commit(recordWrites(view(), leased, () => newId(random)));
+    for (const byLease of [this.#attempts, this.#uselessSince])
+      for (const id of byLease.keys()) if (!view().of(LEASES).get(id)) byLease.delete(id);
     await commit(
       view()
         .of(LEASES)
@@ -87,28 +99,39 @@ export class FailoverController implements Controller {
     return isInUse ? clock.now() + TICK_MS : undefined;
   }
 
+  /** A lease that cannot lead to a failover could only stop the service. */
+  #needsLease({ view, clock }: ControllerContext, grants: Grants, group: Protected): boolean {
+    const [lease, blocker] = [leaseOf(view(), group), setupBlocker(view(), group)];
+    const canFailOver = !blocker && hasRecentCopies(view(), group, clock.now());
+    if (!lease) return canFailOver;
+    if (canFailOver || hasSourceFailed(view(), group) || isShuttingDown(view().node(group.nodeId))) {
+      this.#uselessSince.delete(lease.id);
+      return true;
+    }
+    // only a later renewal shows that the node has outlived the cause
+    const since = this.#uselessSince.getOrInsert(lease.id, elapsed(clock));
+    return grants.lastAt(lease) <= since + (blocker ? 0 : STALE_COPY_MS);
+  }
+
   #attend(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite | undefined {
     const [view, now] = [context.view(), context.clock.now()];
     const [node, restore] = [view.node(lease.nodeId), restoreUnder(view, lease)];
     if (!node || lease.recorded) return undefined;
     if (restore && isActive(restore)) {
-      if (!isReady(node) || restore.phase > Phase.PHASE_RUNNING) return undefined;
+      if (!isReady(node) || hasSourceFailed(view, lease) || restore.phase > Phase.PHASE_FINISHING)
+        return undefined;
       return OPERATIONS.put(
         ended(restore, false, `${hostnameOf(node)} is back with newer data; the data is unchanged`, now),
         restore.meta?.version,
       );
     }
-    if (!isDown(node) || !hasExpired) return undefined;
-    const downAt = node.status?.since ?? now;
+    if (!hasSourceFailed(view, lease)) return undefined;
     if (lease.state === "held") {
-      if (isShuttingDown(node) && now < downAt + leaseTermMs(true)) return undefined;
-      // without creeld, containers may have gone on writing for the whole long term
-      const lostAt = isShuttingDown(node)
-        ? downAt
-        : Math.max(downAt, lease.extended ? now : now - DOWN_TO_EXPIRY_MS);
-      return changed(lease, { state: "revoked", lostAt, stoppedAt: now });
+      const revocation = revocationOf(view, lease, hasExpired, now);
+      return revocation && changed(lease, { ...revocation, problem: "" });
     }
-    if (lease.state === "revoked" && !restore?.cancelled) this.#attemptIfDue(context, lease);
+    const hasStopped = hasExpired || (isReady(node) && !tasksUnder(view, lease).some(occupiesNode));
+    if (lease.state === "revoked" && hasStopped && !restore?.cancelled) this.#attemptIfDue(context, lease);
     return undefined;
   }
 
@@ -134,7 +157,7 @@ export class FailoverController implements Controller {
 
   async #restore({ view, clock, propose, logger }: ControllerContext, lease: Lease): Promise<void> {
     const lostGroup = (): Protected | undefined =>
-      activeGroups(view()).find((group) => isLeaseOf(lease, group) && isDown(view().node(lease.nodeId)));
+      activeGroups(view()).find((group) => isLeaseOf(lease, group) && hasSourceFailed(view(), lease));
     const before = lostGroup();
     if (!before) return;
     const bare = before.holdings.find((each) => !bestSource(view(), each, clock.now()));
@@ -145,7 +168,9 @@ export class FailoverController implements Controller {
       const group = lostGroup();
       if (!group) return;
       const [operation, now] = [plan(view()), clock.now()];
-      checkLoss(view(), group, lease, operation, now);
+      const excess = excessLoss(view(), group, lease, operation, now);
+      if (excess && !operation.lastCopy) throw invalid(excess);
+      if (excess) operation.lastCopy = "required";
       if (operation.snapshot) checkRestore(view(), operation, operation.snapshot, now);
       const {
         ids: [operationId = ""],

@@ -7,8 +7,9 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { policyOf } from "@creel/shared/policy";
 import type { Holding } from "../backups/holding.ts";
+import { failedDiskOf } from "../locations/places.ts";
 import { sharingTasks } from "../standby/groups.ts";
-import type { StoreView } from "../store/mod.ts";
+import { isDown, type StoreView } from "../store/mod.ts";
 
 /** Volumes of one node that fail over together. */
 export interface Protected {
@@ -49,6 +50,15 @@ export function protectedIn(view: StoreView): Protected[] {
         }
       : [];
   });
+}
+
+/** Whether the node is down, or the disk of one of these volumes has failed. */
+export function hasSourceFailed(
+  view: StoreView,
+  { nodeId, volumes }: Pick<Lease, "nodeId" | "volumes">,
+): boolean {
+  const node = view.node(nodeId);
+  return isDown(node) || volumes.some((name) => failedDiskOf(node, name));
 }
 
 /** Whether the lease is for exactly these volumes. */

@@ -12,7 +12,7 @@ import { allHoldings, recordedHoldings } from "../backups/inventory.ts";
 import { isFenced } from "../dispatcher/leases.ts";
 import { isActive, operationsIn } from "../locations/mod.ts";
 import { isFinished, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { isLeaseOf, type Protected } from "./policy.ts";
+import { hasSourceFailed, isLeaseOf, type Protected } from "./policy.ts";
 
 /** A write that fails if the lease has changed meanwhile. */
 export function changed(lease: Lease, change: Partial<Lease>): ObjectWrite {
@@ -57,7 +57,10 @@ function isStillNeeded(view: StoreView, lease: Lease, groups: Protected[]): bool
   if (restore && isActive(restore)) return true;
   const isOld = (task: TaskRecord): boolean =>
     !isFinished(task) && task.state >= TaskState.TASK_STATE_STARTING && isFenced(view, task);
-  return node !== undefined && (!isReady(node) || view.recordsOnNode(node.id).some(isOld));
+  return (
+    node !== undefined &&
+    (!isReady(node) || hasSourceFailed(view, lease) || view.recordsOnNode(node.id).some(isOld))
+  );
 }
 
 /** Once the lease's restore has switched over, whether or not the tasks then start. */

@@ -14,7 +14,7 @@ import { newCause } from "../causes/format.ts";
 import { replacementOf, replacementText } from "../locations/mod.ts";
 import { isDown, isReady, isRebooting, isShuttingDown, type StoreView, stackOf } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
-import { isFailoverOn, leaseOf, type Protected, protectedIn } from "./policy.ts";
+import { hasSourceFailed, isFailoverOn, leaseOf, type Protected, protectedIn } from "./policy.ts";
 import { blockerOf } from "./readiness.ts";
 import { restoreUnder } from "./records.ts";
 
@@ -33,7 +33,7 @@ export function statusOf(view: StoreView, group: Protected, now: Millis): Failov
 
 function stateOf(view: StoreView, group: Protected, now: Millis): [FailoverState, string] {
   const [node, lease] = [view.node(group.nodeId), leaseOf(view, group)];
-  if (!isDown(node)) {
+  if (!hasSourceFailed(view, group)) {
     const blocker = blockerOf(view, group, now);
     return blocker ? ["not ready", `${blocker.cause}: ${blocker.fix}`] : ["ready", ""];
   }
@@ -41,22 +41,27 @@ function stateOf(view: StoreView, group: Protected, now: Millis): [FailoverState
   if (running?.kind === "restore")
     return ["restoring", `${replacementText(view, running)}, as operation ${running.id}`];
   if (isRebooting(node, now) || (lease?.state === "held" && (lease.extended || isShuttingDown(node))))
-    return ["waiting", "its node was shut down cleanly, and has 10 minutes to come back"];
+    return [
+      "waiting",
+      "its node has 10 minutes to come back; creel failover promote --accept-loss ends the wait",
+    ];
   if (!isFailoverOn(view)) return ["blocked", blockerOf(view, group, now)?.cause ?? ""];
   if (!lease || lease.state === "pending")
-    return ["blocked", "its tasks had no lease, so they may still be running"];
+    return ["blocked", "it was not ready to fail over, so its tasks had no lease and may still be running"];
   const restore = restoreUnder(view, lease);
   const problem = lease.problem || (restore && `its restore has failed: ${restore.message}`);
   return problem ? ["blocked", problem] : ["waiting", "its lease has to expire first"];
 }
 
-function manualAdvice(node: string): string {
+function manualAdvice(view: StoreView, { nodeId }: Protected): string {
+  const node = nodeName(view, nodeId);
+  if (!isDown(view.node(nodeId))) return `repair the disk of ${node}, or run: creel backup restore --lost`;
   return `wait for ${node}, or make sure that it is off and run: creel backup restore --lost`;
 }
 
 /** Failovers that have happened, and those that cannot. */
 export function failoverFindings(view: StoreView, now: Millis): Finding[] {
-  const lost = protectedIn(view).filter(({ nodeId }) => isDown(view.node(nodeId)));
+  const lost = protectedIn(view).filter((group) => hasSourceFailed(view, group));
   const blocked = lost.flatMap((group): Finding | [] => {
     const { State, Message, Service, Node } = statusOf(view, group, now);
     if (State !== "blocked") return [];
@@ -69,7 +74,7 @@ export function failoverFindings(view: StoreView, now: Millis): Finding[] {
       since: leaseOf(view, group)?.stoppedAt || (view.node(group.nodeId)?.status?.since ?? now),
       alertDelay: 10_000,
       silencedWith: [stackOf(group.service) ?? Service],
-      causes: () => [Message, manualAdvice(Node)],
+      causes: () => [Message, manualAdvice(view, group)],
     };
   });
   return [
@@ -87,16 +92,20 @@ function findingOf(
 ): Finding {
   const from = nodeName(view, fromNodeId);
   const since = minOf(volumes.map(({ reached }) => reached));
+  const loss =
+    since >= stoppedAt
+      ? "no write was lost"
+      : `writes from ${secondText(since)} to ${secondText(stoppedAt)} may be missing`;
   return {
     ID: `failover/${id}`,
     Kind: "failed-over",
     Severity: "warning",
     Subject: { Kind: "service", ID: serviceId, Name: serviceName },
-    Summary: `${serviceName} failed over from ${from} to ${nodeName(view, toNodeId)}: writes from ${secondText(since)} to ${secondText(stoppedAt)} may be missing`,
+    Summary: `${serviceName} failed over from ${from} to ${nodeName(view, toNodeId)}: ${loss}`,
     since: meta.createdAt,
     alertDelay: 0,
     causes: () => [
-      `they are on ${from}, in ${volumes.map(({ kept }) => holdingText(kept)).join(", ")}`,
+      `the old data is on ${from}, in ${volumes.map(({ kept }) => holdingText(kept)).join(", ")}`,
       `when you have recovered what you need, run: creel failover ack ${serviceName}`,
     ],
   };
@@ -105,7 +114,8 @@ function findingOf(
 /** The services that have the label, and would not fail over. */
 export function failoverRisks(view: StoreView): Risk[] {
   return protectedIn(view).flatMap((group): Risk | [] => {
-    const blocker = isReady(view.node(group.nodeId)) && blockerOf(view, group, view.time);
+    const blocker =
+      isReady(view.node(group.nodeId)) && !hasSourceFailed(view, group) && blockerOf(view, group, view.time);
     if (!blocker) return [];
     return {
       Kind: "no-failover",
@@ -120,13 +130,13 @@ export function failoverRisks(view: StoreView): Risk[] {
 export function failoverCauses(view: StoreView, service: Service): WhyCause[] {
   return protectedIn(view)
     .filter(
-      ({ nodeId, holdings }) =>
-        isDown(view.node(nodeId)) && holdings.some(({ services }) => services.includes(service)),
+      (group) =>
+        hasSourceFailed(view, group) && group.holdings.some(({ services }) => services.includes(service)),
     )
-    .map((group) => statusOf(view, group, view.time))
-    .filter(({ State }) => State !== "restoring")
-    .map(({ State, Message, Node }) => {
-      const advice = State === "blocked" ? `; ${manualAdvice(Node)}` : "";
+    .flatMap((group) => {
+      const { State, Message } = statusOf(view, group, view.time);
+      if (State === "restoring") return [];
+      const advice = State === "blocked" ? `; ${manualAdvice(view, group)}` : "";
       return newCause("volume-lost", view.time, `its automatic failover is ${State}: ${Message}${advice}`);
     });
 }

@@ -2,6 +2,7 @@
 
 import { invalid, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import { PROMOTION, requireFeatures } from "@creel/shared/features";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { LOG_STREAMS } from "@creel/shared/kinds/backups";
@@ -9,6 +10,8 @@ import { secondText } from "../backups/continuous/points.ts";
 import { hasBase, isCurrent } from "../backups/continuous/streams.ts";
 import { type Holding, holdingText } from "../backups/holding.ts";
 import { continuousOf } from "../backups/labels.ts";
+import type { RestoreRequest } from "../backups/restore.ts";
+import { groupsIn } from "../standby/groups.ts";
 import type { StoreView } from "../store/mod.ts";
 import type { Protected } from "./policy.ts";
 
@@ -20,34 +23,50 @@ export function requestFor({ holdings: [{ name, series, hostname }] }: Protected
   return { Volume: name, From: series === name ? undefined : hostname, OnlyIfLost: true, AcceptLoss: true };
 }
 
-/** Throws unless the restore has all the volumes, and loses no more than allowed. */
-export function checkLoss(
+/** The same for `creel failover promote`. */
+export function promotionOf(view: StoreView, name: string, AcceptLoss: boolean): RestoreRequest {
+  requireFeatures([PROMOTION], view.nodes());
+  const [group, other] = groupsIn(view).filter(({ holdings }) =>
+    holdings.some((each) => each.name === name || each.services.some(({ spec }) => spec.name === name)),
+  );
+  if (!group) throw invalid(`no service or volume ${name} has the label creel.standby`);
+  if (other) throw invalid(`${name} has several standby copies: name a volume that only one node has`);
+  const [{ name: Volume, nodeId: From, hostname, state }] = group.holdings;
+  if (state !== "present" && !AcceptLoss)
+    throw invalid(
+      `no last copy can be made on ${hostname} (${state}): to give up any writes since the standby copy, add --accept-loss`,
+    );
+  // for lost data, the WAL may be newer
+  return { Volume, From, Snapshot: state === "present" ? "standby" : undefined, AcceptLoss, promotes: true };
+}
+
+/** Why the restore would lose more than allowed without a last copy. Throws if it lacks a volume. */
+export function excessLoss(
   view: StoreView,
   { holdings, maxLossMs }: Protected,
   { lostAt, stoppedAt }: Lease,
   { volumes }: Operation,
   now: Millis,
-): void {
+): string | undefined {
   for (const holding of holdings) {
     const { name, services } = holding;
     const points = volumes.find((each) => each.name === name)?.points;
     if (!points) throw invalid(`${holdingText(name)} has no copy`);
     const { reached, shortfall } = points;
     if (lostAt - reached > maxLossMs)
-      throw invalid(
-        `the newest copy of ${holdingText(name)} is from ${secondText(reached)}, which would lose more than creel.failover allows`,
-      );
+      return `the newest copy of ${holdingText(name)} is from ${secondText(reached)}, which would lose more than creel.failover allows`;
     if (continuousOf(services, name)?.synchronous && !hasUsableWal(view, holding))
-      throw invalid(`${holdingText(name)} has synchronous commits, but its WAL cannot be restored`);
+      return `${holdingText(name)} has synchronous commits, but its WAL cannot be restored`;
     if (reached - now > maxLossMs)
-      throw invalid(`the age of the copy of ${holdingText(name)} is unknown, because a clock is wrong`);
+      return `the age of the copy of ${holdingText(name)} is unknown, because a clock is wrong`;
     if (
       shortfall &&
       ((now < stoppedAt + AWAIT_NEWER_MS && hasUsableWal(view, holding)) ||
         continuousOf(services, name)?.synchronous)
     )
-      throw invalid(`${holdingText(name)} has newer data than can be restored: ${shortfall}`);
+      return `${holdingText(name)} has newer data than can be restored: ${shortfall}`;
   }
+  return undefined;
 }
 
 /** Waiting is pointless for WAL that has no base backup, or whose end was on the lost node. */

@@ -1,7 +1,9 @@
 // What follows from the places that nodes report. shared/src/places.ts has the table.
+
 import type { FullDisk, Node, Place, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { accessOf, allows, DATA_ROOT, placeNameOf, placeOn, placesOn } from "@creel/shared/places";
 import { policyOf } from "@creel/shared/policy";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { isLive, type StoreView } from "../store/mod.ts";
 
 /** The node's places that the spec mounts, but cannot use now. */
@@ -17,6 +19,12 @@ export function blockingPlaces(node: Node, spec: TaskSpec): Place[] {
 export function isUnreadable(node: Node | undefined, name: string): boolean {
   const place = placeOn(node, name);
   return place !== undefined && !allows(place, "read");
+}
+
+/** The place whose disk has this data, if that disk is read-only or has I/O errors. */
+export function failedDiskOf(node: Node | undefined, name: string): Place | undefined {
+  const place = placeOn(node, name) ?? (isFolder(name) ? undefined : placeOn(node, DATA_ROOT));
+  return place?.condition === "read-only" || place?.condition === "failed" ? place : undefined;
 }
 
 /** The place that keeps a restore of this data from the node. */

@@ -1,4 +1,5 @@
 // Finds the settings that cannot take effect.
+
 import type { Risk, Subject } from "@creel/shared/api/status";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -11,6 +12,7 @@ import { owningServices } from "../backups/labels.ts";
 import { configIn } from "../backups/settings.ts";
 import { serviceSubject } from "../causes/finding.ts";
 import { hasEnoughManagers } from "../failover/policy.ts";
+import { clusterBlocker, specBlocker } from "../failover/readiness.ts";
 import { clusterSubject, nodeSubject } from "../status/nodes.ts";
 import { hasLeft, isPreview, type StoreView, stackOf } from "../store/mod.ts";
 
@@ -126,7 +128,9 @@ function missingServices(view: StoreView, spec: ServiceSpec, planned: string[]):
 function missingInCluster(view: StoreView, spec: ServiceSpec): string[] {
   const { backup, standby, failover } = policyOf(spec);
   const wantsBackups = backup.isEnabled ?? backup.schedule ?? backup.dump ?? backup.continuous;
+  const blocker = failover && hasEnoughManagers(view) && (clusterBlocker(view) ?? specBlocker(view, spec));
   const texts = [
+    blocker && `will not fail over, because ${blocker.cause}: ${blocker.fix}`,
     wantsBackups && !configIn(view)?.repository && "is not backed up until you run creel backup init",
     standby &&
       view.nodes().filter((node) => !hasLeft(node)).length < 2 &&

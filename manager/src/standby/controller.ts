@@ -3,12 +3,14 @@ import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { write } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { policyOf } from "@creel/shared/policy";
-import type { NodeConnector } from "@creel/shared/tls";
+import { ask, type Refreshing } from "../backups/standby-steps.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
+import type { ManagerParts } from "../feature.ts";
 import { type ChangeSet, isReady } from "../store/mod.ts";
 import { type Fate, fateOf } from "./disposal.ts";
 import { currentCopy, groupsIn, isCopyable } from "./groups.ts";
-import { ask, type Refreshing, refresh } from "./refresh.ts";
+import { refresh } from "./refresh.ts";
+import { serveLastCopies } from "./shutdown.ts";
 
 const TICK_MS = 2_000;
 const RETRY_MS = 60_000;
@@ -16,15 +18,16 @@ const MAX_AT_ONCE = 8;
 
 /** Refreshes each standby copy at its interval, and disposes of those that are no longer needed. */
 export class StandbyController implements Controller {
-  readonly #peers: NodeConnector;
+  readonly #parts: ManagerParts;
+  #leavingNodes: ReadonlySet<string> | undefined;
   /** Volumes of nodes with work under way. */
   readonly #busy = new Set<string>();
   /** When the last work for a group or copy began. */
   #began = new Map<string, number>();
   #running = 0;
 
-  constructor(peers: NodeConnector) {
-    this.#peers = peers;
+  constructor(parts: ManagerParts) {
+    this.#parts = parts;
   }
 
   concerns({ services }: ChangeSet): boolean {
@@ -32,11 +35,14 @@ export class StandbyController implements Controller {
   }
 
   async run(given: ControllerContext): Promise<Millis | undefined> {
-    const context = { ...given, peers: this.#peers };
+    const context = { ...given, peers: this.#parts.peers };
+    this.#leavingNodes ??= serveLastCopies(this.#parts, context);
     const view = context.view();
     const [groups, copies] = [groupsIn(view), view.of(STANDBY_COPIES).list()];
     const jobs: Job[] = [];
     for (const group of groups.filter((each) => isCopyable(view, each))) {
+      // it would interrupt the last copy
+      if (this.#leavingNodes.has(group.holdings[0].nodeId)) continue;
       const volumes = group.holdings.map(({ nodeId, name }) => `${nodeId} ${name}`);
       const everyMs = Math.min(
         group.intervalMs,

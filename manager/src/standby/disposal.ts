@@ -12,13 +12,13 @@ export type Fate = "keep" | "set-aside" | "delete";
 /** The most careful of its sources' fates. */
 export function fateOf(view: StoreView, copy: StandbyCopy, groups: Group[]): Fate {
   if (groups.some((group) => currentCopy(view, group)?.id === copy.id)) return "keep";
+  if (copy.sources.some(({ name }) => replacementOf(view, name))) return "keep";
   if (copy.generation === "" || !view.node(copy.nodeId)) return "delete";
   const fates = copy.sources.map(({ name }) => fateOfSource(view, copy, name, groups));
   return (["keep", "set-aside"] as const).find((fate) => fates.includes(fate)) ?? "delete";
 }
 
 function fateOfSource(view: StoreView, copy: StandbyCopy, name: string, groups: Group[]): Fate {
-  if (replacementOf(view, name)) return "keep";
   const named = allHoldings(view).filter((each) => each.name === name);
   const original = named.find((each) => isCopyOf(copy, each));
   if (original) {

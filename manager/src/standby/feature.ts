@@ -47,6 +47,6 @@ function staleCopies(view: StoreView, now: Millis): Finding[] {
 
 /** Copies of volumes on a second node. */
 export const standby = {
-  controllers: ({ peers }) => ({ "standby copies": new StandbyController(peers) }),
+  controllers: (parts) => ({ "standby copies": new StandbyController(parts) }),
   findings: ({ view, now }) => staleCopies(view, now),
 } satisfies ManagerFeature;

@@ -50,10 +50,7 @@ function findSharing(view: StoreView): Sharing[] {
     left.delete(first);
     for (const known of holdings)
       for (const other of left)
-        if (
-          other.nodeId === known.nodeId &&
-          other.services.some((service) => !isPerNode(service) && known.services.includes(service))
-        ) {
+        if (belongTogether(known, other)) {
           left.delete(other);
           holdings.push(other);
         }
@@ -63,6 +60,18 @@ function findSharing(view: StoreView): Sharing[] {
     groups.push({ holdings, services });
   }
   return groups;
+}
+
+/** A service that only reads another stack's data ties its own to that only if both stacks want copies. */
+function belongTogether(a: Holding, b: Holding): boolean {
+  const shared =
+    a.nodeId === b.nodeId ? a.services.filter((each) => !isPerNode(each) && b.services.includes(each)) : [];
+  if (shared.length === 0) return false;
+  const owners = [a, b].map(({ services, name }) => owningServices(services, name));
+  return (
+    shared.some((service) => owners.every((each) => each.includes(service))) ||
+    owners.every((each) => each.some(({ spec }) => policyOf(spec).standby))
+  );
 }
 
 /** The record that is refreshed for the group: its newest. */

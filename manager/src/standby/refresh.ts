@@ -1,85 +1,36 @@
-// One refresh of a standby copy. Storing the new generation in Raft is what makes it count.
+// One refresh of a standby copy.
 
-import { CreelError, invalid, messageOf, sleep } from "@creel/shared";
-import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { StandbyStep, type StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { ABSENT, write } from "@creel/shared/kind";
-import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
-import type { NodeConnector } from "@creel/shared/tls";
-import { writerOf } from "../backups/recovery.ts";
-import { doStep } from "../backups/steps.ts";
+import { messageOf } from "@creel/shared";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import type { Holding } from "../backups/holding.ts";
+import { ask, blankCopy, prepare, type Refreshing, store, transfer } from "../backups/standby-steps.ts";
 import { chooseTarget } from "../backups/targets.ts";
-import type { ControllerContext } from "../controllers/controller.ts";
-import { nodeAddress } from "../grpc/addresses.ts";
 import { replacementOf } from "../locations/mod.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
-import { isDown, isDrained } from "../store/mod.ts";
+import { hasFailedDisk, isDown, isDrained, type StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { currentCopy, type Group } from "./groups.ts";
 
 /** A node that reboots keeps its copies. */
 const REPLACE_AFTER_MS = 5 * 60_000;
-const WATCH_MS = 1_000;
-const PREFETCH_MS = 10 * 60_000;
 
-/** What a refresh works with. */
-export type Refreshing = ControllerContext & { peers: NodeConnector };
-
-const randomId = ({ random }: Refreshing): string => Buffer.from(random.bytes(6)).toString("hex");
-
-/** Has a node do a step. It ends an earlier step of the same copy, and is refused after one for a later version of the record. */
-export async function ask(
-  { view, peers, signal, clock }: Refreshing,
-  nodeId: string,
-  step: Pick<StandbyStep, "action" | "copy"> & Partial<StandbyStep>,
-): Promise<StepResult> {
-  const node = view().node(nodeId);
-  if (!node || isDown(node)) throw invalid(`${nodeName(view(), nodeId)} is down`);
-  const { id, meta } = step.copy;
-  const kind = { $case: "standby", value: StandbyStep.fromPartial(step) } as const;
-  const limit = step.action === "prefetch" && { timeoutMs: PREFETCH_MS };
-  // The connection to a dead node takes minutes to fail, and no other refresh could begin when the node is back.
-  const over = new AbortController();
-  const either = AbortSignal.any([signal, over.signal]);
-  const lost = async (): Promise<never> => {
-    while (!either.aborted && !isDown(view().node(nodeId))) await sleep(clock, WATCH_MS, either);
-    throw invalid(`${nodeName(view(), nodeId)} is down`);
-  };
-  const request = { kind, operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 };
-  return await Promise.race([doStep(peers, node, request, { signal: either, ...limit }), lost()]).finally(
-    () => over.abort(),
-  );
-}
-
-async function store(
-  { view, propose }: Refreshing,
-  copy: StandbyCopy,
-  change: Partial<StandbyCopy>,
-): Promise<StandbyCopy> {
-  await propose([write([STANDBY_COPIES.put({ ...copy, ...change }, copy.meta?.version ?? ABSENT)])]);
-  const stored = view().of(STANDBY_COPIES).get(copy.id);
-  if (!stored) throw new CreelError("out_of_sequence");
-  return stored;
-}
-
-/** Brings the group's copy up to date, or records why that fails. */
-export async function refresh(context: Refreshing, group: Group): Promise<void> {
+/** Brings the group's copy up to date, or records why that fails. A last copy ends a refresh that is under way. */
+export async function refresh(context: Refreshing, group: Group, isLast = false): Promise<void> {
   const [{ nodeId: sourceNodeId }] = group.holdings;
-  const sources = group.holdings.map(({ name, createdAt }) => ({ name, createdAt }));
-  const blank = StandbyCopy.fromPartial({ id: randomId(context), sourceNodeId, sources });
+  const blank = blankCopy(context, group.holdings);
   let copy = currentCopy(context.view(), group) ?? blank;
   try {
-    if (needsNode(context, copy, group))
-      copy = await store(context, blank, {
-        nodeId: chooseTarget(context.view(), group.holdings, context.clock.now()),
-      });
-    const { ready, numbers } = await ask(context, copy.nodeId, { action: "prune", copy });
-    if (!ready && copy.generation)
-      copy = await store(context, copy, { generation: "", time: 0, offeredAt: 0, fingerprint: "" });
-    const update = await transfer(context, copy, numbers.room);
+    if (isLast) copy = await store(context, copy, {});
+    else if (needsNode(context, copy, group))
+      copy = await store(context, blank, { nodeId: chooseNode(context, group) });
+    const prepared = await prepare(context, copy);
+    copy = prepared.copy;
+    const update = await transfer(context, copy, { room: prepared.room });
     // a restore may have been planned with the last generation meanwhile
-    if (sources.some(({ name }) => replacementOf(context.view(), name))) return;
+    if (copy.sources.some(({ name }) => replacementOf(context.view(), name))) return;
     copy = await store(context, copy, { ...update, error: "" });
+    if (isLast) return;
     if (update.generation) await ask(context, copy.nodeId, { action: "prune", copy });
     const prefetch = [...new Set(group.holdings.flatMap(({ services }) => services))].map(
       ({ spec }) => spec.task.container,
@@ -92,33 +43,24 @@ export async function refresh(context: Refreshing, group: Group): Promise<void> 
   }
 }
 
-function needsNode({ view, clock }: Refreshing, { nodeId }: StandbyCopy, { holdings }: Group): boolean {
+function needsNode({ view, clock }: Refreshing, { nodeId }: StandbyCopy, group: Group): boolean {
   const node = view().node(nodeId);
-  if (!node || isDrained(node)) return true;
+  if (!node || isDrained(node) || hasFailedDisk(node)) return true;
   if (isDown(node)) return clock.now() > (node.status?.since ?? 0) + REPLACE_AFTER_MS;
-  return holdings.some(({ services }) => services.some(({ spec }) => !fitsSpec(spec.task, node)));
+  return !fits(group, node) && !isPinned(view(), group);
 }
 
-async function transfer(
-  context: Refreshing,
-  copy: StandbyCopy,
-  room?: number,
-): Promise<Partial<StandbyCopy>> {
-  const began = Math.floor(context.clock.now());
-  const source = context.view().node(copy.sourceNodeId);
-  const { captured } = await ask(context, copy.sourceNodeId, { action: "capture", copy, room });
-  if (!captured || !source) throw invalid("its node has captured nothing");
-  const { offers, fingerprint, delay, version, pausedFor } = captured;
-  if (!offers[0]) return { time: began };
-  const generation = randomId(context);
-  await ask(context, copy.nodeId, {
-    action: "receive",
-    copy,
-    generation,
-    offers,
-    fromAddr: nodeAddress(source),
-  });
-  if ((await ask(context, source.id, { action: "version", copy })).message !== version)
-    throw invalid("the local copy changed during the transfer");
-  return { generation, fingerprint, pausedFor, time: began + delay, offeredAt: offers[0].at };
+/** A service that is pinned to its node gets a copy too, which can be restored once its constraints are changed. */
+function chooseNode({ view, clock }: Refreshing, group: Group): string {
+  const [first, ...rest] = group.holdings;
+  const needs = (each: Holding): Holding => (isPinned(view(), group) ? { ...each, services: [] } : each);
+  return chooseTarget(view(), [needs(first), ...rest.map(needs)], clock.now());
+}
+
+function isPinned(view: StoreView, group: Group): boolean {
+  return !view.nodes().some((node) => node.id !== group.holdings[0].nodeId && fits(group, node));
+}
+
+function fits({ holdings }: Group, node: Node): boolean {
+  return holdings.every(({ services }) => services.every(({ spec }) => fitsSpec(spec.task, node)));
 }

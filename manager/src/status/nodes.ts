@@ -3,6 +3,7 @@ import { plural } from "@creel/shared/amounts";
 import type { Subject, Tally } from "@creel/shared/api/status";
 import { isTooOld } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { LEASES } from "@creel/shared/kinds/failover";
 import { hostnameOf } from "@creel/shared/node-name";
 import { placeText } from "@creel/shared/places";
 import { tooOldError } from "@creel/shared/version";
@@ -199,6 +200,13 @@ export function noLeaderFinding(
     causes: () => [
       `${quorumOf(total)} of its ${plural(total, "manager")} must run and reach each other`,
       "tasks keep running, but none is replaced and nothing can be changed",
+      ...view
+        .of(LEASES)
+        .list()
+        .map(
+          ({ volumes }) =>
+            `exception: the tasks that write to ${volumes.join(", ")} stop, because their failover lease expires`,
+        ),
       ...stalls
         .filter(({ diskMs, cpuMs }) => diskMs + cpuMs >= 1_000)
         .map(

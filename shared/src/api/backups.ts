@@ -102,6 +102,8 @@ export interface BackupPlace {
   /** The host name; empty if it is not known. */
   Node: string;
   State?: ClusterVolumeState;
+  /** It is present, but its services cannot write because a disk has failed. */
+  DiskFailed?: boolean;
   Services: string[];
   /** Where it is mounted, if it is one mount. */
   Target?: string;

@@ -22,6 +22,8 @@ export interface ClusterVolume {
   /** The host name. */
   Node: string;
   State: ClusterVolumeState;
+  /** It is present, but its services cannot write because a disk has failed. */
+  DiskFailed?: boolean;
   /** The managers know it as a service's data; otherwise it is only a volume that the node has. */
   Recorded: boolean;
   /** The names of the services that use it. */

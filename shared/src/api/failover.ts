@@ -1,4 +1,6 @@
-/** `ready` and `not ready` are for a node that is up; the others for one that is down. */
+import type { OperationsStarted } from "./cluster-volumes.ts";
+
+/** `ready` and `not ready` are for a healthy node; the others for one that is down or has a failed disk. */
 export type FailoverState = "ready" | "not ready" | "waiting" | "restoring" | "blocked";
 
 /** Volumes of one node with automatic failover. */
@@ -58,6 +60,11 @@ export interface FailoverApi {
   "GET /creel/failover": { response: FailoverStatus[] };
   /** Clears the problems that report the past failovers of a service, or of all. */
   "POST /creel/failover/acknowledge": { query: { service?: string }; response: { Services: string[] } };
+  /** Stops a service, makes a last copy, and starts it on its standby node. `name` is the service or one of its volumes. */
+  "POST /creel/failover/promote": {
+    query: { name: string; acceptLoss?: boolean };
+    response: OperationsStarted;
+  };
   /** Shows what would happen if a node died, for one node or for each. */
   "GET /creel/plan/failures": { query: { node?: string }; response: NodeFailure[] };
 }

@@ -1,4 +1,5 @@
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { whyNotConverged } from "../checks/convergence.ts";
 import type { Machine } from "../machine.ts";
@@ -9,17 +10,25 @@ import type { World } from "../world.ts";
 const IMAGES: Record<string, string> = { db: "db:1", files: "slow:1" };
 const SET_UP_MS = 120_000;
 
-/** Runs such services, and checks that none has two writers, or goes back to data that a failover has replaced. */
+/** Runs such services, and checks that none has two writers, loses writes in spite of a last copy, or goes back to data that a failover has replaced. */
 export class Databases {
   readonly steps: VolumeSteps;
   readonly #world: World;
   /** The newest content that has been used, by volume. Each restore makes a newer one. */
   readonly #used = new Map<string, number>();
+  /** The ids of restores. */
+  readonly #checked = new Set<string>();
+  /** How often a writer has started, by volume. */
+  readonly #starts = new Map<string, number>();
+  /** The volumes whose latest failover has kept all writes. */
+  readonly lossless = new Set<string>();
 
   /** Before the world is set up. */
   constructor(world: World) {
     this.#world = world;
     this.steps = new VolumeSteps(world);
+    // a running writer has later writes than any copy
+    this.steps.stampOf = (volume) => (this.writerOf(volume) ? 0 : (this.#starts.get(volume) ?? 0));
     for (const machine of world.machines)
       machine.engine.onStart = ({ spec }) => {
         for (const volume of writtenVolumes(spec.mounts)) this.#checkStart(machine, volume);
@@ -81,7 +90,27 @@ export class Databases {
     const [content, used] = [this.steps.contents.get(`${name}/${volume}`), this.#used.get(volume)];
     if (used === undefined) this.steps.contents.set(`${name}/${volume}`, 0);
     else if ((content ?? -1) < used) world.fail(`${volume} starts on ${name} with outdated or no data`);
-    else if (content !== used) world.trace.log("CHECK", `${volume} has failed over to ${name}`);
+    else if (content !== used) this.#checkFailover(name, volume, content ?? 0);
     this.#used.set(volume, content ?? 0);
+    this.#starts.set(volume, (this.#starts.get(volume) ?? 0) + 1);
+  }
+
+  #checkFailover(machine: string, volume: string, content: number): void {
+    const isLossless = this.steps.stamps.get(content) === this.#starts.get(volume);
+    this.lossless[isLossless ? "add" : "delete"](volume);
+    this.#world.trace.log(
+      "CHECK",
+      `${volume} has failed over to ${machine}${isLossless ? " without loss" : ""}`,
+    );
+    // several can follow each other without a writer in between
+    const restores = (this.#world.view()?.of(OPERATIONS).list() ?? []).filter(
+      ({ id, volumes: [first] }) =>
+        first?.name === volume && first.toCreatedAt !== 0 && !this.#checked.has(id),
+    );
+    for (const { id } of restores) this.#checked.add(id);
+    const isPromised =
+      restores.length > 0 &&
+      restores.every(({ lastCopy, volumes }) => lastCopy && !volumes[0]?.points?.shortfall);
+    if (isPromised && !isLossless) this.#world.fail(`${volume} has lost writes in spite of a last copy`);
   }
 }

@@ -1,3 +1,4 @@
+import { messageOf } from "@creel/shared";
 import { Faults } from "../faults.ts";
 import type { World } from "../world.ts";
 import { Databases } from "./databases.ts";
@@ -16,12 +17,29 @@ export async function failOverUnderFaults(world: World, minutes: number): Promis
 
   const end = world.time.now + minutes * 60_000;
   while (world.time.now < end && world.failure === undefined) {
-    const victim = databases.writerOf(world.pick(["db", "files"])) ?? world.pick(world.machines);
+    const service = world.pick(["db", "files"]);
+    const victim = databases.writerOf(service) ?? world.pick(world.machines);
     // many end around the moment of the failover
     const ms = world.randomInt(35_000, world.pick([60_000, 100_000]));
-    faults.strike(victim, ms);
+    const event = world.pick(["strike", "strike", "strike", "disk", "promotion", "shutdown"]);
+    if (event === "disk") faults.failDisk(victim, ms);
+    if (event === "shutdown") faults.shutDown(victim, ms);
+    if (event === "promotion") promote(world, service);
+    if (event === "strike" || world.chance(0.4)) {
+      await world.advance(world.randomInt(0, 12_000));
+      faults.strike(victim, ms);
+    }
     await world.advance(ms + world.randomInt(0, 30_000));
   }
   faults.stop();
   await databases.awaitProtection(RECOVERY_MS);
+}
+
+/** Without `--accept-loss`, which leaves it to the operator that a node without a lease is off. */
+function promote(world: World, service: string): void {
+  world.trace.log("FAULT", `the operator promotes ${service}`);
+  world
+    .leader()
+    ?.features.failover.promote(service, false)
+    .catch((error: unknown) => world.trace.log("FAULT", `refused: ${messageOf(error)}`));
 }

@@ -44,7 +44,10 @@ export function restore(command: Command, bind: Bind): void {
     .option("--from <node>", "source node, if several nodes have had a volume with this name")
     .option("--only", "do not restore the other volumes that were backed up with it")
     .option("--accept-loss", ACCEPT_LOSS)
-    .option("--lost", "restore all volumes of services whose data is missing or on a node that is down")
+    .option(
+      "--lost",
+      "restore all volumes of services whose data is missing, on a failed disk or on a node that is down",
+    )
     .action(
       bind(async (context: Context, Volume: string | undefined, o: Options) => {
         if (o.lost && (Volume ?? o.snapshot ?? o.time ?? o.to ?? o.from) !== undefined)
@@ -109,7 +112,9 @@ async function start(
 }
 
 /** What services have lost, or may have. */
-type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode"> & { isSilent: boolean };
+type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode" | "DiskFailed"> & {
+  isSilent: boolean;
+};
 
 async function candidates({ client }: Context): Promise<Candidate[]> {
   const { SilentNodes = [] } = await client.call("GET /creel/backups", { query: { survey: true } });
@@ -121,7 +126,7 @@ async function candidates({ client }: Context): Promise<Candidate[]> {
   );
   return [...volumes, ...folders].map((each) => ({
     ...each,
-    isSilent: each.State === "present" && SilentNodes.includes(each.Node),
+    isSilent: each.State === "present" && !each.DiskFailed && SilentNodes.includes(each.Node),
   }));
 }
 
@@ -143,8 +148,10 @@ export async function restoreLost(context: Context, o: Options, except: string[]
     },
   });
   const lost = volumes.filter(
-    ({ Name, State, PerNode }) =>
-      State !== "present" && !except.includes(Name) && !(PerNode && State.startsWith("node")),
+    ({ Name, State, PerNode, DiskFailed }) =>
+      (State !== "present" || (DiskFailed && !PerNode)) &&
+      !except.includes(Name) &&
+      !(PerNode && State.startsWith("node")),
   );
   const silent = new Set(volumes.filter(({ isSilent }) => isSilent).map(({ Node }) => Node));
   for (const node of silent)

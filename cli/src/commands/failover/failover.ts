@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 
 const view: ListView<FailoverStatus> = {
   fields: {
@@ -36,4 +37,19 @@ export function ack(command: Command, bind: Bind): void {
     }),
   );
   examples(command, "creel failover ack shop_db");
+}
+
+/** `creel failover promote` */
+export function promote(command: Command, bind: Bind): void {
+  followOptions(command)
+    .argument("<name>", "full name of the service, or of one of its volumes")
+    .option("--accept-loss", "use the standby copy as it is if no last copy can be made")
+    .action(
+      bind(async (context: Context, name: string, o: FollowOptions & { acceptLoss?: boolean }) => {
+        const query = { name, acceptLoss: o.acceptLoss };
+        const { Operations } = await context.client.call("POST /creel/failover/promote", { query });
+        await followOperations(context, Operations, o);
+      }),
+    );
+  examples(command, "creel failover promote shop_db", "creel failover promote shop_db --accept-loss");
 }

@@ -1,4 +1,5 @@
 // The steps of each kind of operation, in their order, and what takes an operation from one to the next.
+
 import { type Millis, messageOf } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
@@ -7,6 +8,7 @@ import { ended, isActive, replacesData } from "../../locations/mod.ts";
 import { isDone, type Step, type Workflow } from "../../runner/workflow.ts";
 import { awaitStart, type OperationProgress, type OperationTurn, stop, switchOver } from "../volume-holds.ts";
 import { runAndRecord } from "./backups.ts";
+import { promote } from "./promotion.ts";
 import { fill, install, pass, release } from "./replacements.ts";
 import type { Work } from "./work.ts";
 
@@ -28,10 +30,11 @@ const BACKUP: PhaseStep[] = [
   { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(runAndRecord) },
 ];
 /** Tasks are stopped in a round of the loops, since only then the scheduler has no assignment under way. */
+const STOP: PhaseStep = { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", advance: stop };
 const MOVE: PhaseStep[] = [
   WAIT,
   { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(fill) },
-  { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", advance: stop },
+  STOP,
   { phase: Phase.PHASE_FINISHING, text: "copying the rest", perform: onNodes((work) => pass(work, true)) },
   { phase: Phase.PHASE_INSTALLING, text: "switching over", perform: onNodes(install) },
   { phase: Phase.PHASE_SWITCHING, text: "switching over", advance: switchOver },
@@ -39,10 +42,19 @@ const MOVE: PhaseStep[] = [
   { phase: Phase.PHASE_RELEASING, text: "cleaning up", perform: onNodes(release) },
 ];
 const RESTORE = MOVE.filter(({ phase }) => phase !== Phase.PHASE_FINISHING);
+/** The standby has most of the data already, so nothing is copied while the tasks run. */
+const PROMOTION: PhaseStep[] = [
+  WAIT,
+  { phase: Phase.PHASE_RUNNING, text: "begun", advance: ({ now }) => ({ data: { stoppedAt: now } }) },
+  STOP,
+  { phase: Phase.PHASE_FINISHING, text: "making a last copy", perform: onNodes(promote) },
+  ...MOVE.filter(({ phase }) => phase > Phase.PHASE_FINISHING),
+];
 
 /** The operation's current step and those after it; none once it has ended. */
-export function stepsLeft({ kind, phase }: Operation): PhaseStep[] {
-  return (kind === "move" ? MOVE : kind === "restore" ? RESTORE : BACKUP).filter(
+export function stepsLeft({ kind, phase, lastCopy }: Operation): PhaseStep[] {
+  const restore = lastCopy ? PROMOTION : RESTORE;
+  return (kind === "move" ? MOVE : kind === "restore" ? restore : BACKUP).filter(
     (step) => step.phase >= phase,
   );
 }

@@ -7,7 +7,7 @@ import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { isCopyOf, standbyOf } from "../../locations/mod.ts";
 import { isReady, type StoreView } from "../../store/mod.ts";
-import type { Holding } from "../holding.ts";
+import { type Holding, isLost } from "../holding.ts";
 import { allHoldings, holdingsNamed } from "../inventory.ts";
 import { isOwn } from "../recovery.ts";
 import type { Catalog } from "./catalog.ts";
@@ -34,13 +34,13 @@ export function standbyFor(
   const [lost, other] = holdingsNamed(view, name).filter(
     (each) => !From || From === each.hostname || From === each.nodeId,
   );
-  const copy = lost && !other && (isChosen || lost.state !== "present") ? standbyOf(view, lost) : undefined;
+  const copy = lost && !other && (isChosen || isLost(view, lost)) ? standbyOf(view, lost) : undefined;
   if (!copy || !isReady(view.node(copy.nodeId)) || (nodeId && nodeId !== copy.nodeId)) return undefined;
   const all = allHoldings(view).filter((each) => isCopyOf(copy, each));
   const holdings = all.filter((each) => !request.Only || each.name === name);
   if (isChosen) return { copy, holdings, contested: [] };
   // the others would have to leave their node, and lose their newer data
-  if (all.some(({ state }) => state === "present")) return undefined;
+  if (!all.every((each) => isLost(view, each))) return undefined;
   const mayBeNewer = ({ series, included }: Holding): boolean => {
     const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
     // WAL is of no use before the first backup
@@ -49,22 +49,31 @@ export function standbyFor(
   return { copy, holdings, contested: holdings.filter(mayBeNewer).map((each) => each.name) };
 }
 
+/** The plan that restores a volume from the copy's recorded generation. */
+export function planOfCopy(
+  { generation: id, time }: StandbyCopy,
+  { name, series, hostname }: Holding,
+): VolumePlan & { name: string } {
+  const snapshot = RepositorySnapshot.fromPartial({
+    id,
+    time,
+    series,
+    hostname,
+    volume: name,
+    method: "standby",
+  });
+  return { name, snapshot, replay: undefined, points: { reached: time, newest: time, shortfall: "" } };
+}
+
 /** For each volume, the newer of its standby copy and its backup. */
 export function planWithStandby(
   catalog: Catalog,
   { copy, holdings, contested }: StandbySource,
 ): (VolumePlan & { name: string })[] {
-  const { generation: id, time } = copy;
-  return holdings.map(({ name, series, hostname }) => {
-    const snapshot = RepositorySnapshot.fromPartial({
-      id,
-      time,
-      series,
-      hostname,
-      volume: name,
-      method: "standby",
-    });
-    const own = { name, snapshot, replay: undefined, points: { reached: time, newest: time, shortfall: "" } };
+  const { time } = copy;
+  return holdings.map((holding) => {
+    const own = planOfCopy(copy, holding);
+    const { name, snapshot } = own;
     if (!contested.includes(name)) return own;
     if (!catalog.snapshots.some((each) => each.volume === name && isOwn(catalog.view, each)))
       return {
