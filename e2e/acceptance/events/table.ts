@@ -4,6 +4,7 @@ import { randomFrom } from "../../src/random.ts";
 import type { Application } from "../application.ts";
 import type { Disruption } from "../invariants.ts";
 import type { World } from "../world.ts";
+import { besideControl, TRIALS } from "./control.ts";
 import { backUp, backUpAndRestore, drain, moveVolume, stopDatabase, unreachableRepository } from "./data.ts";
 import {
   lateAddresses,
@@ -135,6 +136,14 @@ export function eventsFor(app: Application, nodes: number): Event[] {
       run: (world: World) => loseEachNode(world, death),
       disruption: { reason: "a failover takes about a minute (docs/data/failover.md)" },
       weight: 0.1,
+      applies: several,
+    })),
+    ...Object.entries(TRIALS).map(([name, trial]) => ({
+      name: `control:${name}`,
+      run: (world: World) => besideControl(world, trial),
+      disruption: NODE_DOWN,
+      // a power cut takes over ten minutes
+      weight: name === "power-cut" ? 0 : 0.1,
       applies: several,
     })),
     { name: "lose-cluster", run: loseCluster, disruption: NODE_DOWN, weight: 0.5 },
