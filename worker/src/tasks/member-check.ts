@@ -1,6 +1,7 @@
 import { Backoff, messageOf, sleep } from "@creel/shared";
 import { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
+import { ownPause } from "../engine/own-pauses.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 
 const PAUSE_MS = 500;
@@ -52,6 +53,8 @@ export async function watchMember(
     "paused";
 
   while (!stopped.aborted) {
+    // or the wait would count as a timeout
+    if (ownPause() && (await isPaused())) await ownPause();
     // the last result stands while the engine restarts, and while a backup pauses the container
     const exit = await calls.retry(run).catch(async (error: unknown) => {
       if (await isPaused()) return undefined;

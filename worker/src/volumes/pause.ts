@@ -3,6 +3,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, isCreelError, Semaphore, sleep } from "@creel/shared";
+import { asOwnPause } from "../engine/own-pauses.ts";
 import { failure, type StepContext, type VolumeEnvironment, watched } from "./environment.ts";
 import { type Place, usersOf } from "./volume.ts";
 
@@ -19,14 +20,15 @@ type Environment = Pick<VolumeEnvironment, "engine" | "dir" | "clock">;
 const turns = new Semaphore(1, MAX_QUEUED);
 
 /** Runs `work` while all that write to these places are paused, for at most `limitMs`. Throws if something may have written meanwhile. */
-export const whilePaused: typeof pauseFor = (context, places, limitMs, work) =>
-  turns.run(() => pauseFor(context, places, limitMs, work), context.signal);
+export const whilePaused: typeof pauseFor = (context, places, limitMs, work, remedy) =>
+  turns.run(() => asOwnPause(() => pauseFor(context, places, limitMs, work, remedy)), context.signal);
 
 async function pauseFor(
   context: StepContext,
   places: Place[],
   limitMs: number,
   work: (context: StepContext, paused: boolean) => Promise<void>,
+  remedy = "give the service a dump command, or raise --max-pause",
 ): Promise<{ paused: boolean; pausedFor: number }> {
   const { engine, clock } = context;
   const names = places.map(({ name }) => name).join(", ");
@@ -57,7 +59,7 @@ async function pauseFor(
   const check = () => {
     if (!paused || clock.now() < began + limitMs) return confirm();
     throw failure(
-      `the last pass over volume ${names} took longer than the ${limitMs / 1000} s for which tasks may be paused: give the service a dump command, or raise --max-pause`,
+      `the last pass over volume ${names} took longer than the ${limitMs / 1000} s for which tasks may be paused: ${remedy}`,
     );
   };
   // first, so that the next creeld resumes them if this one dies

@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { setImmediate as tick } from "node:timers/promises";
+import { CreelError } from "@creel/shared";
+import { asOwnPause, waitingForOwnPause } from "../src/engine/own-pauses.ts";
+
+describe("a command in a paused container", () => {
+  let isPaused: boolean;
+  const exec = waitingForOwnPause(async (ticks: number) => {
+    const isRefused = isPaused;
+    for (let i = 0; i < ticks; i++) await tick();
+    if (isRefused)
+      throw new CreelError("conflict", {
+        message: "Container db is paused, unpause the container before exec",
+      });
+    return "ran";
+  });
+
+  it("waits for Creel's own pause, also if that ends before the refusal arrives", async () => {
+    isPaused = true;
+    const pause = asOwnPause(async () => {
+      await tick();
+      isPaused = false;
+    });
+    assert.deepEqual(await Promise.all([exec(0), exec(3), pause]), ["ran", "ran", undefined]);
+  });
+
+  it("is refused during a user's pause", async () => {
+    isPaused = true;
+    await assert.rejects(exec(0), /is paused/);
+    await assert.rejects(Promise.all([asOwnPause(tick), exec(0)]), /is paused/);
+  });
+});
