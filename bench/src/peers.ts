@@ -26,6 +26,8 @@ const PACKAGES = {
   rsync: "rsync",
   sshd: "openssh-server",
   busybox: "busybox-static",
+  "mkfs.xfs": "xfsprogs",
+  "mkfs.btrfs": "btrfs-progs",
   zstd: "zstd",
 } as const;
 

@@ -9,7 +9,7 @@ import { Rest } from "../rest.ts";
 import { native, root } from "../root.ts";
 import { makePrivateDirectory, type Owner } from "./caller.ts";
 import { removeCgroups, thawCgroups } from "./cgroups.ts";
-import { NodeDisk } from "./node-disk.ts";
+import { type FileSystem, NodeDisk } from "./node-disk.ts";
 import {
   hostProcesses,
   isUp,
@@ -38,6 +38,8 @@ export interface LabOptions {
   join: boolean;
   /** Gives each host a disk of this size for its data root. */
   diskMegabytes?: number | undefined;
+  /** Of those disks; ext4 by default. */
+  fileSystem?: FileSystem;
   /** Additional flags for each creeld. */
   flags?: string[];
   /** The checkout or package whose creeld the hosts run; default: this one. */
@@ -302,7 +304,7 @@ export class Lab {
     for (const { name } of this.#state.nodes) {
       // The directory keeps the other members of the owner's group away from the socket.
       if (owner) makePrivateDirectory(join(this.dir, name), owner);
-      if (options.diskMegabytes) this.disk(name).format(options.diskMegabytes).mount();
+      if (options.diskMegabytes) this.disk(name).format(options.diskMegabytes, options.fileSystem).mount();
       if (options.installation) this.install(name, options.installation);
     }
     const flags = [...(owner ? ["--group", String(owner.gid)] : []), ...(options.flags ?? [])];

@@ -12,14 +12,23 @@ const RELEASE_MS = 60_000;
 const run = (program = "", ...args: string[]): string =>
   execFileSync(program, args, { encoding: "utf8", stdio: "pipe" });
 
-/** An ext4 disk of one lab host, in a sparse file beside its mount point. */
+/** The file systems of disks. The faults need ext4, except that {@link NodeDisk.fail} also works on XFS. */
+export const FILE_SYSTEMS = ["ext4", "xfs", "btrfs"] as const;
+/** One of {@link FILE_SYSTEMS}. */
+export type FileSystem = (typeof FILE_SYSTEMS)[number];
+
+/** A disk of one lab host, in a sparse file beside its mount point. */
 export class NodeDisk {
   readonly mountPoint: string;
-  readonly #image: string;
+  #kind: FileSystem;
 
   constructor(mountPoint: string) {
     this.mountPoint = mountPoint;
-    this.#image = `${mountPoint}.ext4`;
+    this.#kind = FILE_SYSTEMS.find((kind) => existsSync(`${mountPoint}.${kind}`)) ?? "ext4";
+  }
+
+  get #image(): string {
+    return `${this.mountPoint}.${this.#kind}`;
   }
 
   get exists(): boolean {
@@ -28,12 +37,15 @@ export class NodeDisk {
 
   /** For a host that is already running, since it does not see this machine's later mounts. */
   get mountCommand(): string[] {
-    return ["mount", "-o", "loop,errors=remount-ro,noinit_itable", this.#image, this.mountPoint];
+    const options = this.#kind === "ext4" ? "loop,errors=remount-ro,noinit_itable" : "loop";
+    return ["mount", "-o", options, this.#image, this.mountPoint];
   }
 
-  format(megabytes: number): this {
+  format(megabytes: number, kind: FileSystem = "ext4"): this {
+    this.#kind = kind;
     mkdirSync(this.mountPoint, { recursive: true });
-    run("mkfs.ext4", "-qF", "-E", "lazy_journal_init=1", this.#image, `${megabytes}M`);
+    run("truncate", `--size=${megabytes}M`, this.#image);
+    run(`mkfs.${kind}`, ...(kind === "ext4" ? ["-qF", "-E", "lazy_journal_init=1"] : ["-qf"]), this.#image);
     return this;
   }
 
@@ -48,6 +60,13 @@ export class NodeDisk {
     mkdirSync(this.mountPoint);
     for (const end = Date.now() + RELEASE_MS; run("losetup", "-j", this.#image) !== ""; await delay(50))
       if (Date.now() > end) throw new Error(`${this.#image} is still in use`);
+  }
+
+  /** What the device has been given so far, with what was still in the page cache. */
+  bytesWritten(): number {
+    run("sync", "-f", this.mountPoint);
+    const counters = readFileSync(`/sys/block/${this.#requireDevice()}/stat`, "utf8").trim().split(/\s+/);
+    return Number(counters[6]) * 512;
   }
 
   /** All further I/O fails, and what was only in the page cache is lost. */
@@ -71,7 +90,7 @@ export class NodeDisk {
   /** The loop device at the mount point, if it is that of this image. */
   #device(): string | undefined {
     const image = realpathSync(this.#image);
-    const source = readMounts().findLast(({ mountPoint }) => `${mountPoint}.ext4` === image)?.source;
+    const source = readMounts().findLast(({ mountPoint }) => `${mountPoint}.${this.#kind}` === image)?.source;
     if (!source?.startsWith("/dev/loop")) return undefined;
     const device = basename(source);
     return readFileSync(`/sys/block/${device}/loop/backing_file`, "utf8").trim() === image
