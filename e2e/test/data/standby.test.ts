@@ -139,6 +139,30 @@ describe("a standby copy", function () {
     assert.equal(readFileSync(join(lab.dir, "node1/data/volumes", Name, "_data/row"), "utf8"), "new\n");
   });
 
+  it("reports a long pause, for which commands wait [long]", async () => {
+    const project = await start();
+    const pauses = async () =>
+      (await lab.rest("node1").get<{ Risks: { Kind: string }[] }>("/creel/status")).Risks.some(
+        ({ Kind }) => Kind === "standby-pause",
+      );
+    // many files that keep changing, each of which the pause has to copy
+    const touch = "while :; do busybox touch /data/many/*; sleep 0.5; done";
+    await project.sh(
+      "app",
+      `mkdir /data/many; cd /data/many; busybox truncate -s 16M $(busybox seq 200); (${touch}) >/dev/null 2>&1 &`,
+    );
+    for (
+      const end = Date.now() + WAIT_MS;
+      !(await pauses());
+      assert.ok(Date.now() < end, "no pause is reported")
+    )
+      assert.equal(await project.sh("app", "cat /data/row"), "old");
+    assert.match(
+      (await project.run(["status"])).stdout,
+      /site_app was paused for [\d.]+ s.*XFS\s+or\s+btrfs/s,
+    );
+  });
+
   for (const hasWal of [false, true])
     it(`of a busy PostgreSQL ${hasWal ? "yields to its newer WAL" : "has all that the restore claims, and gets a successor"} [long]`, async () => {
       const shop = new Shop(lab);

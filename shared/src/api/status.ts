@@ -81,6 +81,7 @@ export type RiskKind =
   | "full-network"
   | "ineffective-setting"
   | "no-failover"
+  | "standby-pause"
   | "no-backups"
   | "alerts-refused"
   | "no-heartbeat";

@@ -28,6 +28,8 @@ export const TOOLS = {
   chromium: ["chromium"],
   tmux: ["tmux"],
   btrfs: ["btrfs-progs"],
+  "mkfs.ext4": ["e2fsprogs"],
+  "mkfs.xfs": ["xfsprogs"],
   getfattr: ["attr"],
   nft: ["nftables"],
   conntrack: ["conntrack"],

@@ -20,13 +20,17 @@ export interface SnapshotPlan {
   paths: string[];
 }
 
+/** Whether the path is on btrfs. */
+export function isBtrfs(path: string): boolean {
+  return statfsSync(path).type >>> 0 === BTRFS;
+}
+
 /** Undefined unless snapshots would have all that is in these folders or files. */
 export async function planSnapshots(
   context: StepContext,
   folders: string[],
 ): Promise<SnapshotPlan | undefined> {
   const sources = folders.map((folder) => realpathSync(folder));
-  const isBtrfs = (path: string) => statfsSync(path).type >>> 0 === BTRFS;
   if (![context.dir, ...sources].every(isBtrfs) || !isInstalled("btrfs")) return undefined;
   const [subvolumes, paths] = [new Set<string>(), [] as string[]];
   for (const source of sources) {
@@ -59,7 +63,7 @@ export async function takeSnapshots(context: StepContext, { subvolumes }: Snapsh
       snapshot,
     ]);
     if (code === 0) continue;
-    context.logger.warn({ error: lastLines(errors) }, "could not take a snapshot for a backup");
+    context.logger.warn({ error: lastLines(errors) }, "could not take a snapshot of a volume");
     return false;
   }
   return true;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { messageOf, type Timer } from "@creel/shared";
 import { removeTree } from "@creel/shared/remove-tree";
 import type { VolumeEnvironment } from "./environment.ts";
-import { Mirror, mirrorsIn } from "./mirror.ts";
+import { FREE_FOR_STANDBY, Mirror, mirrorsIn, STANDBY } from "./mirror.ts";
 import { freeShare } from "./room.ts";
 
 /** So much of the disk has to be free for mirrors to stay until the next backup. */
@@ -69,11 +69,16 @@ export class MirrorKeeper {
         progress !== undefined &&
         clock.now() - progress.mtimeMs < MAX_UNUSED_MS &&
         existsSync(readFileSync(join(dir, "source"), "utf8"));
-      if (isUseful && freeShare(dir, bytes) >= FREE_TO_KEEP) continue;
+      if (isUseful && freeShare(dir, bytes) >= this.#freeToKeep(dir)) continue;
       // first, so that a part of it never counts as a mirror
       await rm(join(dir, "progress"), { force: true });
       await removeTree(dir);
     }
+  }
+
+  #freeToKeep(dir: string): number {
+    const standby = new Mirror(this.#environment, readFileSync(join(dir, "source"), "utf8"), STANDBY);
+    return standby.dir === dir ? FREE_FOR_STANDBY : FREE_TO_KEEP;
   }
 
   #all(): string[] {

@@ -2,15 +2,16 @@
 // since, and never waits for the repository.
 
 import { createHash } from "node:crypto";
-import { existsSync, lstatSync, mkdirSync, readFileSync, statfsSync, statSync } from "node:fs";
-import { readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
+import { existsSync, lstatSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { readFile, rename, rm, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { CreelError } from "@creel/shared";
 import { refuseMounts, removeTree } from "@creel/shared/remove-tree";
 import { failure, type StepContext } from "./environment.ts";
+import { cloneLarge, copyLarge, decoded, largest, type SizedFile } from "./large-files.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
-import { patchFile } from "./patch.ts";
+import { LARGE_BYTES } from "./patch.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
 import { freeShare } from "./room.ts";
 import { EXACT_COPY, isPartial, VANISHED, withAclRetry } from "./rsync.ts";
@@ -18,17 +19,18 @@ import { EXACT_COPY, isPartial, VANISHED, withAclRetry } from "./rsync.ts";
 /** The name of the stored folder in every snapshot of files. */
 export const DATA = "_data";
 
+/** The purpose of the mirrors of standby copies. A backup may work on its own for hours. */
+export const STANDBY = "standby";
+/** A backup can do without a mirror, but a standby copy cannot. So its mirror is made, and stays, while this share of the disk is free. */
+export const FREE_FOR_STANDBY = 0.1;
+
 const RSYNC = ["rsync", ...EXACT_COPY, "--whole-file", ...OWN_ENTRIES.map((name) => `--exclude=/${name}`)];
 /** What tells find's entries apart, and changes with each change of them. */
 const IDENTITY = "%D %i %s %C@ %T@\\n";
-/** Such files go by `cp`, which is faster and clones them where the file system can. */
-const LARGE = { bytes: 4 << 20, count: 64 };
-/** btrfs and XFS. Elsewhere, a large file's copy is patched. */
-const CLONING = [0x9123683e, 0x58465342];
 /** Passes are repeated until one or its copying is this short, or it is not much shorter than the one before. */
 const SHORT_MS = { pass: 1_500, copying: 500 };
 const MAX_PASSES = 5;
-/** The share of the disk that has to stay free to make a mirror. */
+/** The share of the disk that has to stay free to make a backup's mirror. */
 const FREE_TO_MAKE = 0.12;
 /** A mirror that takes no more than this share of the free room is made on a fuller disk too. */
 const SMALL_SHARE = 0.25;
@@ -48,7 +50,8 @@ interface Changes {
   folders: Map<string, string>;
   /** The folders whose entries have changed. */
   touched: string[];
-  files: { path: string; isLarge: boolean }[];
+  /** The size is 0 unless it is a regular file with one name. */
+  files: SizedFile[];
 }
 
 /** The mirror of one folder or file. */
@@ -58,13 +61,20 @@ export class Mirror {
   /** It has the copy, and what is known of it. */
   readonly dir: string;
   readonly #source: string;
+  readonly #purpose: string;
   /** A backup can wait for an idle CPU. Any other copy is due at a time, also on a busy node. */
   readonly #lowPriority: boolean;
   #progress: Progress | undefined;
+  /** What this pass reads: the source, or a snapshot of it. */
+  #from: string;
+  /** The folders with large files that get their owners and modes in the last pass. */
+  #unfinished = new Set<string>();
 
   /** A source has one mirror for each `purpose`. */
   constructor({ dir }: Pick<Context, "dir">, source: string, purpose = "") {
     this.#source = source;
+    this.#from = source;
+    this.#purpose = purpose;
     this.#lowPriority = purpose === "";
     this.dir = join(
       mirrorsIn(dir),
@@ -79,10 +89,13 @@ export class Mirror {
   /** Copies while the source changes, until little is left. Throws if the disk has no room for that. */
   async fill(context: Context): Promise<void> {
     refuseMounts(this.path);
+    this.#from = this.#source;
     this.#progress = await this.#stored();
     await rm(join(this.dir, "progress"), { force: true });
-    if (!this.#progress) await this.#begin(context);
-    if (!this.#isFolder()) return;
+    if (!this.#isFolder()) {
+      if (!lstatSync(this.path, { throwIfNoEntry: false })?.isFile()) await this.#begin(context);
+      return await this.#copyFile(context, true);
+    }
     let [before, isFilled] = [Number.POSITIVE_INFINITY, false];
     for (let passes = 0; passes < MAX_PASSES; passes++) {
       const began = context.clock.now();
@@ -91,9 +104,11 @@ export class Mirror {
       const changes = await this.#look(context, { all, unchanged });
       const isKnown = this.#progress !== undefined && (await this.#hasSeen(context, unchanged));
       const looked = context.clock.now();
+      const cloned = passes === 0 && !this.#progress ? await this.#begin(context) : [];
       let isWhole = !this.#progress || (await this.#copy(context, changes, true));
+      const everything = ["-r", "--delete", ...cloned.map((name) => `--exclude=/${name}`)];
       // all by size and time, for a mirror that is new, and for changes that the times do not show
-      if (!isKnown) isWhole = (await this.#rsync(context, ["-r", "--delete"], true)) && isWhole;
+      if (!isKnown) isWhole = (await this.#rsync(context, everything, true)) && isWhole;
       if (!isWhole) continue;
       isFilled = true;
       const copying = context.clock.now() - looked;
@@ -106,12 +121,14 @@ export class Mirror {
     if (!isFilled) throw failure(`rsync could not copy all files of ${this.#source} on ${hostname()}`);
   }
 
-  /** Copies the rest, while nothing writes to the source. */
-  async finish(context: Context): Promise<void> {
+  /** Copies the rest, while nothing writes to the source, or from a snapshot of it. */
+  async finish(context: Context, snapshot?: string): Promise<void> {
     refuseMounts(this.path);
-    if (!this.#progress || !this.#isFolder()) {
+    this.#from = snapshot ?? this.#source;
+    if (!this.#isFolder()) return await this.#copyFile(context, false);
+    if (!this.#progress) {
       await removeTree(this.path);
-      await outputOf(context, ["cp", "-aT", "--reflink=auto", this.#source, this.path]);
+      await outputOf(context, ["cp", "-aT", "--reflink=auto", this.#from, this.path]);
       return;
     }
     const changes = await this.#look(context);
@@ -119,12 +136,26 @@ export class Mirror {
     this.#progress.folders = changes.folders;
   }
 
+  /** Throws unless the disk has room for it, with so many more bytes. */
+  requireSpace(bytes = 0): void {
+    const free = freeShare(this.dir, bytes);
+    if (this.#purpose === STANDBY && free < FREE_FOR_STANDBY)
+      throw failure(
+        `${hostname()} lacks the disk space for a local copy of the data, with a tenth of the disk to spare`,
+      );
+    if (this.#purpose !== STANDBY && free < Math.min(FREE_TO_MAKE, (1 - SMALL_SHARE) * freeShare(this.dir)))
+      throw failure(`${hostname()} has no disk space for a copy`);
+  }
+
   /** Notes what it has, for the next backup. That of a single file stays only with `always`. */
   async keep(always = false): Promise<void> {
     if (!this.#progress && !always) return await this.remove();
     const { since = 0, folders = [] } = this.#progress ?? {};
     await writeFile(join(this.dir, "source"), this.#source);
-    await writeFile(join(this.dir, "progress"), JSON.stringify([bootId(), since, [...folders]]));
+    await writeFile(
+      join(this.dir, "progress"),
+      JSON.stringify([bootId(), since, [...folders], [...this.#unfinished]]),
+    );
   }
 
   /** Changes with each `keep`. Undefined from the moment at which it is filled again or removed. */
@@ -143,7 +174,10 @@ export class Mirror {
   /** A mirror is not written through to the disk, so it does not count after the machine has restarted. */
   async #stored(): Promise<Progress | undefined> {
     try {
-      const [boot, since, folders] = JSON.parse(await readFile(join(this.dir, "progress"), "utf8"));
+      const [boot, since, folders, unfinished] = JSON.parse(
+        await readFile(join(this.dir, "progress"), "utf8"),
+      );
+      this.#unfinished = new Set(unfinished);
       return boot === bootId() && this.#isFolder() ? { since, folders: new Map(folders) } : undefined;
     } catch {
       // there is none, or it was cut off
@@ -151,18 +185,18 @@ export class Mirror {
     }
   }
 
-  async #begin(context: Context): Promise<void> {
+  /** Starts a new copy, if it fits. Returns the files that it has cloned. */
+  async #begin(context: Context): Promise<string[]> {
     await this.remove();
     mkdirSync(this.dir, { recursive: true, mode: 0o700 });
+    const cloned = await cloneLarge(context, this.#source, this.path);
+    const clonedBytes = cloned.reduce((sum, name) => sum + lstatSync(join(this.path, name)).blocks * 512, 0);
     // du fails if a file vanishes, and still has the sum
     const { output } = await runProgram(context, ["du", "-sB1", this.#source], {
       lowPriority: this.#lowPriority,
     });
-    const [before, after] = [0, Number.parseInt(String(output), 10) || 0].map((bytes) =>
-      freeShare(this.dir, bytes),
-    );
-    if (after! < Math.min(FREE_TO_MAKE, (1 - SMALL_SHARE) * before!))
-      throw failure(`${hostname()} has no disk space for a copy`);
+    this.requireSpace(Math.max(0, (Number.parseInt(String(output), 10) || 0) - clonedBytes));
+    return cloned;
   }
 
   /** Whether the last pass has seen all these entries as they are. It has not if the clock was wrong, or another disk was mounted. */
@@ -185,15 +219,16 @@ export class Mirror {
       ...[...changed, "-printf", "%y %s,%n %P\\0", "-o", ...listing(lists.unchanged), ")"],
     ];
     const changes: Changes = { folders: new Map(), touched: [], files: [] };
-    for (const line of await find(context, this.#source, expression)) {
+    for (const line of await find(context, this.#from, expression)) {
       const end = line.indexOf(" ", 2);
       const [type, facts, path] = [line[0], line.slice(2, end), line.slice(end + 1)];
       if (type === "D") changes.folders.set(path, facts);
       else if (type === "d") changes.touched.push(path);
-      else {
-        const isLarge = type === "f" && facts.endsWith(",1") && Number.parseInt(facts, 10) >= LARGE.bytes;
-        changes.files.push({ path, isLarge });
-      }
+      else
+        changes.files.push({
+          path,
+          bytes: type === "f" && facts.endsWith(",1") ? Number.parseInt(facts, 10) : 0,
+        });
     }
     return changes;
   }
@@ -210,8 +245,10 @@ export class Mirror {
       this.#progress?.folders.get(path) === inode ? [] : path,
     );
     const cloned = new Set<string>();
-    for (const { path } of files.filter(({ isLarge }) => isLarge).slice(0, LARGE.count))
-      if (await this.#clone(context, path, isLive)) cloned.add(path);
+    for (const path of largest(files)) {
+      const file = { from: this.#from, to: this.path, name: decoded(path) };
+      if (await copyLarge(context, file, isLive && this.#lowPriority)) cloned.add(path);
+    }
     const inside = (path: string) => `${path}/`;
     const run = async (paths: string[], ...own: string[]) => {
       if (paths.length === 0) return true;
@@ -223,47 +260,31 @@ export class Mirror {
     const rest = files.flatMap(({ path }) => (cloned.has(path) ? [] : path));
     const hasFiles = await run([...moved.map(inside), ...rest], "--ignore-times");
     const parents = [...cloned].map((path) => (path.includes("/") ? dirname(path) : ""));
-    // the next pass has these anyway, and rsync would rewrite them whole
-    const busy = isLive
-      ? [...cloned].filter((path) => !/[*?[\\]/.test(path) && this.#hasChangedAgain(path))
-      : [];
+    for (const parent of parents) this.#unfinished.add(parent);
+    const unfinished = [...this.#unfinished].filter((path) => folders.has(path));
     const hasFolders = await run(
-      [...new Set([...touched, ...moved, ...parents])].map(inside),
+      [...new Set([...touched, ...moved, ...unfinished])].map(inside),
       "--delete",
-      ...busy.map((path) => `--exclude=/${path}`),
+      // rsync would rewrite a large file that has changed again, which the next pass has anyway
+      ...(isLive ? [`--max-size=${LARGE_BYTES - 1}`] : []),
     );
+    if (!isLive) this.#unfinished.clear();
     return hasFiles && hasFolders;
   }
 
-  #hasChangedAgain(path: string): boolean {
-    try {
-      return lstatSync(join(this.#source, path)).mtimeMs !== lstatSync(join(this.path, path)).mtimeMs;
-    } catch {
-      // rsync deals with what has vanished
-      return false;
-    }
-  }
-
-  /** Returns false for a file that is left to rsync. */
-  async #clone(context: Context, path: string, isLive: boolean): Promise<boolean> {
-    if (!/^[ -~]+$/.test(path)) return false;
-    const to = join(await realpath(this.path), path);
-    // a link that a task has made must not lead the copy out of the mirror
-    const parent = await realpath(dirname(to)).catch(() => "");
-    if (parent !== dirname(to) || !statSync(parent).isDirectory()) return false;
-    // rsync's pass over its folder then sets its owner and mode
-    if (
-      !CLONING.includes(statfsSync(parent).type) &&
-      (await patchFile(context, this.#source, this.path, path))
-    )
-      return true;
-    await removeTree(to);
-    const command = ["cp", "-aT", "--reflink=auto", join(this.#source, path), to];
-    return (await runProgram(context, command, { lowPriority: isLive && this.#lowPriority })).code === 0;
+  /** For a source that is a single file. */
+  async #copyFile(context: Context, isLive: boolean): Promise<void> {
+    const isCopied = await copyLarge(
+      context,
+      { from: this.#from, to: this.path, name: "" },
+      isLive && this.#lowPriority,
+    );
+    if (!isLive)
+      await outputOf(context, [...RSYNC, isCopied ? "--size-only" : "--ignore-times", this.#from, this.path]);
   }
 
   async #rsync(context: Context, options: string[], isLive: boolean): Promise<boolean> {
-    const command = [...RSYNC, ...options, `${this.#source}/`, `${this.path}/`];
+    const command = [...RSYNC, ...options, `${this.#from}/`, `${this.path}/`];
     const { code, errors } = await withAclRetry(() =>
       runProgram(context, command, { lowPriority: isLive && this.#lowPriority }),
     );

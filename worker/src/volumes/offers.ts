@@ -1,16 +1,19 @@
 // The side of a move that has the data: it lets one other node read a volume with rsync.
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
-import type { Timer } from "@creel/shared";
+import { messageOf, type Timer } from "@creel/shared";
 import type { Offer, Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { acceptHandOver } from "@creel/shared/tls";
+import { serveBlocks } from "./blocks.ts";
 import { changesOf } from "./changes.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
 import { startRelay } from "./link.ts";
+import { DATA, type Mirror } from "./mirror.ts";
+import { OWN_ENTRIES } from "./mount-points.ts";
 import { requireProgram, startProgram } from "./programs.ts";
 import { dataVolume, requireUnused } from "./volume.ts";
 
@@ -20,10 +23,24 @@ const IDLE_MS = 600_000;
 export const TICKET_LENGTH = 32;
 const TICKET_TIMEOUT_MS = 30_000;
 
-interface OpenOffer {
+/** Takes a path, a mount point and a command. Only that command sees the mount. */
+const WITH_BIND_MOUNT = [
+  "unshare",
+  "--mount",
+  "sh",
+  "-c",
+  'mount -n --rbind "$1" "$2" && shift 2 && exec "$@"',
+  "sh",
+];
+
+type Tickets = Pick<Offered, "ticket" | "relayTicket" | "blockTicket">;
+
+interface OpenOffer extends Tickets {
   nodeId: string;
-  ticket: string;
-  relayTicket: string;
+  /** What `blockTicket` reads. */
+  data: string | undefined;
+  /** The command that starts rsync, if any. */
+  wrapper: string[];
   /** rsync's configuration. */
   file: string;
   expiry?: Timer;
@@ -51,18 +68,38 @@ export class Offers {
   }
 
   /** Returns the tickets with which the node reads a folder. */
-  addFolder(path: string, nodeId: string): { ticket: string; relayTicket: string } {
+  addFolder(path: string, nodeId: string): Tickets {
+    return this.#add(path, nodeId);
+  }
+
+  /** The same for a mirror, whose large files the node can also read by blocks. */
+  addMirror({ dir, path }: Mirror, nodeId: string): Tickets {
+    return this.#add(dir, nodeId, path);
+  }
+
+  /** Offers a folder or file as if it were its own mirror, and writes nothing to its disk. */
+  addAsMirror(data: string, nodeId: string): Tickets {
+    const isFolder = statSync(data).isDirectory();
+    const root = join(this.#environment.runDir, isFolder ? "folder-offer" : "file-offer");
+    const mountPoint = join(root, DATA);
+    mkdirSync(isFolder ? mountPoint : root, { recursive: true, mode: 0o700 });
+    if (!isFolder) writeFileSync(mountPoint, "");
+    return this.#add(root, nodeId, data, [...WITH_BIND_MOUNT, data, mountPoint]);
+  }
+
+  #add(path: string, nodeId: string, data?: string, wrapper: string[] = []): Tickets {
     const { random, runDir } = this.#environment;
     const randomId = () => Buffer.from(random.bytes(TICKET_LENGTH / 2)).toString("hex");
-    const tickets = { ticket: randomId(), relayTicket: randomId() };
+    const tickets = { ticket: randomId(), relayTicket: randomId(), blockTicket: data && randomId() };
     mkdirSync(runDir, { recursive: true, mode: 0o700 });
     // not named after a ticket, since all users of the machine see rsync's arguments
     const file = join(runDir, `rsyncd-${randomId()}.conf`);
     // In a chroot, so that no link that a task makes meanwhile leads out of the volume.
     const settings = { path, "use chroot": "yes", "read only": "yes", uid: 0, gid: 0, "numeric ids": "yes" };
     const lines = Object.entries(settings).map(([key, value]) => `${key} = ${value}`);
+    if (data) lines.push(`exclude = ${OWN_ENTRIES.map((name) => `/${DATA}/${name}`).join(" ")}`);
     writeFileSync(file, ["reverse lookup = no", "[data]", ...lines, "munge symlinks = no", ""].join("\n"));
-    const open = { ...tickets, nodeId, file };
+    const open = { ...tickets, nodeId, file, data, wrapper };
     this.#open.add(open);
     this.#renew(open);
     return tickets;
@@ -80,7 +117,9 @@ export class Offers {
       const offers = [...this.#open].filter((offer) => offer.nodeId === nodeId);
       const relayed = offers.find((offer) => offer.relayTicket === ticket);
       const piped = offers.find((offer) => offer.ticket === ticket);
-      if (relayed)
+      const byBlocks = offers.find((offer) => offer.blockTicket === ticket);
+      if (byBlocks?.data) void this.#sendBlocks(socket, byBlocks, byBlocks.data);
+      else if (relayed)
         acceptHandOver(socket, (connection) =>
           this.#send(socket, relayed, (rsync) =>
             startRelay(this.#environment.engineBinary, rsync, connection),
@@ -107,10 +146,25 @@ export class Offers {
     stream.once("close", () => this.#streams.delete(stream));
   }
 
+  async #sendBlocks(socket: TLSSocket, offer: OpenOffer, data: string): Promise<void> {
+    offer.expiry?.cancel();
+    try {
+      await serveBlocks(socket, data);
+      socket.destroySoon();
+    } catch (error) {
+      this.#environment.logger.warn(
+        { error: messageOf(error) },
+        "could not send the changed blocks of a file",
+      );
+      socket.destroy();
+    }
+    this.#renew(offer);
+  }
+
   /** Starts rsync, which runs until the stream that `join` returns has closed. */
   #send(socket: Duplex, offer: OpenOffer, join: (rsync: ChildProcessWithoutNullStreams) => Duplex): void {
     const command = ["rsync", "--server", "--daemon", `--config=${offer.file}`, "--log-file=/dev/null", "."];
-    const rsync = attempt(() => startProgram(command));
+    const rsync = attempt(() => startProgram([...offer.wrapper, ...command]));
     const link = rsync && attempt(() => join(rsync.on("error", () => socket.destroy())));
     const end = () => {
       socket.destroy();

@@ -5,8 +5,9 @@ import { join } from "node:path";
 import type { StepContext } from "./environment.ts";
 import { outputOf } from "./programs.ts";
 
-const MIN_BYTES = 8 << 20;
-const BYTES = { read: 2 << 20, write: 16 << 10 };
+/** Smaller files are copied whole. */
+export const LARGE_BYTES: number = 1 << 20;
+const BYTES = { read: 2 << 20, skip: 64 << 10, page: 4 << 10 };
 const READERS = 3;
 
 /** Gives the copy of a large file the source's content and time. Returns false for a file that is left to rsync. */
@@ -32,15 +33,8 @@ export async function patchFile(
         source.read(wanted, { position }),
         copy.read(present, { position }),
       ]);
-      for (let at = 0; at < bytesRead; ) {
-        const differs = (start: number): boolean => {
-          const stop = Math.min(start + BYTES.write, bytesRead);
-          return start < stop && wanted.compare(present, start, stop, start, stop) !== 0;
-        };
-        let end = at;
-        while (differs(end)) end = Math.min(end + BYTES.write, bytesRead);
-        at += end > at ? (await copy.write(wanted, at, end - at, position + at)).bytesWritten : BYTES.write;
-      }
+      for (const [start, end] of differences(wanted.subarray(0, bytesRead), present))
+        await writeAt(copy, wanted.subarray(start, end), position + start);
     }
   };
   await Promise.all(Array.from({ length: READERS }, compare));
@@ -50,11 +44,39 @@ export async function patchFile(
   return true;
 }
 
+/** The start and end of each run of pages in which `present` differs from `wanted`. */
+export function* differences(wanted: Buffer, present: Buffer): Generator<[number, number]> {
+  const differs = (start: number, bytes: number): boolean => {
+    const stop = Math.min(start + bytes, wanted.length);
+    return start < stop && wanted.compare(present, start, stop, start, stop) !== 0;
+  };
+  for (let at = 0; at < wanted.length; ) {
+    if (!differs(at, BYTES.skip)) {
+      at += BYTES.skip;
+      continue;
+    }
+    while (!differs(at, BYTES.page)) at += BYTES.page;
+    const start = at;
+    while (differs(at, BYTES.page)) at += BYTES.page;
+    yield [start, Math.min(at, wanted.length)];
+  }
+}
+
+/** Writes all of the data. */
+export async function writeAt(file: FileHandle, data: Buffer, position: number): Promise<void> {
+  for (let done = 0; done < data.length; )
+    done += (await file.write(data, done, data.length - done, position + done)).bytesWritten;
+}
+
 /** Undefined unless it is a large file with one name, which no link of a task has led out of the folder. */
-async function openLarge(folder: string, name: string, flags: number): Promise<FileHandle | undefined> {
+export async function openLarge(
+  folder: string,
+  name: string,
+  flags: number,
+): Promise<FileHandle | undefined> {
   // rsync deals with what has vanished
   const stats = await lstat(join(folder, name)).catch(() => undefined);
-  if (!stats?.isFile() || stats.nlink > 1 || stats.size < MIN_BYTES || stats.mtimeMs < 0) return undefined;
+  if (!stats?.isFile() || stats.nlink > 1 || stats.size < LARGE_BYTES || stats.mtimeMs < 0) return undefined;
   const path = join(await realpath(folder), name);
   // likewise
   const file = await open(path, flags | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => undefined);

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync } from "node:fs";
+import { globSync, mkdirSync, mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, dropOldest, invalid, messageOf, Semaphore, toGrpc } from "@creel/shared";
 import { DockerResult } from "@creel/shared/gen/cluster/v1/docker.ts";
@@ -49,6 +49,10 @@ export async function recoverVolumes(
     () => resumePaused(environment),
     () => completeInstalls(environment),
     () => removeSnapshots(environment),
+    // those of standby copies
+    ...globSync("temp/*", { cwd: environment.dir }).map(
+      (temp) => () => removeSnapshots({ ...environment, dir: join(environment.dir, temp) }),
+    ),
     () => removePrograms(environment),
     () => remove(join(environment.dir, "temp")),
     () => remove(environment.runDir),
@@ -143,7 +147,9 @@ class Steps {
 
   async #run(step: Step, signal: AbortSignal, progress: (text: string) => void): Promise<Result> {
     signal.throwIfAborted();
-    const temp = join(this.#environment.dir, "temp");
+    const mayBeReadOnly =
+      step.kind?.$case === "standby" && step.kind.value.last && step.kind.value.action !== "receive";
+    const temp = join(mayBeReadOnly ? this.#environment.runDir : this.#environment.dir, "temp");
     mkdirSync(temp, { recursive: true, mode: 0o700 });
     const tempDir = mkdtempSync(`${temp}/`);
     try {

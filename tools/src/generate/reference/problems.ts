@@ -157,6 +157,8 @@ const RISKS: Record<RiskKind, string> = {
   "no-failover": "a service with `creel.failover` would not [fail over](../data/failover.md)",
   "ineffective-setting":
     "a label or a compose key [has no effect](service-policy.md#settings-without-effect)",
+  "standby-pause":
+    "the last refresh of a [standby copy](../data/failover.md#the-cost-of-a-refresh) paused its service for over a second",
   "shared-hostname": "several nodes have the same host name",
   "closed-ports":
     "a [firewall](../networking/firewall.md#if-a-firewall-blocks-your-site) blocks port 80 or 443 of a node",

@@ -1,25 +1,30 @@
 // The node with the data captures it in local mirrors, so that no pause waits for the network.
 
 import { createHash } from "node:crypto";
+import { statSync } from "node:fs";
 import { hostname } from "node:os";
 import { elapsed } from "@creel/shared";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { Captured } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { changesOf } from "../changes.ts";
+import { Captured, Offered, type StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { planSnapshots, removeSnapshots, takeSnapshots } from "../btrfs.ts";
+import { changesOf, diskUsage } from "../changes.ts";
 import { failure, type StepContext } from "../environment.ts";
 import { placeNamed } from "../folders.ts";
-import { Mirror } from "../mirror.ts";
+import { DATA, Mirror, STANDBY } from "../mirror.ts";
 import type { MirrorKeeper } from "../mirror-keeper.ts";
+import { isOwnEntry } from "../mount-points.ts";
 import type { Offers } from "../offers.ts";
 import { whilePaused } from "../pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, runProgram } from "../programs.ts";
 import { whileSpare, withinRoom } from "../room.ts";
-import type { Place } from "../volume.ts";
+import { isActive, type Place, usersOf } from "../volume.ts";
 
-/** A backup may work on its own mirrors for hours. */
-const PURPOSE = "standby";
 const MAX_PAUSE_MS = 60_000;
+const REMEDY = "put the data on XFS or btrfs, or for PostgreSQL use creel.backup.continuous instead";
+/** A generation is offered after its pause, and a write to a mapped file may carry the time of an earlier one. */
+const LAST_COPY_MARGIN_MS = 10 * 60_000;
 
+const pathsOf = (places: Place[]): string[] => places.map(({ mountpoint }) => mountpoint);
 const placesOf = (context: StepContext, { sources }: StandbyCopy): Promise<Place[]> =>
   Promise.all(sources.map(({ name, createdAt }) => placeNamed(context, name, createdAt)));
 
@@ -28,53 +33,130 @@ export async function capture(
   context: StepContext,
   keeper: MirrorKeeper,
   offers: Offers,
-  copy: StandbyCopy,
+  { copy, room }: StandbyStep,
 ): Promise<Captured> {
   const places = await placesOf(context, copy);
-  const paths = places.map(({ mountpoint }) => mountpoint);
+  const paths = pathsOf(places);
   const began = elapsed(context.clock);
-  const fingerprint = await fingerprintOf(context, paths);
+  const recent = changedAfter(context.clock.now() - FILE_TIME_LAG_MS);
+  for (const path of paths) await flush(context, path);
+  const fingerprint = await fingerprintOf(context, paths, recent);
   if (fingerprint !== "" && fingerprint === copy.fingerprint) return Captured.fromPartial({ fingerprint });
-  const fill = async (inner: StepContext, mirrors: Mirror[]): Promise<number> => {
+  const fill = async (inner: StepContext, mirrors: Mirror[]): Promise<Partial<Captured>> => {
     for (const mirror of mirrors) await mirror.fill(inner);
+    await requireSpace(inner, mirrors, room);
     const delay = Math.floor(elapsed(context.clock) - began);
-    await whilePaused(inner, places, MAX_PAUSE_MS, async (paused) => {
-      for (const mirror of mirrors) await mirror.finish(paused);
-    });
+    const pausedFor = Math.max(0, Math.round(await finish(inner, places, mirrors)));
     for (const mirror of mirrors) await mirror.keep(true);
-    return delay;
+    return { delay, pausedFor };
   };
-  const delay = await keeper.using(
+  const times = await keeper.using(
     paths,
     (mirrors) => whileSpare(context, (spare) => withinRoom(spare, (inner) => fill(inner, mirrors))),
-    PURPOSE,
+    STANDBY,
   );
-  const captured = Captured.fromPartial({ fingerprint, delay, version: await versionOf(context, copy) });
+  const captured = Captured.fromPartial({ ...times, fingerprint, version: await versionOf(context, copy) });
   for (const { name, mountpoint } of places) {
-    const { dir } = new Mirror(context, mountpoint, PURPOSE);
-    const changes = await changesOf(context, dir, { changedSince: copy.offeredAt, last: true });
+    const mirror = new Mirror(context, mountpoint, STANDBY);
+    const changes = await changesOf(context, mirror.dir, { changedSince: copy.offeredAt, last: true });
     const history = context.places.historyOf(name, copy.offeredAt);
-    captured.offers.push({ ...changes, ...history, ...offers.addFolder(dir, copy.nodeId) });
+    captured.offers.push({ ...changes, ...history, ...offers.addMirror(mirror, copy.nodeId) });
   }
   return captured;
+}
+
+/** Throws unless both nodes have the space for the filled mirrors. An older standby or leader tells no `room`. */
+async function requireSpace(
+  context: StepContext,
+  mirrors: Mirror[],
+  room: number | undefined,
+): Promise<void> {
+  for (const mirror of mirrors) mirror.requireSpace();
+  if (room === undefined) return;
+  let bytes = 0;
+  for (const { path } of mirrors) bytes += await diskUsage(context, path);
+  if (bytes < room) return;
+  // or each attempt would write them anew
+  for (const mirror of mirrors) await mirror.keep(true);
+  throw failure("the standby node has too little disk space for it");
+}
+
+/** Brings the mirrors to one moment, and returns the milliseconds for which tasks were paused. On btrfs, that is only for a snapshot. */
+async function finish(context: StepContext, places: Place[], mirrors: Mirror[]): Promise<number> {
+  // apart from the snapshots of backups
+  const dir = context.tempDir;
+  const plan = await planSnapshots({ ...context, dir }, pathsOf(places));
+  let snapshots: string[] | undefined;
+  const whileStill = async (paused: StepContext): Promise<void> => {
+    if (plan && (await takeSnapshots({ ...paused, dir }, plan))) snapshots = plan.paths;
+    else for (const mirror of mirrors) await mirror.finish(paused);
+  };
+  try {
+    const { pausedFor } = await whilePaused(context, places, MAX_PAUSE_MS, whileStill, REMEDY);
+    if (snapshots) for (const [i, mirror] of mirrors.entries()) await mirror.finish(context, snapshots[i]);
+    return pausedFor;
+  } finally {
+    await removeSnapshots({ ...context, dir });
+  }
+}
+
+/** Offers the data of stopped writers without a mirror, since their disk may be full or read-only. */
+export async function captureLast(
+  context: StepContext,
+  offers: Offers,
+  copy: StandbyCopy,
+): Promise<Captured> {
+  const captured = Captured.fromPartial({ version: await versionOfLast(context, copy) });
+  for (const { name, mountpoint } of await placesOf(context, copy)) {
+    const changes = await changesAsMirror(
+      context,
+      mountpoint,
+      copy.offeredAt && copy.offeredAt - LAST_COPY_MARGIN_MS,
+    );
+    const history = context.places.historyOf(name, copy.offeredAt);
+    captured.offers.push({ ...changes, ...history, ...offers.addAsMirror(mountpoint, copy.nodeId) });
+  }
+  return captured;
+}
+
+/** The changes of a source, with the paths that they would have in its mirror. */
+async function changesAsMirror(context: StepContext, path: string, changedSince: number): Promise<Offered> {
+  if (changedSince !== 0 && !statSync(path).isDirectory())
+    return Offered.fromPartial({ at: context.clock.now(), allChanged: true });
+  const changes = await changesOf(context, path, { changedSince, last: true });
+  const names = changes.changed
+    .toString("latin1")
+    .split("\0")
+    .slice(0, -1)
+    .map((name) => name.slice("./".length));
+  const list = names.filter((name) => !isOwnEntry(name)).map((name) => `./${DATA}/${name}\0`);
+  return { ...changes, changed: Buffer.from(list.join(""), "latin1") };
+}
+
+/** Stays the same while the data does. Throws if a container can write to it. */
+export async function versionOfLast(context: StepContext, copy: StandbyCopy): Promise<string> {
+  const places = await placesOf(context, copy);
+  for (const place of places) {
+    const writer = (await usersOf(context, place, true)).find(isActive);
+    if (writer) throw failure(`container ${writer.name} on ${hostname()} can still write to ${place.name}`);
+  }
+  const fingerprint = await fingerprintOf(context, pathsOf(places), ["-false"]);
+  if (fingerprint === "") throw failure(`the data cannot be read on ${hostname()}`);
+  return fingerprint;
 }
 
 /** Stays the same while the mirrors do. Throws if one has been removed for lack of disk space. */
 export async function versionOf(context: StepContext, copy: StandbyCopy): Promise<string> {
   const versions = (await placesOf(context, copy)).map(({ mountpoint }) =>
-    new Mirror(context, mountpoint, PURPOSE).version(),
+    new Mirror(context, mountpoint, STANDBY).version(),
   );
   if (versions.includes(undefined))
-    throw failure(
-      `${hostname()} lacks the disk space for a local copy of the data, with a fifth of the disk to spare`,
-    );
+    throw failure(`${hostname()} has removed its local copy of the data for lack of disk space`);
   return versions.join();
 }
 
-/** A digest of all inodes and their times. Empty if a file has only just changed, since its next change may get the same time. */
-async function fingerprintOf(context: StepContext, paths: string[]): Promise<string> {
-  const recent = changedAfter(context.clock.now() - FILE_TIME_LAG_MS);
-  for (const path of paths) await flush(context, path);
+/** A digest of all inodes and their times. Empty if a file passes find's test `recent`, since its next change may get the same time. */
+async function fingerprintOf(context: StepContext, paths: string[], recent: string[]): Promise<string> {
   const hash = createHash("sha256");
   let isBusy = false;
   const onOutput = (text: string): void => {

@@ -3,7 +3,7 @@ import type { StepContext } from "../environment.ts";
 import type { MirrorKeeper } from "../mirror-keeper.ts";
 import type { Offers } from "../offers.ts";
 import { prefetch } from "../unpack.ts";
-import { capture, versionOf } from "./source.ts";
+import { capture, captureLast, versionOf, versionOfLast } from "./source.ts";
 import { prune, receive, setAside, unpackStandby } from "./store.ts";
 
 /** Does a step for a standby copy, on either of its nodes. */
@@ -15,13 +15,17 @@ export async function doStandbyStep(
 ): Promise<Partial<StepResult> | undefined> {
   switch (step.action) {
     case "capture":
-      return { captured: await capture(context, keeper, offers, step.copy) };
+      return {
+        captured: await (step.last
+          ? captureLast(context, offers, step.copy)
+          : capture(context, keeper, offers, step)),
+      };
     case "receive":
       return void (await receive(context, step));
     case "version":
-      return { message: await versionOf(context, step.copy) };
+      return { message: await (step.last ? versionOfLast : versionOf)(context, step.copy) };
     case "prune":
-      return { ready: await prune(context, step.copy) };
+      return await prune(context, step.copy);
     case "prefetch":
       return void (await prefetch(context, step.prefetch));
     case "unpack":

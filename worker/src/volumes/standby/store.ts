@@ -1,17 +1,28 @@
-// The standby's node keeps generations in `standby/ID/GENERATION/INDEX/_data`. A new one shares unchanged files with the last by hard links.
+// The standby's node keeps generations in `standby/ID/GENERATION/INDEX/_data`. A new one shares files with the last by hard links.
+//
+//   folders            recorded   the recorded one is whole because
+//   OLD, NEW.pending   OLD        rsync replaces a file that has another link, and the changes of large files go to a redo log
+//   NEW.pending        NEW        every use first applies the log, again if a crash has interrupted that
+//   NEW                NEW        it is renamed once those changes are on the disk
 
-import { existsSync, mkdirSync, readdirSync, rmdirSync, statfsSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
-import { invalid } from "@creel/shared";
+import { invalid, Semaphore } from "@creel/shared";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { Copy, type Offered, type StandbyStep } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import {
+  Copy,
+  type Offered,
+  type StandbyStep,
+  type StepResult,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder, REPLACED_LABEL } from "@creel/shared/volume-mounts";
 import { applyChanges } from "../copy.ts";
-import { failure, type StepContext, watched } from "../environment.ts";
+import { failure, type StepContext } from "../environment.ts";
 import { stageOf } from "../folders.ts";
+import { decoded, findLarge, largest } from "../large-files.ts";
 import { DATA } from "../mirror.ts";
 import { flush, outputOf, runProgram } from "../programs.ts";
 import { withinRoom } from "../room.ts";
@@ -19,10 +30,12 @@ import { rsync } from "../rsync.ts";
 import { requireExchangeable, scratchFor } from "../scratch.ts";
 import { move } from "../volume.ts";
 import { bytesIn, findEmptied, type SourceChange } from "./emptied.ts";
+import { applyLog, type LogFolders, type LoggedFile, writeLog } from "./redo-log.ts";
+import { requireSpace, roomFor, withinSpace } from "./space.ts";
 
-/** So much of the disk stays free for the node's own tasks. */
-const RESERVE = { share: 0.1, maxBytes: 10e9 };
-const ROOM_CHECK_MS = 200;
+const PENDING = ".pending";
+const LOGS = "logs";
+const MAX_QUEUED = 100;
 /** Without what a mirror notes beside its copy. */
 const ONLY_DATA = [`--include=/${DATA}`, "--exclude=/*"];
 
@@ -31,61 +44,92 @@ function folderOf({ dir }: StepContext, ...names: string[]): string {
   return join(dir, "standby", ...names);
 }
 
-function requireSpace({ dir }: StepContext, bytes = 0): void {
-  const { bavail, blocks, bsize } = statfsSync(dir);
-  if (bavail * bsize - bytes < Math.min(RESERVE.share * blocks * bsize, RESERVE.maxBytes))
-    throw failure(`${hostname()} has too little disk space for it`);
+function foldersOf(generation: string, index: number): LogFolders {
+  return { tree: join(generation, String(index)), log: join(generation, LOGS, String(index)) };
 }
 
-/** Writes the next generation. The last one stays whole: rsync replaces a file that has another link, and never writes into it. */
-export async function receive(
-  outer: StepContext,
-  { copy, generation, fromAddr, offers }: StandbyStep,
-): Promise<void> {
-  const folder = folderOf(outer, copy.id, generation);
-  requireSpace(
-    outer,
-    offers.reduce((sum, { bytes }) => sum + bytes, 0),
-  );
+/** Writes the next generation, and leaves the last one as it is. */
+export async function receive(outer: StepContext, step: StandbyStep): Promise<void> {
+  const { copy, generation, offers } = step;
+  const next = folderOf(outer, copy.id, generation) + PENDING;
+  const last = copy.generation ? await complete(outer, copy) : undefined;
   const transfer = async (context: StepContext): Promise<void> => {
-    if (copy.generation)
-      await outputOf(context, ["cp", "-alT", folderOf(context, copy.id, copy.generation), folder]);
+    requireSpace(
+      context,
+      offers.reduce((sum, { bytes }) => sum + bytes, 0),
+    );
+    // before each file has a second link
+    const large: string[][] = [];
+    for (const [i, offered] of offers.entries())
+      large.push(last ? await findPatchable(context, foldersOf(last, i).tree, offered) : []);
+    if (last) await outputOf(context, ["cp", "-alT", last, next]);
+    const changes: SourceChange[] = [];
+    let neededBytes = 0;
     for (const [i, offered] of offers.entries()) {
-      const to = join(folder, String(i));
-      mkdirSync(to, { recursive: true, mode: 0o700 });
-      const request = Copy.fromPartial({
-        volume: copy.sources[i]?.name,
-        fromNodeId: copy.sourceNodeId,
-        fromAddr,
-        offered,
-        last: true,
-      });
-      await applyChanges(context, offered, to, (options) =>
-        rsync(context, request, [...ONLY_DATA, ...options], to),
-      );
+      const folders = foldersOf(next, i);
+      const logged = await receiveSource(context, requestOf(step, i), folders, large[i] ?? []);
+      if (!last) continue;
+      neededBytes += logged.reduce((sum, file) => sum + file.neededBytes, 0);
+      const growth = logged.reduce((sum, { size, previousSize }) => sum + size - previousSize, 0);
+      const before = await bytesIn(context, foldersOf(last, i).tree);
+      changes.push({ ...offered, before, after: (await bytesIn(context, folders.tree)) + growth });
     }
+    refuseEmptied(copy, changes);
+    requireSpace(context, neededBytes);
   };
   try {
-    await watched(outer, ROOM_CHECK_MS, () => requireSpace(outer), transfer);
-    if (copy.generation) await refuseEmptied(outer, copy, folder, offers);
+    await withinSpace(outer, copy.id, transfer);
   } catch (error) {
-    await removeTree(folder);
+    await removeTree(next);
     throw error;
   }
 }
 
-async function refuseEmptied(
+function requestOf({ copy, fromAddr, offers }: StandbyStep, index: number): Copy {
+  const volume = copy.sources[index]?.name;
+  return Copy.fromPartial({
+    volume,
+    fromNodeId: copy.sourceNodeId,
+    fromAddr,
+    offered: offers[index],
+    last: true,
+  });
+}
+
+/** The entries of `Offered.changed`, with a character for each byte. */
+const entriesOf = ({ changed }: Offered): string[] => changed.toString("latin1").split("\0").slice(0, -1);
+const entryFor = (name: string): string => `./${join(DATA, name)}`;
+
+/** The large files of a tree that have changed. An older source serves no blocks. */
+async function findPatchable(context: StepContext, tree: string, offered: Offered): Promise<string[]> {
+  if (offered.blockTicket === undefined) return [];
+  const changed = new Set(entriesOf(offered));
+  const files = await findLarge(context, join(tree, DATA));
+  return largest(files.filter(({ path }) => offered.allChanged || changed.has(entryFor(path)))).map(decoded);
+}
+
+/** Logs the changes of the large files, has rsync copy the rest, and writes both to the disk. */
+async function receiveSource(
   context: StepContext,
-  copy: StandbyCopy,
-  next: string,
-  offers: Offered[],
-): Promise<void> {
-  const last = folderOf(context, copy.id, copy.generation);
-  const changes: SourceChange[] = [];
-  for (const [i, offered] of offers.entries()) {
-    const before = await bytesIn(context, join(last, String(i)));
-    changes.push({ ...offered, before, after: await bytesIn(context, join(next, String(i))) });
-  }
+  request: Copy,
+  folders: LogFolders,
+  large: string[],
+): Promise<LoggedFile[]> {
+  mkdirSync(folders.tree, { recursive: true, mode: 0o700 });
+  const logged = await writeLog(context, request, folders, large);
+  const done = new Set(logged.map(({ name }) => entryFor(name)));
+  const rest = entriesOf(request.offered).filter(
+    (entry) => entry.startsWith(entryFor("")) && !done.has(decoded(entry)),
+  );
+  const changed = Buffer.from(rest.map((entry) => `${entry}\0`).join(""), "latin1");
+  const filters = [...logged.map(({ name }) => `--exclude=/${join(DATA, name)}`), ...ONLY_DATA];
+  await applyChanges(context, { ...request.offered, changed }, folders.tree, (options) =>
+    rsync(context, request, [...filters, ...options], folders.tree),
+  );
+  return logged;
+}
+
+function refuseEmptied(copy: StandbyCopy, changes: SourceChange[]): void {
   const name = copy.sources[findEmptied(changes)]?.name;
   if (name !== undefined)
     throw failure(
@@ -93,19 +137,40 @@ async function refuseEmptied(
     );
 }
 
-/** Removes all but the recorded generation, and returns whether that one is there. */
-export async function prune(context: StepContext, { id, generation }: StandbyCopy): Promise<boolean> {
-  const folder = folderOf(context, id);
-  if (!existsSync(folder)) return false;
-  for (const name of readdirSync(folder)) if (name !== generation) await removeTree(join(folder, name));
-  if (generation === "") rmdirSync(folder);
-  return existsSync(join(folder, generation));
+/** A restore and a refresh may want the same generation. */
+const completions = new Semaphore(1, MAX_QUEUED);
+
+/** Returns the folder of the recorded generation. If that is still pending, it replaces the previous one now. */
+async function complete(context: StepContext, { id, generation, sources }: StandbyCopy): Promise<string> {
+  const folder = folderOf(context, id, generation);
+  const pending = folder + PENDING;
+  const apply = async (): Promise<void> => {
+    if (!existsSync(pending)) return;
+    await removeAllBut(dirname(folder), generation + PENDING);
+    for (const [i, { name }] of sources.entries()) await applyLog(context, name, foldersOf(pending, i));
+    move(pending, folder);
+  };
+  if (existsSync(pending)) await completions.run(apply, context.signal);
+  await removeTree(join(folder, LOGS));
+  return folder;
+}
+
+async function removeAllBut(folder: string, kept: string): Promise<void> {
+  for (const name of readdirSync(folder)) if (name !== kept) await removeTree(join(folder, name));
+}
+
+/** Removes all but the recorded generation. Returns whether that one is there, and the room for the next. */
+export async function prune(context: StepContext, copy: StandbyCopy): Promise<Partial<StepResult>> {
+  const folder = folderOf(context, copy.id);
+  const ready = copy.generation !== "" && existsSync(await complete(context, copy));
+  await (ready ? removeAllBut(folder, copy.generation) : removeTree(folder));
+  return { ready, numbers: { room: await roomFor(context, copy.id, folder) } };
 }
 
 /** Fills a restore's scratch copy. The standby stays as it is in case the restore fails. */
 export async function unpackStandby(context: StepContext, { copy, volume }: StandbyStep): Promise<void> {
   const index = copy.sources.findIndex(({ name }) => name === volume);
-  const from = join(folderOf(context, copy.id, copy.generation, String(index)), DATA);
+  const from = join(await complete(context, copy), String(index), DATA);
   if (!existsSync(from)) throw failure(`the standby copy of ${volume} is missing on ${hostname()}`);
   await requireExchangeable(context, volume);
   const scratch = await scratchFor(context, volume, { empty: true });
@@ -126,12 +191,11 @@ export async function unpackStandby(context: StepContext, { copy, volume }: Stan
 }
 
 /** Turns a copy whose original is gone into ordinary volumes, which only a user removes. */
-export async function setAside(
-  context: StepContext,
-  { id, generation, sources }: StandbyCopy,
-): Promise<void> {
+export async function setAside(context: StepContext, copy: StandbyCopy): Promise<void> {
+  const { id, sources } = copy;
+  const folder = await complete(context, copy);
   for (const [i, { name: original }] of sources.entries()) {
-    const data = join(folderOf(context, id, generation, String(i)), DATA);
+    const data = join(folder, String(i), DATA);
     if (!existsSync(data)) continue;
     const name = `${isFolder(original) ? `path${i}` : ""}${original.replace(/[^\w.-]/g, "-").slice(0, 200)}.standby-${id}`;
     const { mountpoint } = await context.engine.volumes.create(
