@@ -22,7 +22,7 @@ const MAIN_TAG = "[main]";
 const ALONE = ["stacks/releases.long.test.ts", "cluster/fifty-nodes.long.test.ts"];
 
 /** Their system tests mount file systems, or start the engine. */
-const MOUNTING_WORKSPACES = ["daemon", "node-raft-server", "shared", "tools", "worker"];
+const MOUNTING_WORKSPACES = ["bench", "daemon", "node-raft-server", "shared", "tools", "worker"];
 
 /** Windows runs only the client. These of its tests need a POSIX shell, UNIX sockets, links or file modes. */
 const NEEDS_POSIX =
