@@ -262,6 +262,12 @@ export function toTemplate(
  */
 export function withStuckStatus(json: Api.Service, { updateStatus }: Service, stuck: string): Api.Service {
   const state = updateStatus?.state ?? "";
+  // Docker's client exits with 0 after a rollback, but a script that has not asked for one relies on the error.
+  if (state === "rollback_started" && updateStatus?.insteadOfPause && stuck === "")
+    return {
+      ...json,
+      UpdateStatus: { ...json.UpdateStatus, State: "paused", Message: updateStatus.message },
+    };
   if (stuck === "" || state.includes("paused") || state === "rollback_completed") return json;
   const State = state === "rollback_started" ? "rollback_paused" : "paused";
   return { ...json, UpdateStatus: { ...json.UpdateStatus, State, Message: `cannot converge: ${stuck}` } };

@@ -231,8 +231,9 @@ describe("a release", () => {
         assert.doesNotMatch(stdout, /converged/);
         assert.match(
           stderr,
-          /paused as a new task cannot be reached: it listens on port 8000 only at localhost/,
+          /rolled back as a new task cannot be reached: it listens on port 8000 only at localhost/,
         );
+        assert.equal(await until("the site is back", () => visit(site("paused"), 0)), "v1");
       },
       "cannot be reached is rolled back by service update if the old version had to stop": async () => {
         const project = await deployFirst(site("sole", { hasVolume: true }));

@@ -275,6 +275,7 @@ function pauseOrRollBack(
     state: "rollback_started",
     message: `update rolled back ${reason}`,
     failure: text ?? (failed.err || "its task exited"),
+    ...(failureAction === "pause" && { insteadOfPause: true }),
   };
   return [rollBack(service, started)];
 }
