@@ -46,8 +46,12 @@ export function planLayers(draft: MigrationDraft, spec: ServiceSpec): void {
             path: obstacle ? "" : layerPath,
           }
         : undefined;
+    if (!obstacle && running)
+      lines.add(
+        "keep files outside volumes, also those written at shutdown, only until a service's next update, as Docker does",
+      );
     if (writtenFiles.length === 0) continue;
-    if (!obstacle) lines.add(`copy ${filesText(container)}; as in Docker, an update discards them`);
+    if (!obstacle) lines.add(`copy ${filesText(container)}`);
     else if (!running && !replica) lines.add(`leave in Docker ${filesText(container)}`);
     else risks.add(`Creel will not have ${filesText(container)}: ${obstacle}`);
   }
@@ -86,7 +90,10 @@ export function planReturnOfLayers(draft: MigrationDraft): void {
         hostname: earlier?.hostname ?? "",
         path: obstacle ? "" : path,
       };
-    if (!obstacle) lines.add("copy the files that the containers have written outside their volumes");
+    if (!obstacle)
+      lines.add(
+        "copy the files that the containers have written outside their volumes, and keep Docker's earlier layers beside them as *.replaced-TIME",
+      );
     else if (task)
       (writtenFiles.length > 0 ? risks : lines).add(
         `Docker will not have the files that ${replica} has written outside its volumes, if any: ${obstacle}`,

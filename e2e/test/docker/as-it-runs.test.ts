@@ -166,6 +166,22 @@ describe("a project migrates as Docker runs it", function () {
     );
   });
 
+  it("and a script that has finished on Creel does not run again in Docker [long]", async () => {
+    const seed = { image, volumes: ["./runs:/runs"], command: ["sh", "-c", "echo seed >> /runs/log"] };
+    const { dir, laptop, compose } = checkOut("seeded", { "compose.yaml": yaml({ seed, web: server }) });
+    const runs = (): string => readFileSync(join(dir, "runs/log"), "utf8");
+    await compose("up", "-d");
+    await dockerd.ok("wait", "seeded-seed-1");
+    await laptop.ok("up", "--from-docker");
+    assert.equal(runs(), "seed\n");
+    await laptop.ok("up");
+    await until("it has run again", async () =>
+      /Complete/.test(await laptop.ok("service", "ps", "seeded_seed")),
+    );
+    assert.match(await laptop.ok("down", "--to-docker", "--accept-risks"), /start web in Docker/);
+    assert.equal(runs(), "seed\nseed\n");
+  });
+
   it("and the plan names what differs, and nothing else [long]", async () => {
     const more = {
       tmpfs: ["/scratch"],

@@ -2,7 +2,7 @@
 
 import { isWithin } from "@creel/shared/data-files";
 import { MigratedContainer, type MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
-import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import { DOCKER_ORIGINS, uploadedFiles } from "@creel/shared/kinds/docker";
 import { isNodeData, recordOf } from "@creel/shared/kinds/stack-record";
@@ -112,7 +112,7 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
         ...(before ?? each),
         slot,
         running: isReplicated(each.service)
-          ? slot <= wanted(each.service)
+          ? slot <= wanted(each.service) && !hasCompleted(draft, each.service, slot)
           : (before?.running ?? true) || wanted(each.service) > 0,
       });
     });
@@ -120,6 +120,15 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
     const before = origin?.services.find(({ id }) => id === each.id) ?? each;
     return before.replicas === 0 ? { ...before, replicas: wanted(each.service) } : before;
   });
+}
+
+/** Whether the replica has exited with 0 and is not restarted, as a seed script does. */
+function hasCompleted({ view, specs, plan }: Draft, key: string, slot: number): boolean {
+  const name = specs.find((spec) => plan.source.services[spec.name] === key)?.name ?? "";
+  const tasks = view
+    .recordsOfService(view.serviceByName(name)?.id ?? "")
+    .filter((task) => task.slot === slot);
+  return tasks.sort((a, b) => b.createdAt - a.createdAt)[0]?.state === TaskState.TASK_STATE_COMPLETE;
 }
 
 const uploadsOf = (draft: Draft, nodeId: string): string[] =>

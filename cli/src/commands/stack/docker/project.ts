@@ -15,6 +15,8 @@ import { loadWithEnv } from "../env-values.ts";
 import { type FileOptions, uncheckedProjectOf } from "../files.ts";
 import type { MigrationOptions } from "./options.ts";
 
+const DEFAULT_FILE = /^(docker-)?compose(\.override)?\.ya?ml$/;
+
 type Options = FileOptions & MigrationOptions;
 type Fetch = (path?: string) => Promise<DockerFiles | undefined>;
 
@@ -52,7 +54,7 @@ export async function loadAsStarted(context: Context, o: Options): Promise<Loade
     return await loadWithEnv(quiet, options, { ...folder, services });
   });
   const flags = flagsFor(options, files.folder);
-  if (flags && !o.filesOnNode) context.warn(`For later deployments of ${name}, use creel up ${flags}`);
+  if (flags) context.warn(`For later deployments of ${name}, use creel up ${flags}`);
   return stack;
 }
 
@@ -73,11 +75,14 @@ function defaultFiles({ projectDirectory }: FileOptions): string[] {
 }
 
 /** The options without which `creel up` would read other files. */
-function flagsFor(o: FileOptions, folder: string): string {
+function flagsFor(o: Options, folder: string): string {
   const { file = [], envFile = [] } = o;
   const isDefaultEnv = envFile.every((path) => resolve(path) === resolve(folder, ".env"));
+  const areDefaultFiles = o.filesOnNode
+    ? file.every((path) => DEFAULT_FILE.test(relative(folder, path)))
+    : file.join() === defaultFiles(o).join();
   return [
-    ...(file.join() === defaultFiles(o).join() ? [] : file.map((path) => `-f ${path}`)),
+    ...(areDefaultFiles ? [] : file.map((path) => `-f ${path}`)),
     ...(isDefaultEnv ? [] : envFile.map((path) => `--env-file ${path}`)),
   ].join(" ");
 }
