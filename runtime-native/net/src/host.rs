@@ -3,6 +3,7 @@
 use crate::controller::Controller;
 use crate::dns::Dns;
 use crate::firewall::watch;
+use crate::ingress::announcer;
 use crate::ingress::node_probe::{self, NodePath, Way};
 use crate::ingress::upgrade::restore_address;
 use crate::inspect::conntrack_limit;
@@ -31,6 +32,7 @@ pub struct Host {
     /// Dropped first, because they use the controller.
     _firewall: BackgroundThread,
     _probe: BackgroundThread,
+    _announcer: BackgroundThread,
     _limit: BackgroundThread,
     _usage: BackgroundThread,
     crowded: Arc<Mutex<Vec<ConntrackTable>>>,
@@ -79,6 +81,12 @@ impl Host {
             move || lock(&probing).paths_to_try().0.into_keys().collect(),
             move |silent| lock(&updating).set_silent_nodes(silent),
         )?;
+        let (announcing, learning) = (controller.clone(), controller.clone());
+        let announcer = announcer::start(
+            &netns,
+            move || lock(&announcing).announcements(),
+            move |sealed| lock(&learning).learn(sealed),
+        )?;
         let blocked = Arc::new(Mutex::new(Vec::new()));
         let (limiting, shown) = (controller.clone(), blocked.clone());
         let limit = conntrack_limit::start(&netns, move |opened, most| {
@@ -91,6 +99,7 @@ impl Host {
             sandboxes,
             _firewall: firewall,
             _probe: probe,
+            _announcer: announcer,
             _limit: limit,
             _usage: usage,
             crowded,

@@ -34,4 +34,4 @@ pub use types::model::{
     Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer, Protocol, PublishedPort, Update,
 };
 pub use types::own_service::{OwnService, Resolution};
-pub use types::peer_keys::{PresharedKey, PublicKey};
+pub use types::peer_keys::{AnnouncementKeys, PresharedKey, PublicKey};

@@ -1,6 +1,8 @@
 //! Converts the agent's updates of overlay networks: load balancers and the locations of addresses.
 
-use creel_net::{Backend, Balancer, HostListener, IngressPort, NodePath, Peer, Protocol, Update};
+use creel_net::{
+    AnnouncementKeys, Backend, Balancer, HostListener, IngressPort, NodePath, Peer, Protocol, Update,
+};
 
 use super::{Networks, net_error, parse_address};
 use crate::blocking::blocking;
@@ -16,6 +18,11 @@ impl Networks {
             set: request.set.into_iter().map(balancer).collect::<Result<_>>()?,
             remove: request.remove,
             set_peers: request.set_peers.iter().map(peer).collect::<Result<_>>()?,
+            announcement_keys: request
+                .announcement_keys
+                .as_ref()
+                .map(announcement_keys)
+                .transpose()?,
             remove_peers: request
                 .remove_peers
                 .iter()
@@ -108,6 +115,16 @@ fn peer(given: &proto::Peer) -> Result<Peer> {
         node: given.node,
         key: optional_key(&given.key)?,
         preshared_key: optional_key(&given.preshared_key)?,
+    })
+}
+
+fn announcement_keys(given: &proto::AnnouncementKeys) -> Result<AnnouncementKeys> {
+    let key = |bytes: &[u8]| creel_net::PresharedKey::try_from(bytes).map_err(net_error);
+    let ticket = |t: &proto::AnnouncementTicket| Ok((parse_address(&t.vtep)?, key(&t.key)?));
+    Ok(AnnouncementKeys {
+        index: given.index,
+        secret: key(&given.secret)?,
+        tickets: given.tickets.iter().map(ticket).collect::<Result<_>>()?,
     })
 }
 

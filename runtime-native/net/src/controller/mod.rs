@@ -1,5 +1,6 @@
 //! The controller of a node's networks and sandboxes. One lock protects all of its state.
 
+mod announcements;
 mod data_path;
 mod dns_records;
 mod encryption;
@@ -243,6 +244,7 @@ impl Controller {
             spec,
             peers: BTreeMap::new(),
             balancers: BTreeMap::new(),
+            announcement_keys: None,
         };
         self.networks.insert(id.clone(), Network::new(record, devices));
         let finish = |controller: &mut Self| {

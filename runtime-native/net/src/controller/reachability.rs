@@ -31,7 +31,7 @@ impl Controller {
         self.silent_nodes.contains(&node) || until.is_some_and(|at| at.elapsed() < LATELY)
     }
 
-    fn node_peers(&self) -> impl Iterator<Item = &Peer> {
+    pub(super) fn node_peers(&self) -> impl Iterator<Item = &Peer> {
         self.ingress()
             .flat_map(|n| n.record.peers.values())
             .filter(|peer| peer.node)

@@ -163,6 +163,9 @@ impl Controller {
                 .flat_map(|p| network.record.spec.addresses(p.address))
                 .collect(),
         );
+        if let Some(keys) = &update.announcement_keys {
+            network.record.announcement_keys = Some(keys.clone());
+        }
         let peers = &mut network.record.peers;
         let mut obsolete: BTreeSet<_> = update.remove_peers.iter().copied().collect();
         if update.full {

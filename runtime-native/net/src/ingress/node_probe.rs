@@ -41,7 +41,7 @@ pub(crate) fn start(
     changed: impl Fn(&BTreeSet<Ipv4Addr>) -> Result<()> + Send + 'static,
 ) -> Result<BackgroundThread> {
     let what = || "probe the other nodes".to_owned();
-    let socket = netns.run(open_socket)?.context(what)?;
+    let socket = netns.run(|| open_icmp_socket(ECHO_REPLY))?.context(what)?;
     let (stop, stopped) = channel();
     BackgroundThread::spawn("creel-probe", stop, move || {
         run(&socket, &stopped, nodes, changed)
@@ -51,7 +51,7 @@ pub(crate) fn start(
 
 /// An identifier for echo requests. With one that was used lately, conntrack would give them the node's ingress address of
 /// that time, also after the node has left and joined again.
-fn new_id() -> u16 {
+pub(super) fn new_id() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
     (std::process::id() as u16).wrapping_add(COUNT.fetch_add(1, Ordering::Relaxed))
 }
@@ -158,7 +158,7 @@ pub(crate) fn try_paths(
     mtu: u32,
 ) -> Result<Vec<NodePath>> {
     let what = || "try the paths to other nodes".to_owned();
-    let socket = netns.run(open_socket)?.context(what)?;
+    let socket = netns.run(|| open_icmp_socket(ECHO_REPLY))?.context(what)?;
     if way != Way::Tunnel {
         bind(&socket);
     }
@@ -211,7 +211,7 @@ pub(crate) fn try_paths(
 }
 
 /// Gives the socket the source that is routed to the ingress network. This fails only while the loopback interface is down.
-fn bind(socket: &UdpSocket) {
+pub(super) fn bind(socket: &UdpSocket) {
     let name = libc::sockaddr_in {
         sin_family: libc::AF_INET as libc::sa_family_t,
         sin_port: 0,
@@ -230,10 +230,10 @@ fn bind(socket: &UdpSocket) {
     };
 }
 
-/// A socket for ICMP that only receives answers to echo requests. Its packets have no ports, but otherwise it is used like a
+/// A socket for ICMP that only receives messages of this type. Its packets have no ports, but otherwise it is used like a
 /// socket for UDP.
-fn open_socket() -> io::Result<UdpSocket> {
-    let unwanted: u32 = !(1 << ECHO_REPLY);
+pub(super) fn open_icmp_socket(kind: u8) -> io::Result<UdpSocket> {
+    let unwanted: u32 = !(1 << kind);
     // SAFETY: plain system calls; the descriptor is owned at once, and the option outlives the call.
     unsafe {
         let flags = libc::SOCK_RAW | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
@@ -251,15 +251,26 @@ fn open_socket() -> io::Result<UdpSocket> {
     }
 }
 
-/// An echo request: type, code, checksum, identifier, sequence number, and zeros until the IP packet has this size.
+/// An echo request that is padded with zeros until the IP packet has this size.
 fn request(id: u16, sequence: u16, size: u32) -> Vec<u8> {
-    let sum = (u32::from(ECHO_REQUEST) << 8) + u32::from(id) + u32::from(sequence);
-    let checksum = !((sum & 0xffff) + (sum >> 16)) as u16;
-    let mut packet = vec![0; 8 + size.saturating_sub(SMALLEST) as usize];
-    packet[0] = ECHO_REQUEST;
-    packet[2..4].copy_from_slice(&checksum.to_be_bytes());
-    packet[4..6].copy_from_slice(&id.to_be_bytes());
-    packet[6..8].copy_from_slice(&sequence.to_be_bytes());
+    echo_request(id, sequence, &vec![0; size.saturating_sub(SMALLEST) as usize])
+}
+
+/// Type, code, checksum, identifier, sequence number and payload.
+pub(super) fn echo_request(id: u16, sequence: u16, payload: &[u8]) -> Vec<u8> {
+    let mut packet = [
+        &[ECHO_REQUEST, 0, 0, 0][..],
+        &id.to_be_bytes(),
+        &sequence.to_be_bytes(),
+        payload,
+    ]
+    .concat();
+    let word = |pair: &[u8]| u32::from(u16::from_be_bytes([pair[0], *pair.get(1).unwrap_or(&0)]));
+    let mut sum: u32 = packet.chunks(2).map(word).sum();
+    while sum > 0xffff {
+        sum = (sum & 0xffff) + (sum >> 16);
+    }
+    packet[2..4].copy_from_slice(&(!(sum as u16)).to_be_bytes());
     packet
 }
 

@@ -13,6 +13,7 @@ use crate::tables::vip_rules::Vip;
 use crate::types::address::Family;
 use crate::types::error::{Error, Kind, Result};
 use crate::types::model::{Balancer, BridgeSpec, Endpoint, IngressPort, Peer};
+use crate::types::peer_keys::AnnouncementKeys;
 use creel_failure::OrWarn;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -27,6 +28,8 @@ pub(crate) struct NetworkRecord {
     pub(crate) peers: BTreeMap<Ipv4Addr, Peer>,
     #[serde(default)]
     pub(crate) balancers: BTreeMap<String, Balancer>,
+    #[serde(default)]
+    pub(crate) announcement_keys: Option<AnnouncementKeys>,
 }
 
 /// The kernel devices of a network.

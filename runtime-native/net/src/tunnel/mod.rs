@@ -81,6 +81,11 @@ impl Tunnel {
         (user_space::is_supported() || kernel::is_supported()).then(|| self.key.public())
     }
 
+    /// The same without the slow test for support, for a node that has an encrypted network.
+    pub(crate) fn own_key(&self) -> PublicKey {
+        self.key.public()
+    }
+
     fn netns_path(&self) -> PathBuf {
         self.dir.join("netns")
     }

@@ -1,6 +1,7 @@
 //! The types of the API.
 
 pub(crate) mod address;
+pub(crate) mod announcement;
 pub(crate) mod error;
 pub(crate) mod model;
 pub(crate) mod own_service;

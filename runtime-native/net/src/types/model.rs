@@ -2,7 +2,7 @@
 
 use crate::types::address::{Family, Mac, Prefix, Subnet};
 use crate::types::own_service::OwnService;
-use crate::types::peer_keys::{PresharedKey, PublicKey};
+use crate::types::peer_keys::{AnnouncementKeys, PresharedKey, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -371,6 +371,8 @@ pub struct Update {
     pub set_peers: Vec<Peer>,
     /// Addresses of peers to remove.
     pub remove_peers: Vec<Ipv4Addr>,
+    /// Replaces the keys for announcements; `None` keeps them.
+    pub announcement_keys: Option<AnnouncementKeys>,
 }
 
 /// A network of another program.

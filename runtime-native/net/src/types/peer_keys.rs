@@ -1,8 +1,10 @@
-//! The WireGuard keys that the managers send with a peer.
+//! The keys that the managers send with peers: for WireGuard, and for announcements.
 
 use crate::types::error::{Error, Kind, Result};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::Ipv4Addr;
 
 /// The key by which other nodes know a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -32,6 +34,17 @@ impl fmt::Debug for PresharedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("PresharedKey(..)")
     }
+}
+
+/// A node's keys for the announcements of one network.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AnnouncementKeys {
+    /// The index of the leader's state when it issued these keys.
+    pub index: u64,
+    /// The secret from which the tickets for this node are derived.
+    pub secret: PresharedKey,
+    /// The keys for announcements to lost nodes, by their data-path addresses.
+    pub tickets: BTreeMap<Ipv4Addr, PresharedKey>,
 }
 
 fn key_bytes(bytes: &[u8]) -> Result<[u8; 32]> {

@@ -1,5 +1,6 @@
 //! Networks on the real kernel, each test in namespaces of its own.
 
+mod announcements;
 mod bridge;
 mod common;
 mod conntrack;
