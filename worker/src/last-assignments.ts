@@ -8,7 +8,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { ApplyRequest, type Peer } from "@creel/shared/gen/engine/v1/network.ts";
+import { type AnnouncementKeys, ApplyRequest, type Peer } from "@creel/shared/gen/engine/v1/network.ts";
 import { policyOfTask } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import { dataMounts } from "@creel/shared/volume-mounts";
@@ -53,6 +53,7 @@ export class AssignmentRecorder {
   readonly #tasks = new Set<string>();
   readonly #networks = new Map<string, AssignedNetwork>();
   readonly #peers = new Map<string, Map<string, Peer>>();
+  readonly #announcementKeys = new Map<string, AnnouncementKeys>();
   readonly #routing = new Map<string, RoutingEntry>();
   #withPrimary: string[] = [];
   #engineInstance = "";
@@ -66,7 +67,8 @@ export class AssignmentRecorder {
   record(assignments: Assignments, engineInstance: string): void {
     const { full, routing, primaries, specs, specOf } = assignments;
     this.#engineInstance = engineInstance;
-    if (full) for (const each of [this.#tasks, this.#networks, this.#peers]) each.clear();
+    if (full)
+      for (const each of [this.#tasks, this.#networks, this.#peers, this.#announcementKeys]) each.clear();
     if (full || primaries) this.#withPrimary = primaries?.services.map(({ serviceId }) => serviceId) ?? [];
     for (const id of assignments.removeTasks) this.#tasks.delete(id);
     for (const [i, task] of assignments.setTasks.entries()) {
@@ -75,13 +77,15 @@ export class AssignmentRecorder {
       else this.#tasks.delete(task.id);
     }
     for (const id of assignments.removeNetworks)
-      for (const each of [this.#networks, this.#peers]) each.delete(id);
+      for (const each of [this.#networks, this.#peers, this.#announcementKeys]) each.delete(id);
     for (const each of assignments.setNetworks) if (each.network) this.#networks.set(each.network.id, each);
     for (const request of assignments.endpoints) {
       const peers = this.#peers.getOrInsertComputed(request.networkId, () => new Map());
       if (request.full) peers.clear();
       for (const address of request.removePeers) peers.delete(address);
       for (const peer of request.setPeers) peers.set(peer.address, peer);
+      if (request.announcementKeys)
+        this.#announcementKeys.set(request.networkId, { ...request.announcementKeys, tickets: [] });
     }
     if (routing?.full ?? full) this.#routing.clear();
     for (const key of routing?.remove ?? []) this.#routing.delete(key);
@@ -115,6 +119,7 @@ export class AssignmentRecorder {
           backends: this.#withPrimary.includes(each.id) ? [] : each.backends,
         })),
         setPeers: [...(this.#peers.get(networkId)?.values() ?? [])],
+        announcementKeys: withKeys ? this.#announcementKeys.get(networkId) : undefined,
       }),
     );
     const entries = [...this.#routing].flatMap(([key, { kind }]): [string, RoutingEntry][] => {

@@ -16,6 +16,7 @@ const services = {
     image: "whoami",
     ports: ["8080:8080"],
     volumes: ["data:/data"],
+    networks: ["default", "private"],
     deploy: {
       placement: placement("node.labels.spare != true"),
       labels: {
@@ -33,7 +34,8 @@ const services = {
     command: "busybox nc -ll -p 8080 -e busybox nc site 8080",
     ports: ["8082:8080"],
     depends_on: ["site"],
-    secrets: ["key"],
+    // at first only node2 has tasks on this network, so it has no tunnel to node1
+    networks: ["private"],
     deploy: { placement: placement("node.labels.spare != true") },
   },
   api: { image: "whoami", ports: ["8081:8080"], deploy: { placement: placement("node.hostname == node1") } },
@@ -57,9 +59,12 @@ describe("a node that is marked down while its containers run", function () {
   before(async () => {
     takeOffline(fixture.lab);
     await loadTestImages(fixture.lab);
-    const compose = JSON.stringify({ services, volumes: { data: {} }, secrets: { key: { external: true } } });
-    project = new Project(fixture.lab, "shop").write({ "compose.yaml": compose, key: "first" });
-    await run("secret create key key");
+    const compose = JSON.stringify({
+      services,
+      volumes: { data: {} },
+      networks: { private: { driver_opts: { encrypted: "true" } } },
+    });
+    project = new Project(fixture.lab, "shop").write({ "compose.yaml": compose });
     await run("node update --label-add=spare=true node1");
     await run("up -q");
     await run("node update --label-rm=spare node1");
@@ -89,18 +94,15 @@ describe("a node that is marked down while its containers run", function () {
   };
   for (const [what, fault] of Object.entries(faults))
     it(`keeps serving a site's only task, and a service that depends on it, if ${what}`, async () => {
-      const tasks = async () => ids(await runningTasks(fixture.lab, "node1"));
+      const tasks = async () => ids(await runningTasks(fixture.lab, "node1", "shop_site"));
       const before = await tasks();
       await losesNoRequest([80, 8080, 8082], fault, async () => {
         await node2Is("down");
-        await statusSays(/node2 still responds to pings, so traffic for shop_front, shop_site/);
-        assert.match(await project.sh("client", "wget -qO- http://site:8080/"), /^client: /m);
-        for (const line of [
-          "restart front",
-          "up --no-deps --force-recreate front",
-          "secret rotate key --from compose.yaml",
-        ])
-          assert.match(await project.fails(...line.split(" ")), /could not connect to shop_site/);
+        await statusSays(/node2 still responds to pings, so traffic for shop_site/);
+        await run("restart client");
+        // node2 has not got the addresses of these tasks from the leader
+        for (const service of ["front", "client"])
+          assert.match(await project.sh(service, "wget -qO- http://site:8080/"), /^client: /m);
       });
       assert.deepEqual(await tasks(), before);
     });

@@ -2,7 +2,6 @@ import { CreelError, invalid } from "@creel/shared";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
 import { CONFIGS, SECRETS } from "../secrets-and-configs.ts";
-import { checkLostDependencies } from "./lost-dependencies.ts";
 import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
 import type { Handlers, Proposal, RequestContext } from "./proposal.ts";
@@ -48,9 +47,7 @@ const REQUESTS: Proposers = {
 export function coreProposalFor({ kind }: ControlRequest, context: RequestContext): Proposal {
   const propose = kind && REQUESTS[kind.$case];
   if (!propose) throw new CreelError("unsupported", { message: "this request was added in a newer release" });
-  const proposal = propose(kind.value as never, context);
-  checkLostDependencies(proposal, context.view);
-  return proposal;
+  return propose(kind.value as never, context);
 }
 
 function required<T>(spec: T | undefined): T {

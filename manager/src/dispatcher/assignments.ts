@@ -6,13 +6,12 @@ import {
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { dataVolumes, isNeeded } from "../locations/mod.ts";
+import { dataVolumes, isNeeded, leasesOn } from "../locations/mod.ts";
 import { containerSource } from "../loops/identity/containers.ts";
 import { specWithHostname } from "../loops/identity/host-names.ts";
 import { isComposeService } from "../loops/identity/policy.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
-import { leasesOn } from "./leases.ts";
 import { primariesOf } from "./primaries.ts";
 import { type Routing, RoutingTracker } from "./routing.ts";
 import { SecretTracker } from "./secrets.ts";

@@ -2,8 +2,9 @@ import { type Clock, elapsed, type Millis, type Timer } from "@creel/shared";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
+import { mayStillServe } from "../loops/lost-tasks.ts";
 import { SlotFinder } from "../loops/slots.ts";
-import { acceptsTraffic, isReady, mayStillServe, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 
@@ -198,7 +199,7 @@ export class DrainingTasks {
     if (this.#groups.length === 0) return [];
     const [now, nodes] = [elapsed(this.#clock), view.nodes()];
     const isLost = (node: Node): boolean =>
-      mayStillServe(view, node) && Math.abs(this.#clock.now() - (node.status?.since ?? 0)) < LOST_NODE_MS;
+      mayStillServe(view, node.id) && Math.abs(this.#clock.now() - (node.status?.since ?? 0)) < LOST_NODE_MS;
     if (nodes.some(isLost)) for (const group of this.#groups) group.until = group.limit ?? group.until;
     const lacks = (node: Node, { versions, limit }: Group): boolean => {
       const session = sessions.get(node.id);

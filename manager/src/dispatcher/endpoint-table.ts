@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { BackendChange } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NetworkKey } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ApplyRequest, Backend, Balancer, Peer } from "@creel/shared/gen/engine/v1/network.ts";
+import type { AnnouncementKeyIssuer } from "./announcement-keys.ts";
 import { presharedKey } from "./preshared-key.ts";
 
 /** Minimum number of changes kept; nodes that are further behind receive the whole table. */
@@ -26,7 +27,7 @@ interface KnownBalancer {
 }
 
 /** With `backend`, only the balancer's backend with that address has changed. */
-type TableChange = { balancer: string; backend?: string } | { address: string };
+type TableChange = { balancer: string; backend?: string } | { address: string } | "announcement-keys";
 
 /**
  * The endpoints of one overlay network: the backends of each service name and virtual IP, and the node of each address.
@@ -35,6 +36,7 @@ type TableChange = { balancer: string; backend?: string } | { address: string };
 export class EndpointTable {
   readonly networkId: string;
   readonly #onChange: (networkId: string) => void;
+  readonly #issuer: AnnouncementKeyIssuer | undefined;
   readonly #balancers = new Map<string, KnownBalancer>();
   readonly #peers = new Map<string, OwnedPeer>();
   readonly #byOwner = new Map<string, string[]>();
@@ -43,9 +45,10 @@ export class EndpointTable {
   /** Number of changes that were removed from the log. */
   #discarded = 0;
 
-  constructor(networkId: string, onChange: (networkId: string) => void) {
+  constructor(networkId: string, onChange: (networkId: string) => void, issuer?: AnnouncementKeyIssuer) {
     this.networkId = networkId;
     this.#onChange = onChange;
+    this.#issuer = issuer;
   }
 
   /** The version of the table: the number of its last change. */
@@ -103,6 +106,10 @@ export class EndpointTable {
     for (const address of this.#peers.keys()) this.#note({ address });
   }
 
+  renewAnnouncementKeys(): void {
+    this.#note("announcement-keys");
+  }
+
   /**
    * The changes for `nodeId` since version `since` (undefined: the whole table); undefined if there are none. A balancer of which only
    * backends have changed is added to `backendChanges` instead, if that is given.
@@ -117,12 +124,14 @@ export class EndpointTable {
     const balancers = new Set<string>();
     const backends = new Map<string, Set<string>>();
     const addresses = new Set<string>();
+    const request = emptyRequest(this.networkId, false);
     for (const change of this.#log.slice(since - this.#discarded)) {
-      if ("address" in change) addresses.add(change.address);
+      if (change === "announcement-keys")
+        request.announcementKeys = this.#issuer?.keysFor(nodeId, this.networkId);
+      else if ("address" in change) addresses.add(change.address);
       else if (change.backend === undefined || !backendChanges) balancers.add(change.balancer);
       else backends.getOrInsertComputed(change.balancer, () => new Set()).add(change.backend);
     }
-    const request = emptyRequest(this.networkId, false);
     for (const id of balancers) {
       const known = this.#balancers.get(id);
       if (known) request.set.push(known.balancer);
@@ -150,6 +159,7 @@ export class EndpointTable {
 
   #full(nodeId: string): ApplyRequest {
     const request = emptyRequest(this.networkId, true);
+    request.announcementKeys = this.#issuer?.keysFor(nodeId, this.networkId);
     for (const { balancer } of this.#balancers.values()) request.set.push(balancer);
     for (const known of this.#peers.values())
       if (known.nodeId !== nodeId) request.setPeers.push(this.#peerFor(nodeId, known));

@@ -13,7 +13,7 @@ import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
 import { defaultHostname, specWithHostname } from "../loops/identity/host-names.ts";
-import { affectedLostTasks, candidateTasks, dependentServices, isAbandoned } from "../loops/lost-tasks.ts";
+import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../loops/lost-tasks.ts";
 import { heldUntil } from "../loops/replacement.ts";
 import { SlotFinder } from "../loops/slots.ts";
 import {
@@ -29,8 +29,8 @@ import {
   type TaskRecord,
 } from "../store/mod.ts";
 import { aliasNames, replicaNames } from "./aliases.ts";
+import { AnnouncementKeyIssuer } from "./announcement-keys.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
-import { isFenced } from "./leases.ts";
 import { memberBackends } from "./member-names.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
@@ -96,6 +96,7 @@ function holdsAddresses(task: TaskRecord): boolean {
 /** The endpoint tables of all overlay networks, updated with each change of the store. */
 export class Endpoints {
   readonly #tables = new Map<string, EndpointTable>();
+  readonly #issuer = new AnnouncementKeyIssuer();
   #changed = new Set<string>();
   /** Until when the connections of each service wait for its next task. */
   readonly #holds = new Map<string, Millis>();
@@ -125,6 +126,8 @@ export class Endpoints {
     this.#changed = new Set();
     if (changes.full) this.#rebuild(view);
     else this.#update(changes, view);
+    if (this.#issuer.update(view, changes))
+      for (const table of this.#tables.values()) table.renewAnnouncementKeys();
     if (changes.full || changes.cluster || changes.networks.size > 0) {
       for (const { id } of view.networks().filter(isEncryptionRequested))
         this.#tables.get(id)?.setKeys(view.cluster().networkKeys);
@@ -202,9 +205,10 @@ export class Endpoints {
       }
     }
     const finder = new SlotFinder(view);
-    const lost = affectedLostTasks(view, changes);
-    for (const task of lost) this.#setTask(task, view, finder);
-    for (const id of dependentServices(view, lost)) services.add(id);
+    for (const task of affectedLostTasks(view, changes)) {
+      this.#setTask(task, view, finder);
+      services.add(task.serviceId);
+    }
     for (const id of services) {
       const previous = changes.services.get(id)?.before;
       const service = view.service(id);
@@ -221,7 +225,7 @@ export class Endpoints {
   }
 
   #add(networkId: string): void {
-    this.#tables.set(networkId, new EndpointTable(networkId, (id) => this.#changed.add(id)));
+    this.#tables.set(networkId, new EndpointTable(networkId, (id) => this.#changed.add(id), this.#issuer));
   }
 
   #setNode(id: string, node: Node | undefined, view: StoreView): void {
@@ -261,7 +265,9 @@ export class Endpoints {
 
   #setTask(task: TaskRecord, view: StoreView, finder?: SlotFinder): void {
     const node =
-      holdsAddresses(task) && !isAbandoned(view, task, finder) ? view.node(task.nodeId) : undefined;
+      holdsAddresses(task) && lostTaskVerdict(view, task, finder) !== "disconnected"
+        ? view.node(task.nodeId)
+        : undefined;
     const vtep = node?.dataPathAddr ?? "";
     for (const { networkId, address } of task.attachments()) {
       const key = keyOf(node, view.network(networkId));
@@ -269,11 +275,8 @@ export class Endpoints {
       // the service's tasks share a fixed MAC address, so a task that is not started yet or whose node is down gets no FDB entry
       const isWithheld =
         chosen !== undefined && (task.desiredState < TaskState.TASK_STATE_RUNNING || isDown(node));
-      // the others have to give up a member that cannot have the address, and its clients their connections
-      const isLostMember = task.spec.members !== undefined && isDown(node);
       const peer = { address, mac: chosen ?? macOf(address), vtep, node: false, key };
-      const peers =
-        vtep === "" || address === "" || isWithheld || isLostMember || isFenced(view, task) ? [] : [peer];
+      const peers = vtep === "" || address === "" || isWithheld ? [] : [peer];
       this.#tables.get(networkId)?.setPeers(task.id, task.nodeId, peers);
     }
   }

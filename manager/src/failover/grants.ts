@@ -13,9 +13,9 @@ import { write } from "@creel/shared/kind";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { leaseTermMs } from "@creel/shared/leases";
 import type { ControllerContext } from "../controllers/controller.ts";
-import { leasesOn } from "../dispatcher/leases.ts";
 import type { ManagerParts } from "../feature.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
+import { leasesOn } from "../locations/mod.ts";
 import { isDown } from "../store/mod.ts";
 import { changed } from "./records.ts";
 

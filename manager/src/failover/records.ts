@@ -9,8 +9,7 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import { policyOf } from "@creel/shared/policy";
 import { allHoldings, recordedHoldings } from "../backups/inventory.ts";
-import { isFenced } from "../dispatcher/leases.ts";
-import { isActive, operationsIn } from "../locations/mod.ts";
+import { isActive, isFenced, operationsIn } from "../locations/mod.ts";
 import { isFinished, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { hasSourceFailed, isLeaseOf, type Protected } from "./policy.ts";
 

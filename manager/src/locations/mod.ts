@@ -1,6 +1,7 @@
 export { createdOn, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
 export { nodePathsOf, usersOfPath } from "./directories.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
+export { isFenced, leasesOn } from "./leases.ts";
 export { Locations } from "./locations.ts";
 export { dataVolumes, isOnEachNode, userName } from "./names.ts";
 export {

@@ -1,76 +1,158 @@
 // A lost task was running when its node was marked down. Its container may still run: the node has not been told to stop it.
+// docs/reference/failure-handling.md has the table that this file implements.
 
-import { append, minOf } from "@creel/shared";
+import { append } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
-import { LEASES } from "@creel/shared/kinds/failover";
-import { isUnderLease } from "@creel/shared/leases";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { areRelated } from "@creel/shared/policy";
+import { isFenced } from "../locations/mod.ts";
 import { hasDataElsewhere } from "../scheduler/mod.ts";
 import {
-  acceptsTraffic,
   addressedTasks,
-  answersPings,
   type ChangeSet,
-  hasMembers,
+  hasLeft,
+  isDown,
   isDrained,
   isFinished,
   isJob,
   isReady,
-  isUpdating,
+  isShuttingDown,
   isWanted,
-  mayStillServe,
   occupiesNode,
   preferListening,
   type StoreView,
   servingTasks,
   type TaskRecord,
 } from "../store/mod.ts";
-import { requiredServices } from "./dependencies.ts";
 import { replacementState } from "./handover.ts";
 import { byAge, SlotFinder } from "./slots.ts";
+
+export type NodeCondition =
+  | "ready"
+  | "awaited" // not connected, and not marked down yet
+  | "leaving" // has announced its shutdown, or left the cluster
+  | "untested" // down, and not pinged since
+  | "reachable" // down, but answers pings on the overlay network
+  | "unreachable"
+  | "returning"; // connected again; loops/returns decides which of its tasks go on
+
+export type LostTaskVerdict =
+  | "fallback" // gets the traffic while its service has no ready task
+  | "withdrawn" // gets no new connections
+  | "disconnected"; // its open connections are aborted too
+
+/** What the leader knows of a node, from its session and from the pings that paths/reachability.ts records. */
+export function nodeCondition(view: StoreView, nodeId: string): NodeCondition {
+  const node = view.node(nodeId);
+  if (node?.status?.survivors) return "returning";
+  if (isReady(node)) return "ready";
+  const { answersPings, testedStatus } = view.of(NODE_TROUBLES).get(nodeId) ?? {};
+  if (!node || answersPings === false) return "unreachable";
+  if (!isDown(node)) return "awaited";
+  if (hasLeft(node) || isShuttingDown(node)) return "leaving";
+  // a response during an earlier outage says nothing about this one
+  return answersPings && testedStatus === node.status?.since ? "reachable" : "untested";
+}
+
+/** Whether the node is down, but its containers and published ports may still work. Draining it overrides this. */
+export function mayStillServe(view: StoreView, nodeId: string): boolean {
+  const condition = nodeCondition(view, nodeId);
+  return (condition === "reachable" || condition === "untested") && !isDrained(view.node(nodeId));
+}
+
+/** What happens to the traffic of a task; undefined if it is not lost. The first rule that matches decides. */
+export function lostTaskVerdict(
+  view: StoreView,
+  task: TaskRecord,
+  finder?: SlotFinder,
+): LostTaskVerdict | undefined {
+  if (isPromotedElsewhere(view, task)) return "disconnected";
+  const service = isLost(task) ? view.service(task.serviceId) : undefined;
+  if (!service) return undefined;
+  const condition = nodeCondition(view, task.nodeId);
+  if (condition === "ready") return "withdrawn";
+
+  const stopsFirst = replacementState(service) === TaskState.TASK_STATE_READY;
+  const successors = successorsOf(view, service, task, finder ?? new SlotFinder(view));
+  if (successors.some(({ runningSince }) => stopsFirst || runningSince > 0))
+    return stopsFirst || condition === "unreachable" ? "disconnected" : "withdrawn";
+
+  const node = view.node(task.nodeId);
+  const hasSurvived = node?.status?.survivors?.taskIds.includes(task.id) && !isDrained(node);
+  const mayRun = hasSurvived || mayStillServe(view, task.nodeId);
+  return mayRun && isSafeToUse(view, service, task) ? "fallback" : "withdrawn";
+}
+
+function isLost(task: TaskRecord): boolean {
+  return (
+    task.state === TaskState.TASK_STATE_RUNNING &&
+    !isWanted(task) &&
+    task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN
+  );
+}
+
+/** Whether another copy of the task's data takes over: by a failover, a restore, or an election among its service's members. */
+function isPromotedElsewhere(view: StoreView, task: TaskRecord): boolean {
+  const node = view.node(task.nodeId);
+  if (task.spec.members && isDown(node)) return true;
+  return isFenced(view, task) || (isLost(task) && !isReady(node) && hasDataElsewhere(view, task));
+}
+
+/** The newer tasks on other nodes that have its slot, or a newer version, which may have migrated a database. */
+function successorsOf(view: StoreView, service: Service, lost: TaskRecord, finder: SlotFinder): TaskRecord[] {
+  const updated =
+    lost.specVersion === service.specVersion
+      ? []
+      : view.recordsOfService(service.id).filter(({ specVersion }) => specVersion > lost.specVersion);
+  return [...finder.slotOf(service, lost), ...updated].filter(
+    (task) =>
+      task.state >= TaskState.TASK_STATE_ASSIGNED &&
+      task.nodeId !== lost.nodeId &&
+      byAge(task, lost) > 0 &&
+      !(isFinished(task) && task.updatedAt < (lost.stoppedBy?.at ?? 0)),
+  );
+}
+
+function isSafeToUse(view: StoreView, service: Service, lost: TaskRecord): boolean {
+  const wasServing = lost.err === "" && !isJob(service) && !lost.spec.members;
+  if (!wasServing || lost.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
+  // a fixed MAC address is kept free for the replacement
+  if (lost.spec.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS])) return false;
+  // its node's load balancer still leads to the old copy of a database there
+  return !view.recordsOnNode(lost.nodeId).some((task) => {
+    const hasState = task.spec.members || task.spec.container.mounts.length > 0;
+    const other = hasState && occupiesNode(task) && view.service(task.serviceId);
+    return other && areRelated(service, other) && isPromotedElsewhere(view, task);
+  });
+}
+
+/** The tasks that get a service's traffic if they listen. */
+export function candidateTasks(view: StoreView, service: Service): TaskRecord[] {
+  const ready = addressedTasks(view, service);
+  if (ready.length > 0) return ready;
+  const finder = new SlotFinder(view);
+  return servingTasks(
+    view,
+    service,
+    (task) => isLost(task) && lostTaskVerdict(view, task, finder) === "fallback",
+  );
+}
 
 /** The tasks that load balancers and proxies send a service's traffic to. */
 export function backendTasks(view: StoreView, service: Service): TaskRecord[] {
   return preferListening(service, candidateTasks(view, service));
 }
 
-/** The tasks that get traffic if they listen. */
-export function candidateTasks(view: StoreView, service: Service): TaskRecord[] {
-  if (isJob(service) || hasMembers(service) || view.nodes().every(isReady))
-    return addressedTasks(view, service);
-  const connected = reachingDependencies(view, service);
-  return connected.length > 0 ? connected : readyOrLost(view, service);
+/** The tasks that presumably still run on a node that is down. Its own published ports lead to them, whatever their verdict. */
+export function unmanagedTasks(view: StoreView, nodeId: string): TaskRecord[] {
+  if (nodeCondition(view, nodeId) !== "reachable") return [];
+  return view
+    .recordsOnNode(nodeId)
+    .filter((task) => task.state === TaskState.TASK_STATE_RUNNING && !isFenced(view, task));
 }
 
-/** The lost tasks that keep getting traffic, because no other task can take over. */
-export function fallbackTasks(view: StoreView, service: Service): TaskRecord[] {
-  return backendTasks(view, service).filter(isLost);
-}
-
-/** The fallback tasks on a node. */
-export function fallbackTasksOn(view: StoreView, nodeId: string): TaskRecord[] {
-  return servicesOf(view, view.recordsOnNode(nodeId).filter(isLost))
-    .flatMap((service) => fallbackTasks(view, service))
-    .filter((task) => task.nodeId === nodeId);
-}
-
-/** The lost tasks that the service depends on, because their services have no others. */
-export function lostDependencies(view: StoreView, service: Service): TaskRecord[] {
-  return requiredServices(view, service).flatMap((each) => readyOrLost(view, each).filter(isLost));
-}
-
-/** Whether open connections to the task must be aborted: their writes would be lost, or they would hang while a replacement runs. */
-export function isAbandoned(view: StoreView, task: TaskRecord, finder?: SlotFinder): boolean {
-  if (!isLost(task) || isReady(view.node(task.nodeId))) return false;
-  const service = view.service(task.serviceId);
-  if (!service) return false;
-  if (hasDataElsewhere(view, task)) return true;
-  const isUnreachable = answersPings(view, task.nodeId) === false;
-  return (isUnreachable || isExclusive(service)) && isReplaced(service, task, finder ?? new SlotFinder(view));
-}
-
-/** The lost tasks for which these changes may have altered the results of the functions above. */
+/** The lost tasks whose verdict these changes may have altered. */
 export function affectedLostTasks(view: StoreView, changes: ChangeSet): TaskRecord[] {
   const lost = view
     .nodes()
@@ -86,128 +168,4 @@ export function affectedLostTasks(view: StoreView, changes: ChangeSet): TaskReco
     ...lost.filter((task) => isLost(task) && (affectsAll || serviceIds.has(task.serviceId))),
     ...changed.flatMap(({ before, after }) => (before && after && isLost(before) ? after : [])),
   ];
-}
-
-/** The ids of the services whose backends may depend on these lost tasks. */
-export function dependentServices(view: StoreView, lost: TaskRecord[]): string[] {
-  if (lost.length === 0) return [];
-  const own = servicesOf(view, lost);
-  return view
-    .services()
-    .flatMap((service) => (own.some((each) => areRelated(each, service)) ? service.id : []));
-}
-
-function servicesOf(view: StoreView, tasks: TaskRecord[]): Service[] {
-  return [...new Set(tasks.flatMap(({ serviceId }) => view.service(serviceId) ?? []))];
-}
-
-function isLost(task: TaskRecord): boolean {
-  return (
-    task.state === TaskState.TASK_STATE_RUNNING &&
-    !isWanted(task) &&
-    task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN
-  );
-}
-
-function readyOrLost(view: StoreView, service: Service): TaskRecord[] {
-  const ready = addressedTasks(view, service);
-  if (ready.length > 0 || isJob(service)) return ready;
-  const finder = new SlotFinder(view);
-  return servingTasks(
-    view,
-    service,
-    (task) => mayServe(view, service, task) && !isReplaced(service, task, finder),
-  );
-}
-
-/**
- * A node that is down does not learn the addresses of new tasks, so they cannot reach a database there. If the service depends on
- * such a database, returns its tasks from before the loss. An update overrides this.
- */
-function reachingDependencies(view: StoreView, service: Service): TaskRecord[] {
-  const lost = lostDependencies(view, service);
-  if (lost.length === 0 || isExclusive(service) || isUpdating(service)) return [];
-  const lostAt = minOf(lost.map(({ stoppedBy }) => stoppedBy?.at ?? 0));
-  const isKnown = (task: TaskRecord): boolean =>
-    task.createdAt < lostAt && task.specVersion === service.specVersion;
-  const finder = new SlotFinder(view);
-  const isLastKnown = (task: TaskRecord): boolean =>
-    !finder
-      .slotOf(service, task)
-      .some(
-        (other) => isKnown(other) && (acceptsTraffic(other) || (isLost(other) && isSuccessor(other, task))),
-      );
-  const standIns = servingTasks(view, service, (task) => mayServe(view, service, task) && isLastKnown(task));
-  return [...addressedTasks(view, service), ...standIns].filter(isKnown);
-}
-
-function mayServe(view: StoreView, service: Service, task: TaskRecord): boolean {
-  return (
-    isLost(task) &&
-    mayBeHealthy(view, task) &&
-    !isDowngrade(view, service, task) &&
-    !mayLoseWrites(view, service, task)
-  );
-}
-
-function mayBeHealthy(view: StoreView, task: TaskRecord): boolean {
-  const node = view.node(task.nodeId);
-  if (!node || task.err !== "" || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
-  // a fixed MAC address is kept free for the replacement
-  if (task.spec.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS])) return false;
-  const survivors = node.status?.survivors;
-  return survivors ? survivors.taskIds.includes(task.id) && !isDrained(node) : mayStillServe(view, node);
-}
-
-/** Whether two tasks of a slot must not run at the same time. */
-function isExclusive(service: Service): boolean {
-  return replacementState(service) === TaskState.TASK_STATE_READY;
-}
-
-/** Whether another node has got this newer task, and it had not ended before `lost` was given up. */
-function isSuccessor(task: TaskRecord, lost: TaskRecord): boolean {
-  return (
-    task.state >= TaskState.TASK_STATE_ASSIGNED &&
-    task.nodeId !== lost.nodeId &&
-    byAge(task, lost) > 0 &&
-    !(isFinished(task) && task.updatedAt < (lost.stoppedBy?.at ?? 0))
-  );
-}
-
-function isReplaced(service: Service, lost: TaskRecord, finder: SlotFinder): boolean {
-  return finder
-    .slotOf(service, lost)
-    .some((task) => isSuccessor(task, lost) && (task.runningSince > 0 || isExclusive(service)));
-}
-
-/** Whether a newer version may have run since. It may have migrated a database. */
-function isDowngrade(view: StoreView, service: Service, lost: TaskRecord): boolean {
-  if (lost.specVersion === service.specVersion) return false;
-  const mayHaveRun = (task: TaskRecord): boolean =>
-    task.specVersion > lost.specVersion &&
-    isSuccessor(task, lost) &&
-    (task.runningSince > 0 || isFinished(task));
-  return view.cluster().spec?.taskHistoryLimit === 0 || view.recordsOfService(service.id).some(mayHaveRun);
-}
-
-/**
- * Whether data that the task may write to is being replaced by a copy on another node. This includes a database beside it, because
- * its node's load balancer still leads there.
- */
-function mayLoseWrites(view: StoreView, service: Service, lost: TaskRecord): boolean {
-  const isRelated = ({ serviceId }: TaskRecord): boolean => {
-    const other = view.service(serviceId);
-    return other !== undefined && areRelated(service, other);
-  };
-  const leases = view
-    .of(LEASES)
-    .list()
-    .filter(({ nodeId, state }) => nodeId === lost.nodeId && state !== "pending");
-  const movesAway = (task: TaskRecord): boolean =>
-    task.spec.members !== undefined ||
-    leases.some((lease) => isUnderLease(lease, task.spec.container.mounts)) ||
-    hasDataElsewhere(view, task);
-  return view
-    .recordsOnNode(lost.nodeId)
-    .some((task) => occupiesNode(task) && isRelated(task) && movesAway(task));
 }

@@ -9,9 +9,9 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { newCause, nodeName } from "../causes/format.ts";
 import { shortList } from "../causes/placement.ts";
 import { nodeAddress, peerHost } from "../grpc/addresses.ts";
-import { fallbackTasksOn } from "../loops/lost-tasks.ts";
+import { backendTasks, unmanagedTasks } from "../loops/lost-tasks.ts";
 import { hasDataElsewhere } from "../scheduler/mod.ts";
-import { hasLeft, isReady, type StoreView, type TaskRecord, unmanagedTasks } from "../store/mod.ts";
+import { hasLeft, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
 
 const DEFAULT_DATA_PATH_PORT = 4789;
 /** More addresses than this do not fit into a cause. */
@@ -48,7 +48,9 @@ function unmanagedText(view: StoreView, node: Node): string[] {
     return [
       `${state}, and its published ports may write to the old data of ${names(stale)}: power it off, or restart creeld there`,
     ];
-  const serving = fallbackTasksOn(view, node.id);
+  const serving = [...new Set(running.flatMap(({ serviceId }) => view.service(serviceId) ?? []))]
+    .flatMap((service) => backendTasks(view, service))
+    .filter(({ nodeId }) => nodeId === node.id);
   const effect =
     serving.length > 0
       ? `traffic for ${names(serving)} still goes there`

@@ -2,7 +2,8 @@
 import type { Millis } from "@creel/shared";
 import { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { answersPings, hasLeft, isReady, type StoreView } from "../store/mod.ts";
+import { nodeCondition } from "../loops/lost-tasks.ts";
+import { hasLeft, isReady, type StoreView } from "../store/mod.ts";
 import type { Survey } from "./survey.ts";
 
 /** Adds to the records whether each lost node responds to pings. `view` is from the start of the survey, at time `at`. */
@@ -24,7 +25,10 @@ export function withReachability(
 
 function pingResult(view: StoreView, node: Node, { reports, silent }: Survey): boolean | undefined {
   if (hasLeft(node) || (isReady(node) && !silent.includes(node.id))) return undefined;
-  if (reports.every(({ lacksEngine }) => lacksEngine)) return answersPings(view, node.id);
+  if (reports.every(({ lacksEngine }) => lacksEngine)) {
+    const known = nodeCondition(view, node.id);
+    return known === "reachable" || known === "unreachable" ? known === "reachable" : undefined;
+  }
   if (!reports.some(({ overlayReached }) => overlayReached.includes(node.id))) return false;
   // it may have failed during this round, just after the pings
   if (isReady(node)) return undefined;

@@ -2,9 +2,9 @@ import { type Millis, maxOf } from "@creel/shared";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { nodeName } from "../causes/format.ts";
 import { verdictOf } from "../causes/verdict.ts";
-import { fallbackTasks } from "../loops/lost-tasks.ts";
+import { backendTasks, nodeCondition } from "../loops/lost-tasks.ts";
 import { heldUntil } from "../loops/replacement.ts";
-import { acceptsTraffic, answersPings, type StoreView } from "../store/mod.ts";
+import { acceptsTraffic, type StoreView } from "../store/mod.ts";
 import { calleeOf } from "./callees.ts";
 import { type Claim, maintenanceOf } from "./claims.ts";
 import { currentFailure } from "./failure-watch.ts";
@@ -40,7 +40,9 @@ export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteF
   if (!view.recordsOfService(service.id).some(acceptsTraffic)) {
     const { shortfall, replicas } = verdictOf(view, service, now);
     if (replicas.desired === 0) return undefined;
-    const fallback = fallbackTasks(view, service).find(({ nodeId }) => answersPings(view, nodeId));
+    const fallback = backendTasks(view, service).find(
+      ({ nodeId }) => nodeCondition(view, nodeId) === "reachable",
+    );
     const summary = fallback
       ? `may be down: its requests go to ${nodeName(view, fallback.nodeId)}, which no longer reports the health of ${name}`
       : `is down: no task of ${name} is ready`;

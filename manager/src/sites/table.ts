@@ -13,7 +13,7 @@ import {
 } from "@creel/shared/kinds/routes";
 import { ANY_HOST, policyOf } from "@creel/shared/policy";
 import { nodeAddress } from "../grpc/addresses.ts";
-import { affectedLostTasks, backendTasks, dependentServices } from "../loops/lost-tasks.ts";
+import { affectedLostTasks, backendTasks } from "../loops/lost-tasks.ts";
 import { holdSeconds } from "../loops/replacement.ts";
 import {
   acceptsTraffic,
@@ -58,7 +58,7 @@ export class RoutingTable {
     const services = new Set<string>();
     for (const { before, after } of changes.tasks.values()) services.add((after ?? before).serviceId);
     for (const id of replannedServices(changes)) services.add(id);
-    for (const id of dependentServices(view, affectedLostTasks(view, changes))) services.add(id);
+    for (const { serviceId } of affectedLostTasks(view, changes)) services.add(serviceId);
     for (const id of services) {
       const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
       if (service) this.#set(`backends/${id}`, { $case: "backends", value: backendsOf(service, view) });

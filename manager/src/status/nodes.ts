@@ -10,15 +10,8 @@ import { tooOldError } from "@creel/shared/version";
 import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
 import { diskProblems } from "../locations/places.ts";
-import {
-  hasLeft,
-  isDown,
-  isDrained,
-  isReady,
-  isRebooting,
-  type StoreView,
-  unmanagedTasks,
-} from "../store/mod.ts";
+import { unmanagedTasks } from "../loops/lost-tasks.ts";
+import { hasLeft, isDown, isDrained, isReady, isRebooting, type StoreView } from "../store/mod.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
 import { clusterName } from "./cluster-name.ts";
 

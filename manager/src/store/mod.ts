@@ -33,7 +33,6 @@ export {
 } from "./node-state.ts";
 export { isPreview } from "./preview-state.ts";
 export { findPortClash, isIngress, taskPorts } from "./published-ports.ts";
-export { answersPings, mayStillServe, unmanagedTasks } from "./reachability.ts";
 export {
   isGlobal,
   isJob,

@@ -1,34 +1,31 @@
 import assert from "node:assert/strict";
+import { createHmac } from "node:crypto";
 import { TryPathsReply } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import {
   Availability,
   NodeState,
+  RootCa,
   type ServiceSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Deployment, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
-import { contentValue, DEPLOYMENTS, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
-import { checkLostDependencies } from "../../src/control/lost-dependencies.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
+import {
+  type LostTaskVerdict,
+  lostTaskVerdict,
+  type NodeCondition,
+  nodeCondition,
+} from "../../src/loops/lost-tasks.ts";
 import { withReachability } from "../../src/paths/reachability.ts";
 import { reportOf } from "../../src/paths/survey.ts";
 import { RoutingTable } from "../../src/sites/table.ts";
 import { occupiesNode } from "../../src/store/mod.ts";
 import { adoptVolume } from "../../src/volumes/requests.ts";
 import { Sim } from "../support/sim.ts";
-import {
-  aNetwork,
-  aNode,
-  aServiceSpec,
-  aTaskSpec,
-  putNetwork,
-  putNode,
-  putService,
-} from "../support/specs.ts";
+import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 
 function spec({ name = "app", volume = "data", image = "app:1", replicas = 1, labels = {}, task = {} } = {}) {
   const mounts = volume ? [{ type: "volume", source: volume, target: "/data" }] : [];
@@ -112,6 +109,14 @@ class Cluster extends Sim {
     this.run(60_000);
   }
 
+  lease(volume: string, state: Lease["state"]): void {
+    this.apply(write([LEASES.put(Lease.fromPartial({ id: "l", nodeId: "n1", volumes: [volume], state }))]));
+  }
+
+  get endpoints() {
+    return this.#endpoints.table("net")!;
+  }
+
   adopt(name: string): void {
     this.apply(...adoptVolume({ name, nodeId: "n2" }, { view: this.view } as never).actions);
   }
@@ -183,15 +188,11 @@ describe("a service's only task, on a node that is down,", () => {
     assert.deepEqual([sim.seen, sim.keepsConnections], [["n1", "none"], false]);
   });
 
-  const lease = (volume: string) => (sim: Cluster) =>
-    sim.apply(
-      write([LEASES.put(Lease.fromPartial({ id: "l", nodeId: "n1", volumes: [volume], state: "held" }))]),
-    );
   const reasons: Record<string, (sim: Cluster) => unknown> = {
     "the node is drained": (sim) => sim.availability("n1", Availability.AVAILABILITY_DRAIN),
     "its service is scaled to 0": (sim) => sim.service("app", spec({ replicas: 0 })),
-    "its volume has automatic failover": lease("data"),
-    "a database beside it has automatic failover": lease("rows"),
+    "its volume fails over": (sim) => sim.lease("data", "revoked"),
+    "a database beside it fails over": (sim) => sim.lease("rows", "revoked"),
     "a database beside it has moved": (sim) => sim.adopt("rows"),
     "another node has taken the address": (sim) => {
       sim.apply(putNode(aNode("n3", { dataPathAddr: "192.0.2.1" })));
@@ -212,70 +213,70 @@ describe("a service's only task, on a node that is down,", () => {
   });
 });
 
-describe("a stateless task beside its database, on a node that is down,", () => {
-  const labels = { "com.docker.stack.namespace": "s" };
-
-  function lose(optional = false): Cluster {
-    const [app, db] = [spec({ volume: "", labels }), spec({ name: "db", labels })];
-    const sim = new Cluster(app, db);
-    const services = [{ spec: app, dependsOn: [{ service: "db", optional }] }, { spec: db }];
-    const content = contentValue("s", StackContent.fromPartial({ services }));
-    const deployment = Deployment.fromPartial({
-      id: "s/1",
-      stack: "s",
-      state: "completed",
-      content: content.id,
-    });
-    sim.apply(write([STACK_VALUES.put(content), DEPLOYMENTS.put(deployment)]));
-    return sim.loseN1();
-  }
-
-  it("keeps the traffic, because its replacement cannot reach the database", () => {
-    const sim = lose();
-    assert.equal(sim.live("app")[0]?.nodeId, "n2");
-    sim.reconnect();
-    assert.deepEqual([sim.seen, sim.live("app").map(({ nodeId }) => nodeId)], [["n1"], ["n1"]]);
-  });
-
-  for (const [variable, seen] of [
-    ["DATABASE_URL=postgres://app:secret@db/app", ["n1"]],
-    ["DSN=app:secret@tcp(db:3306)/app", ["n1"]],
-    ["DB_HOST=db", ["n1"]],
-    ["DB_HOST=db.example.com", ["n1", "n2"]],
-    ["DATABASE_URL=postgres://db:secret@elsewhere/db", ["n1", "n2"]],
-    ["SESSION_STORE=db", ["n1", "n2"]],
-  ] as const)
-    it(`${seen.length > 1 ? "hands over" : "keeps it"} with only ${variable}`, () => {
-      const app = spec({ task: { container: { image: "app:1", env: [variable] } } });
-      assert.deepEqual(new Cluster(app, spec({ name: "db" })).loseN1().seen, seen);
-    });
-
-  it("can be scaled, but is not replaced by an update until the node is drained", () => {
-    const sim = lose();
-    sim.ping(true);
-    const update = (change: Partial<ServiceSpec>) => {
-      const app = sim.view.service("app")!;
-      const actions = [putService({ ...app, spec: { ...app.spec, ...change } })];
-      checkLostDependencies({ actions, id: "app", warnings: [] }, sim.view);
-    };
-    const { task, mode } = spec({ volume: "", image: "app:2", replicas: 3 });
-    update({ mode });
-    assert.throws(() => update({ task }), /new tasks of app could not connect to db/);
-    sim.availability("n1", Availability.AVAILABILITY_DRAIN);
-    update({ task });
-  });
-
-  it("hands over if the dependency is optional", () => assert.deepEqual(lose(true).seen, ["n1", "n2"]));
-
-  const reasons: Record<string, (sim: Cluster) => unknown> = {
-    "the node ignores pings": (sim) => sim.ping(false),
-    "the database has moved": (sim) => sim.adopt("data"),
-    "its service is updated": (sim) => sim.service("app", spec({ volume: "", labels, image: "app:2" })),
+describe("the verdict on a lost task", () => {
+  const services = {
+    "with data": spec(),
+    "that is replaced": spec({ volume: "" }),
+    "that is replaced stop-first": spec({ volume: "", labels: { "creel.drain": "stop-first" } }),
+    "that is a member": spec({ task: { members: {} } }),
   };
-  for (const [what, change] of Object.entries(reasons))
-    it(`hands over at once if ${what}`, () => {
-      const sim = lose();
-      change(sim);
-      assert.deepEqual(sim.seen, ["n1", "n2"]);
+  const events = {
+    "no other event": () => {},
+    "a drain": (sim: Cluster) => sim.availability("n1", Availability.AVAILABILITY_DRAIN),
+    "a valid lease": (sim: Cluster) => sim.lease("data", "held"),
+    "a failover": (sim: Cluster) => sim.lease("data", "revoked"),
+    "a restore elsewhere": (sim: Cluster) => sim.adopt("data"),
+  };
+  const conditions: NodeCondition[] = ["untested", "reachable", "unreachable"];
+  const table: [keyof typeof services, keyof typeof events, ...LostTaskVerdict[]][] = [
+    ["with data", "no other event", "fallback", "fallback", "withdrawn"],
+    ["with data", "a valid lease", "fallback", "fallback", "withdrawn"],
+    ["with data", "a drain", "withdrawn", "withdrawn", "withdrawn"],
+    ["with data", "a failover", "disconnected", "disconnected", "disconnected"],
+    ["with data", "a restore elsewhere", "disconnected", "disconnected", "disconnected"],
+    ["that is a member", "no other event", "disconnected", "disconnected", "disconnected"],
+    ["that is replaced", "no other event", "withdrawn", "withdrawn", "disconnected"],
+    ["that is replaced stop-first", "no other event", "disconnected", "disconnected", "disconnected"],
+  ];
+  for (const [service, event, ...verdicts] of table)
+    it(`${service}, with ${event}: ${verdicts.join(", ")}`, () => {
+      const sim = new Cluster(services[service]);
+      const { id } = sim.live("app")[0]!;
+      const judge = () => [nodeCondition(sim.view, "n1"), lostTaskVerdict(sim.view, sim.view.record(id)!)];
+      assert.deepEqual(judge(), ["ready", undefined]);
+      events[event](sim.loseN1());
+      for (const [i, condition] of conditions.entries()) {
+        if (condition !== "untested") sim.ping(condition === "reachable");
+        assert.deepEqual(judge(), [condition, verdicts[i]]);
+        assert.equal(sim.seen.at(-1) === "n1", verdicts[i] === "fallback");
+        assert.equal(sim.keepsConnections, verdicts[i] !== "disconnected");
+      }
     });
+
+  it("keeps the connections of a replaced task while its node shuts down", () => {
+    const sim = new Cluster(spec({ volume: "" })).loseN1();
+    sim.setNode("n1", { ...sim.view.node("n1")!.status!, shuttingDown: true });
+    assert.deepEqual([nodeCondition(sim.view, "n1"), sim.keepsConnections], ["leaving", true]);
+  });
+});
+
+describe("announcements to a node that is down", () => {
+  it("get a ticket that the node can verify, only while it may serve", () => {
+    const sim = new Cluster(spec());
+    const cluster = { ...sim.view.cluster(), rootCa: RootCa.fromPartial({ key: Buffer.from("root") }) };
+    sim.apply({ kind: { $case: "putCluster", value: { cluster, ifVersion: 0 } } });
+    const own = sim.endpoints.delta("n1", undefined)!.announcementKeys!;
+    const keysAfter = (change: () => unknown) => {
+      const { version } = sim.endpoints;
+      change();
+      return sim.endpoints.delta("n2", version)!.announcementKeys!;
+    };
+    const { index, secret, tickets } = keysAfter(() => sim.loseN1());
+    const key = createHmac("sha256", own.secret).update(`${index} 192.0.2.2`).digest();
+    assert.deepEqual(tickets, [{ vtep: "192.0.2.1", key }]);
+    assert.ok(index > own.index && !secret.equals(own.secret));
+    assert.deepEqual(keysAfter(() => sim.ping(false)).tickets, []);
+    assert.equal(keysAfter(() => sim.ping(true)).tickets.length, 1);
+    assert.deepEqual(keysAfter(() => sim.reconnect()).tickets, []);
+  });
 });

@@ -13,7 +13,7 @@ import {
 } from "../../store/mod.ts";
 import { newCause } from "../actions.ts";
 import type { Loop } from "../loop.ts";
-import { fallbackTasks } from "../lost-tasks.ts";
+import { backendTasks } from "../lost-tasks.ts";
 import { byAge, SlotFinder } from "../slots.ts";
 
 /**
@@ -71,7 +71,7 @@ function waitingReplacements(
   const assigned = rivals.filter(({ state }) => state >= TaskState.TASK_STATE_ASSIGNED);
   if (assigned.some(({ nodeId }) => nodeId === task.nodeId)) return undefined;
   // stopping a task that gets the traffic would leave a gap until its replacement is ready
-  if (assigned.length > 0 && !fallbackTasks(view, service).includes(task)) return undefined;
+  if (assigned.length > 0 && !backendTasks(view, service).includes(task)) return undefined;
   const waiting = rivals.filter(isWanted);
   // a numbered slot without a wanted task is not needed any more, or may get one in this round
   return waiting.length > 0 || isPerNode(service) ? waiting : undefined;

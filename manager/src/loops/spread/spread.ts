@@ -16,7 +16,6 @@ import {
 } from "../../store/mod.ts";
 import { replacementState } from "../handover.ts";
 import type { Loop } from "../loop.ts";
-import { lostDependencies } from "../lost-tasks.ts";
 
 const DEFAULT_SPREAD_AFTER_MS = 5 * 60_000;
 /** Of one attempt. */
@@ -75,7 +74,6 @@ function isGathered(view: StoreView, service: Service): boolean {
   // clients know a port of the host by its node
   if (task?.hostNetwork || endpoint?.ports.some(({ publishMode }) => publishMode === "host")) return false;
   if (sharesNamespaces(view, service) || currentDeployment(view, stackOf(service))) return false;
-  if (lostDependencies(view, service).length > 0) return false;
   const tasks = view.recordsOfService(service.id);
   const wanted = tasks.filter(isWanted);
   return (

@@ -1,8 +1,8 @@
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { isUnderLease } from "@creel/shared/leases";
-import { dataVolumes } from "../locations/mod.ts";
 import type { StoreView, TaskRecord } from "../store/mod.ts";
+import { dataVolumes } from "./names.ts";
 
 /** A node's failover leases. */
 export function leasesOn(view: StoreView, nodeId: string): Lease[] {
