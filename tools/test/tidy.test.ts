@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { checkAnchors } from "../src/tidy/anchors.ts";
 import { checkCycles } from "../src/tidy/cycles.ts";
-import { checkClosedFeatures } from "../src/tidy/features.ts";
+import { checkClosedFeatures, checkStoreKinds } from "../src/tidy/features.ts";
 import type { Source } from "../src/tidy/files.ts";
 import { checkPolicy } from "../src/tidy/policy.ts";
 import { checkReference } from "../src/tidy/reference.ts";
@@ -16,7 +16,15 @@ describe("tidy", () => {
     assert.equal(count("sites/list.ts", "@creel/shared/kinds/sleep"), 1);
     assert.equal(count("stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
     assert.equal(count("sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
-    assert.equal(count("store/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
+    assert.equal(count("feature-state/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
+  });
+
+  it("keeps the records of features out of the store", () => {
+    const count = (path: string, from: string): number =>
+      checkStoreKinds([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;
+    assert.equal(count("store/view.ts", "@creel/shared/kinds/failover"), 1);
+    assert.equal(count("store/view.ts", "@creel/shared/kind"), 0);
+    assert.equal(count("locations/leases.ts", "@creel/shared/kinds/failover"), 0);
   });
 
   it("finds links to headings that are not there, and pages that the manual does not list", () => {

@@ -3,7 +3,8 @@ import type { AlertProblem, AlertRecord } from "@creel/shared/gen/cluster/v1/ale
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ALERT_SILENCES, ALERTS, EVERYTHING, toStoredProblem } from "@creel/shared/kinds/alerts";
 import { type Finding, toProblem } from "../causes/finding.ts";
-import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
+import { isPreview } from "../feature-state/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 
 /** What is due within this time after something else goes into the same message. */
 const TOGETHER_MS = 5_000;

@@ -8,13 +8,13 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isUnderLease } from "@creel/shared/leases";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOfTasks } from "../causes/task-verdict.ts";
-import { leasesOn } from "../dispatcher/leases.ts";
 import { mountsData, mountsFolder } from "../locations/directories.ts";
 import {
   concerns,
   createdOn,
   hasUnreportedVolumes,
   Locations,
+  leasesOn,
   newCopy,
   notStartedText,
   putVolume,

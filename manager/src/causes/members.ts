@@ -1,13 +1,8 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
+import { addressedTasks, wantedReplicas } from "../feature-state/mod.ts";
 import { memberNames } from "../loops/member-turns.ts";
-import {
-  acceptsTraffic,
-  addressedTasks,
-  hasMemberCheck,
-  type StoreView,
-  wantedReplicas,
-} from "../store/mod.ts";
+import { acceptsTraffic, hasMemberCheck, type StoreView } from "../store/mod.ts";
 
 const RESULTS: Record<number, string> = {
   [CHECK_FAILURES.timeout]: "timed out",

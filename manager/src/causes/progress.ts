@@ -1,11 +1,11 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { restartConditionOf } from "@creel/shared/stack";
+import { expectedReplicas, updatePlanOf } from "../feature-state/mod.ts";
 import { byAge, type SlotKey } from "../loops/slots.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 import {
   acceptsTasks,
-  expectedReplicas,
   isAwaited,
   isDown,
   isJob,
@@ -17,7 +17,6 @@ import {
   occupiesNode,
   type StoreView,
   type TaskRecord,
-  updatePlanOf,
 } from "../store/mod.ts";
 
 /** A task whose health check has not passed after this time counts as started. Until then it gets no connections. */

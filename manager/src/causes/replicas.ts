@@ -1,11 +1,11 @@
 import type { Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
+import { expectedReplicas, sleepOf } from "../feature-state/mod.ts";
 import { endedByItself, endedWithin, STARTUP_PERIOD } from "../loops/restart-policy.ts";
 import { slotsOf } from "../loops/slots.ts";
 import {
   errorCodeOf,
-  expectedReplicas,
   hasFailed,
   isFinished,
   isJob,
@@ -15,7 +15,6 @@ import {
   isUnavailable,
   isWanted,
   type StoreView,
-  sleepOf,
   type TaskRecord,
 } from "../store/mod.ts";
 

@@ -2,13 +2,12 @@ import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
+import { failedWake, hasUntriedVersion } from "../feature-state/mod.ts";
 import { endedByItself, isRecycled, mayRestart } from "../loops/restart-policy.ts";
 import { unfitOf } from "../scheduler/mod.ts";
 import {
   failedTaskIdOf,
-  failedWake,
   hasFailed,
-  hasUntriedVersion,
   isJob,
   isLive,
   isReplicated,

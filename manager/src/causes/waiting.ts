@@ -1,10 +1,10 @@
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VerdictCode } from "@creel/shared/verdict";
+import { awaitedByJob } from "../feature-state/mod.ts";
 import { memberWaits } from "../loops/member-turns.ts";
 import { awaitedPorts } from "../loops/updater/port-guard.ts";
 import {
-  awaitedByJob,
   errorCodeOf,
   isDown,
   isJob,

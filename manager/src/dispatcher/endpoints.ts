@@ -12,6 +12,7 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
+import { replannedServices } from "../feature-state/mod.ts";
 import { defaultHostname, specWithHostname } from "../loops/identity/host-names.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../loops/lost-tasks.ts";
 import { heldUntil } from "../loops/replacement.ts";
@@ -24,7 +25,6 @@ import {
   hasMembers,
   isDown,
   preferListening,
-  replannedServices,
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";

@@ -9,8 +9,9 @@ import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployme
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf, matchesStack, ownersOf, type Use } from "@creel/shared/owners";
 import { sharedWith } from "@creel/shared/policy";
+import { isPreview } from "../feature-state/mod.ts";
 import { createdOn } from "../locations/mod.ts";
-import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 import { sourceAfter } from "./target.ts";
 
 /** Checks a deployment or a rollback as a whole, before it changes a secret. */

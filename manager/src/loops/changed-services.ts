@@ -1,12 +1,6 @@
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import {
-  type Change,
-  type ChangeSet,
-  isFinished,
-  replannedServices,
-  type StoreView,
-  type TaskRecord,
-} from "../store/mod.ts";
+import { replannedServices } from "../feature-state/mod.ts";
+import { type Change, type ChangeSet, isFinished, type StoreView, type TaskRecord } from "../store/mod.ts";
 
 /** Ids of the services that changed, or that have a changed task. */
 export function changedServices(view: StoreView, changed: ChangeSet): Set<string> {

@@ -6,10 +6,10 @@ import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { areRelated } from "@creel/shared/policy";
+import { addressedTasks, servingTasks } from "../feature-state/mod.ts";
 import { isFenced } from "../locations/mod.ts";
 import { hasDataElsewhere } from "../scheduler/mod.ts";
 import {
-  addressedTasks,
   type ChangeSet,
   hasLeft,
   isDown,
@@ -22,7 +22,6 @@ import {
   occupiesNode,
   preferListening,
   type StoreView,
-  servingTasks,
   type TaskRecord,
 } from "../store/mod.ts";
 import { replacementState } from "./handover.ts";

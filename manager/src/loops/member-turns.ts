@@ -3,11 +3,11 @@ import { compareIds, type Millis, maxOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { memberName } from "@creel/shared/members";
+import { addressedTasks, wantedReplicas } from "../feature-state/mod.ts";
 import { dataVolumes, replacementOf } from "../locations/mod.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 import {
   acceptsTraffic,
-  addressedTasks,
   hasMemberCheck,
   hasMembers,
   isDrained,
@@ -16,7 +16,6 @@ import {
   isWanted,
   type StoreView,
   type TaskRecord,
-  wantedReplicas,
 } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 

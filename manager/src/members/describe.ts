@@ -4,8 +4,9 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { newCause, nodeName, taskName } from "../causes/format.ts";
 import { checkResults, lacksAddress, unaddressedText } from "../causes/members.ts";
+import { addressedTasks } from "../feature-state/mod.ts";
 import { memberNames, memberWaits, rosterOf } from "../loops/member-turns.ts";
-import { addressedTasks, hasMemberCheck, hasMembers, passingMembers, type StoreView } from "../store/mod.ts";
+import { hasMemberCheck, hasMembers, passingMembers, type StoreView } from "../store/mod.ts";
 
 /** An election takes its time. */
 const ALERT_DELAY_MS = 60_000;

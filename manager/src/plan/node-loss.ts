@@ -1,9 +1,10 @@
 import type { Clock, Plan, Random, Unplaced } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { hasSleepers } from "../feature-state/mod.ts";
 import { Locations } from "../locations/mod.ts";
 import { strandedSleepers } from "../scheduler/mod.ts";
-import { hasSleepers, isDown, isLive, type Store, type StoreView } from "../store/mod.ts";
+import { isDown, isLive, type Store, type StoreView } from "../store/mod.ts";
 import { unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
 

@@ -13,8 +13,9 @@ import { configIn } from "../backups/settings.ts";
 import { serviceSubject } from "../causes/finding.ts";
 import { hasEnoughManagers } from "../failover/policy.ts";
 import { clusterBlocker, specBlocker } from "../failover/readiness.ts";
+import { isPreview } from "../feature-state/mod.ts";
 import { clusterSubject, nodeSubject } from "../status/nodes.ts";
-import { hasLeft, isPreview, type StoreView, stackOf } from "../store/mod.ts";
+import { hasLeft, type StoreView, stackOf } from "../store/mod.ts";
 
 /** Leaves room for the other risks in the status. */
 const MAX_RISKS = 20;

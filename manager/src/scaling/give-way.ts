@@ -3,19 +3,11 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { floorOf } from "@creel/shared/policy";
+import { sleepChanges, sleepsSoundly } from "../feature-state/mod.ts";
 import { changedServices } from "../loops/changed-services.ts";
 import type { Loop } from "../loops/loop.ts";
 import { slotsOf } from "../loops/slots.ts";
-import {
-  changesOf,
-  errorCodeOf,
-  isUpdating,
-  isWanted,
-  type StoreView,
-  sleepChanges,
-  sleepsSoundly,
-  stackOf,
-} from "../store/mod.ts";
+import { changesOf, errorCodeOf, isUpdating, isWanted, type StoreView, stackOf } from "../store/mod.ts";
 import { scaledOf, setReplicas } from "./replicas.ts";
 
 /** Whether an update or a deployment is at work on the service. Its number of replicas stays meanwhile. */

@@ -1,5 +1,6 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSleepers, isAsleep, nextTask, type StoreView } from "../store/mod.ts";
+import { hasSleepers, isAsleep } from "../feature-state/mod.ts";
+import { nextTask, type StoreView } from "../store/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { filters } from "./filters.ts";
 import { NodeInfo } from "./node-info.ts";

@@ -1,7 +1,8 @@
 import type { Millis } from "@creel/shared";
 import type { TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type StoreView, sleepOf, type TaskRecord } from "../store/mod.ts";
+import { sleepOf } from "../feature-state/mod.ts";
+import type { StoreView, TaskRecord } from "../store/mod.ts";
 import { findRejectingFilter } from "./filters.ts";
 import type { Requirements } from "./requirements.ts";
 import type { Usage } from "./usage.ts";

@@ -7,6 +7,7 @@ import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
 import type { NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../causes/format.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
+import { isAwake, sleepChanges } from "../feature-state/mod.ts";
 import { type RouteReport, routeCounter } from "../proxies/counters.ts";
 import { type Sample, sampleProxies } from "../proxies/sampler.ts";
 import {
@@ -14,10 +15,8 @@ import {
   type ChangeSet,
   changesOf,
   conditionText,
-  isAwake,
   mayServePort,
   type StoreView,
-  sleepChanges,
   type TaskRecord,
 } from "../store/mod.ts";
 import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";

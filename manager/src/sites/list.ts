@@ -2,13 +2,12 @@ import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { lacksAddress } from "../causes/members.ts";
+import { expectedReplicas, sleepsSoundly } from "../feature-state/mod.ts";
 import {
   acceptsTraffic,
-  expectedReplicas,
   isWanted,
   mayServePort,
   type StoreView,
-  sleepsSoundly,
   stackOf,
   type TaskRecord,
 } from "../store/mod.ts";

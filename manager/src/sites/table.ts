@@ -12,21 +12,19 @@ import {
   proxyAddress,
 } from "@creel/shared/kinds/routes";
 import { ANY_HOST, policyOf } from "@creel/shared/policy";
+import { backendsInSleep, replannedServices, updatePlanOf } from "../feature-state/mod.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { affectedLostTasks, backendTasks } from "../loops/lost-tasks.ts";
 import { holdSeconds } from "../loops/replacement.ts";
 import {
   acceptsTraffic,
-  backendsInSleep,
   type ChangeSet,
   hasMembers,
   isReady,
   isShuttingDown,
   isWanted,
-  replannedServices,
   type StoreView,
   type TaskRecord,
-  updatePlanOf,
 } from "../store/mod.ts";
 import { certificateOf } from "./certificates.ts";
 import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";

@@ -7,21 +7,11 @@ import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isRollingOut } from "@creel/shared/kinds/rollout";
 import { hasChangedIn, SLEEPS, WAKE_LEASES } from "@creel/shared/kinds/sleep";
 import { Progress } from "../causes/progress.ts";
+import { isWokenByJob, sleepsEndedBy, wantedReplicas } from "../feature-state/mod.ts";
 import { mountsData } from "../locations/directories.ts";
 import { isActive } from "../locations/mod.ts";
 import { lacksFirstTask } from "../loops/jobs/run.ts";
-import {
-  isDown,
-  isJob,
-  isLive,
-  isUpdating,
-  isWokenByJob,
-  occupiesNode,
-  type StoreView,
-  sleepsEndedBy,
-  stackOf,
-  wantedReplicas,
-} from "../store/mod.ts";
+import { isDown, isJob, isLive, isUpdating, occupiesNode, type StoreView, stackOf } from "../store/mod.ts";
 import { isStopped } from "./phases.ts";
 import { isSite, type Sleeper } from "./sleepers.ts";
 

@@ -5,7 +5,8 @@ import { connectedOldNodes } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { SleepPolicy } from "@creel/shared/policy";
 import { nameCandidates, policyOf } from "@creel/shared/policy";
-import { isPreview, type StoreView, stackOf } from "../store/mod.ts";
+import { isPreview } from "../feature-state/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 
 /** A service that may sleep. */
 export interface Sleeper extends Omit<SleepPolicy, "dependents"> {

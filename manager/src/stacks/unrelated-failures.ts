@@ -6,13 +6,13 @@ import { deploymentsOf } from "@creel/shared/kinds/deployment";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import type { VerdictCause } from "../causes/cause.ts";
 import { currentTasks } from "../causes/progress.ts";
+import type { ReadyTasks } from "../feature-state/mod.ts";
 import { byAge } from "../loops/slots.ts";
 import {
   acceptsTraffic,
   errorCodeOf,
   hasFailed,
   isJob,
-  type ReadyTasks,
   type StoreView,
   stackOf,
   type TaskRecord,

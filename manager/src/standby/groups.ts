@@ -9,8 +9,9 @@ import { policyOf } from "@creel/shared/policy";
 import type { Holding } from "../backups/holding.ts";
 import { allHoldings, isPerNodeHolding } from "../backups/inventory.ts";
 import { owningServices } from "../backups/labels.ts";
+import { isPreview } from "../feature-state/mod.ts";
 import { isCopyOf, replacementOf } from "../locations/mod.ts";
-import { isPerNode, isPreview, type StoreView, stackOf } from "../store/mod.ts";
+import { isPerNode, type StoreView, stackOf } from "../store/mod.ts";
 
 /** The volumes and folders of one node that share tasks. They are copied at one moment, and restored together. */
 export interface Group {

@@ -10,6 +10,7 @@ import { currentPortFaults } from "../causes/ports.ts";
 import type { Replicas } from "../causes/replicas.ts";
 import { START_MS } from "../causes/shortfall.ts";
 import { type Verdict, verdictOf } from "../causes/verdict.ts";
+import { sleepsSoundly, updatePlanOf } from "../feature-state/mod.ts";
 import { unfitOf } from "../scheduler/mod.ts";
 import {
   acceptsTraffic,
@@ -19,10 +20,8 @@ import {
   lacksImage,
   type PortFault,
   type StoreView,
-  sleepsSoundly,
   stackOf,
   type TaskRecord,
-  updatePlanOf,
 } from "../store/mod.ts";
 import { whyService } from "../why/service.ts";
 import { nodeDownId } from "./nodes.ts";

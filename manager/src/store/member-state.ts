@@ -1,7 +1,6 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskRecord } from "./task-row.ts";
 import { acceptsTraffic } from "./task-state.ts";
-import { servingTasks } from "./update-plan.ts";
 import type { StoreView } from "./view.ts";
 
 /** Whether the service's replicas are the members of a cluster of their own. */
@@ -24,14 +23,4 @@ export function passingMembers(view: StoreView, service: Service): TaskRecord[] 
     .recordsOfService(service.id)
     .filter((task) => acceptsTraffic(task) && task.checkExit === 0)
     .sort((a, b) => b.promotedAt - a.promotedAt || a.runningSince - b.runningSince || a.slot - b.slot);
-}
-
-/** The tasks behind the service's address, published ports and routes. */
-export function addressedTasks(view: StoreView, service: Service): TaskRecord[] {
-  if (!hasMemberCheck(service)) return servingTasks(view, service);
-  const passing = passingMembers(view, service);
-  // tasks from before the service had a check
-  const unchecked = servingTasks(view, service).filter((task) => !hasMemberCheck(task));
-  if (!service.spec.task.members?.hasPrimary) return [...passing, ...unchecked];
-  return passing.length > 0 ? passing.slice(0, 1) : unchecked;
 }

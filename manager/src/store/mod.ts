@@ -15,7 +15,7 @@ export {
 export { listenersOn, type PortHolder, portName } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
 export { changesOf } from "./kinds.ts";
-export { addressedTasks, hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
+export { hasMemberCheck, hasMembers, passingMembers } from "./member-state.ts";
 export {
   acceptsTasks,
   canAskTasks,
@@ -31,7 +31,6 @@ export {
   isUnavailable,
   LEFT,
 } from "./node-state.ts";
-export { isPreview } from "./preview-state.ts";
 export { findPortClash, isIngress, taskPorts } from "./published-ports.ts";
 export {
   isGlobal,
@@ -55,21 +54,6 @@ export {
   targetChanges,
   targetPorts,
 } from "./serving.ts";
-export {
-  awaitedByJob,
-  backendsInSleep,
-  expectedReplicas,
-  failedWake,
-  hasSleepers,
-  isAsleep,
-  isAwake,
-  isWokenByJob,
-  sleepChanges,
-  sleepOf,
-  sleepsEndedBy,
-  sleepsSoundly,
-  wantedReplicas,
-} from "./sleep-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSecondSubnet, freeSubnet, gatewayOf, rangesOf, takenSubnets } from "./subnets.ts";
@@ -83,13 +67,4 @@ export {
   isWanted,
   occupiesNode,
 } from "./task-state.ts";
-export {
-  hasUntriedVersion,
-  type ReadyTasks,
-  readyTasks,
-  replannedServices,
-  rolloutOf,
-  servingTasks,
-  updatePlanOf,
-} from "./update-plan.ts";
 export type { StoreView } from "./view.ts";

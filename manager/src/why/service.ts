@@ -11,6 +11,7 @@ import { currentPortFaults, portCauses } from "../causes/ports.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { crashLogOf, movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
+import { sleepsSoundly } from "../feature-state/mod.ts";
 import { unfitOf } from "../scheduler/mod.ts";
 import {
   failedTaskIdOf,
@@ -22,7 +23,6 @@ import {
   listenersOn,
   portName,
   type StoreView,
-  sleepsSoundly,
   type TaskRecord,
 } from "../store/mod.ts";
 

@@ -1,6 +1,7 @@
 import { type Members, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { FEATURES } from "../../src/all-features.ts";
-import { acceptsTraffic, addressedTasks, type TaskRecord } from "../../src/store/mod.ts";
+import { addressedTasks } from "../../src/feature-state/mod.ts";
+import { acceptsTraffic, type TaskRecord } from "../../src/store/mod.ts";
 import { why } from "../../src/why/why.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";

@@ -24,8 +24,8 @@ export function checkFeatures(files: Source[]): string[] {
 
 /** Features that no other folder imports, each with the files that may read its stored kinds. The first one is the way for all others. */
 const CLOSED: Record<string, string[]> = {
-  sleep: ["store/sleep-state.ts", "clock/rewind.ts"],
-  previews: ["store/preview-state.ts"],
+  sleep: ["feature-state/sleep-state.ts", "clock/rewind.ts"],
+  previews: ["feature-state/preview-state.ts"],
 };
 
 /** Checks that these features stay in their folders. */
@@ -41,4 +41,14 @@ export function checkClosedFeatures(files: Source[]): string[] {
           `${path}: imports the feature ${name} or its records; use ${MANAGER}${readers[0]} or a hook`,
       );
   });
+}
+
+/** Checks that the store treats the records of features as bytes. */
+export function checkStoreKinds(files: Source[]): string[] {
+  return files
+    .filter(({ path, text }) => path.startsWith(`${MANAGER}store/`) && text.includes('"@creel/shared/kinds/'))
+    .map(
+      ({ path }) =>
+        `${path}: the store reads a feature's records; move the query to ${MANAGER}feature-state/`,
+    );
 }

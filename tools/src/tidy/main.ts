@@ -4,7 +4,7 @@ import { checkAnchors } from "./anchors.ts";
 import { checkCycles } from "./cycles.ts";
 import { checkPathsInDocs } from "./doc-paths.ts";
 import { checkDocs } from "./docs.ts";
-import { checkClosedFeatures, checkFeatures } from "./features.ts";
+import { checkClosedFeatures, checkFeatures, checkStoreKinds } from "./features.ts";
 import { pages, sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
 import { checkPolicy } from "./policy.ts";
@@ -21,6 +21,7 @@ const complaints = [
   checkCycles,
   checkFeatures,
   checkClosedFeatures,
+  checkStoreKinds,
   checkSizes,
   checkPurity,
   checkRemovals,

@@ -7,7 +7,8 @@ import { type BackupConfig, RepositorySnapshot } from "@creel/shared/gen/cluster
 import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
-import { isPreview, isReady, type StoreView, stackOf } from "../../store/mod.ts";
+import { isPreview } from "../../feature-state/mod.ts";
+import { isReady, type StoreView, stackOf } from "../../store/mod.ts";
 import { twinAmong, writerOf } from "../recovery.ts";
 import { stateDigest } from "../schedule.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";

@@ -2,17 +2,15 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { awaitedByJob, hasSleepers, sleepChanges } from "../../feature-state/mod.ts";
 import {
-  awaitedByJob,
   changesOf,
-  hasSleepers,
   isJob,
   isLive,
   isOfCurrentRun,
   isPerNode,
   isWanted,
   type StoreView,
-  sleepChanges,
   type TaskRecord,
 } from "../../store/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";

@@ -1,16 +1,15 @@
 import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isAsleep, wantedReplicas } from "../../feature-state/mod.ts";
 import {
   hasMembers,
-  isAsleep,
   isReplicated,
   isUnavailable,
   isWanted,
   portFaults,
   type StoreView,
   type TaskRecord,
-  wantedReplicas,
 } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";

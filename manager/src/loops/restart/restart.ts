@@ -1,6 +1,7 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { updatePlanOf } from "../../feature-state/mod.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
 import {
   type ChangeSet,
@@ -14,7 +15,6 @@ import {
   isWanted,
   type StoreView,
   type TaskRecord,
-  updatePlanOf,
 } from "../../store/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import type { Loop, LoopContext } from "../loop.ts";

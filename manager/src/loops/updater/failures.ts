@@ -1,7 +1,8 @@
 // What makes an update fail.
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasMembers, isLive, readyTasks, type StoreView, type TaskRecord } from "../../store/mod.ts";
+import { readyTasks } from "../../feature-state/mod.ts";
+import { hasMembers, isLive, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { updateSettings } from "./settings.ts";
 

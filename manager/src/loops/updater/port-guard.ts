@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type Millis, maxOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { dataOfOtherImage } from "@creel/shared/volume-mounts";
+import { updatePlanOf } from "../../feature-state/mod.ts";
 import {
   acceptsTraffic,
   conditionText,
@@ -23,7 +24,6 @@ import {
   type StoreView,
   secondsToOpen,
   type TaskRecord,
-  updatePlanOf,
 } from "../../store/mod.ts";
 import { updateSettings } from "./settings.ts";
 

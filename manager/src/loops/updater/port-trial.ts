@@ -8,6 +8,7 @@ import {
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
+import { updatePlanOf } from "../../feature-state/mod.ts";
 import {
   acceptsTraffic,
   conditionText,
@@ -15,7 +16,6 @@ import {
   portCondition,
   type StoreView,
   targetChanges,
-  updatePlanOf,
 } from "../../store/mod.ts";
 import { type Failure, portFailure } from "./failures.ts";
 

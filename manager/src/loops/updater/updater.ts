@@ -7,19 +7,17 @@ import {
   TaskState,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasUntriedVersion, readyTasks, updatePlanOf } from "../../feature-state/mod.ts";
 import {
   acceptsTraffic,
   hasMembers,
-  hasUntriedVersion,
   isGlobal,
   isPaused,
   isReplicated,
   isUpdating,
   portFaults,
-  readyTasks,
   type StoreView,
   type TaskRecord,
-  updatePlanOf,
 } from "../../store/mod.ts";
 import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";

@@ -3,6 +3,7 @@
 import { append } from "@creel/shared";
 import { ANY_GPU } from "@creel/shared/devices";
 import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { updatePlanOf } from "../../feature-state/mod.ts";
 import { newCause, setDesiredState } from "../../loops/actions.ts";
 import { explainTask, fitsSpec } from "../../scheduler/mod.ts";
 import {
@@ -14,7 +15,6 @@ import {
   occupiesNode,
   type StoreView,
   type TaskRecord,
-  updatePlanOf,
 } from "../../store/mod.ts";
 import type { Room } from "../rollout/observation.ts";
 import type { Round } from "../round.ts";

@@ -3,8 +3,9 @@ import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { updateService } from "../../control/services.ts";
+import { updatePlanOf } from "../../feature-state/mod.ts";
 import { withdraw } from "../../loops/updater/failures.ts";
-import { isJob, updatePlanOf } from "../../store/mod.ts";
+import { isJob } from "../../store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { setState } from "../rollout/state.ts";
 import type { Round } from "../round.ts";

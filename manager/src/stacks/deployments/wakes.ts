@@ -1,5 +1,5 @@
+import { sleepsEndedBy } from "../../feature-state/mod.ts";
 import { endedByItself } from "../../loops/restart-policy.ts";
-import { sleepsEndedBy } from "../../store/mod.ts";
 import { isDue, type Round } from "../round.ts";
 
 /** The deployment may be the remedy for a service that does not wake. */

@@ -12,6 +12,7 @@ import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment
 import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { contextIn, policyOf } from "@creel/shared/policy";
 import { Progress } from "../../causes/progress.ts";
+import { readyTasks, updatePlanOf } from "../../feature-state/mod.ts";
 import {
   acceptsTraffic,
   conditionText,
@@ -20,10 +21,8 @@ import {
   isJob,
   isUpdating,
   mayServePort,
-  readyTasks,
   type StoreView,
   stackOf,
-  updatePlanOf,
 } from "../../store/mod.ts";
 import { dependenciesOf } from "../round.ts";
 import { isRecovering } from "../unrelated-failures.ts";

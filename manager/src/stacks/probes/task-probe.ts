@@ -3,7 +3,8 @@ import { type Objection, Outcome } from "@creel/shared/gen/cluster/v1/probation.
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
-import { acceptsTraffic, readyTasks, rolloutOf, type StoreView, type TaskRecord } from "../../store/mod.ts";
+import { readyTasks, rolloutOf } from "../../feature-state/mod.ts";
+import { acceptsTraffic, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import { lastNodeOutage } from "../unrelated-failures.ts";
 import { baselineTasks, takeBaseline } from "./baseline.ts";
 import { INTERVAL_MS } from "./page.ts";

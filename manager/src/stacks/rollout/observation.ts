@@ -2,14 +2,9 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { type Verdict, verdictOf } from "../../causes/verdict.ts";
+import { type ReadyTasks, readyTasks } from "../../feature-state/mod.ts";
 import { type AwaitedPort, awaitedPorts } from "../../loops/updater/port-guard.ts";
-import {
-  acceptsTraffic,
-  canAskTasks,
-  type ReadyTasks,
-  readyTasks,
-  type TaskRecord,
-} from "../../store/mod.ts";
+import { acceptsTraffic, canAskTasks, type TaskRecord } from "../../store/mod.ts";
 import { isAwaitedAs, type Round } from "../round.ts";
 import { rolloutIn } from "./begin.ts";
 import { isPhase, type Phase } from "./machine.ts";

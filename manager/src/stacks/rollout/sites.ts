@@ -7,8 +7,9 @@ import { write } from "@creel/shared/kind";
 import { isStepOver } from "@creel/shared/kinds/deployment";
 import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
+import { servingTasks } from "../../feature-state/mod.ts";
 import { HTTP_PORT } from "../../sites/claims.ts";
-import { canAskTasks, isJob, servingTasks, stackOf } from "../../store/mod.ts";
+import { canAskTasks, isJob, stackOf } from "../../store/mod.ts";
 import { brokenBefore, isExposed, pageKey } from "../probes/site-probe.ts";
 import { dependenciesOf, isDue, type Round } from "../round.ts";
 

@@ -3,12 +3,18 @@ import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
-import type { ChangeSet } from "./changes.ts";
-import { changesOf } from "./kinds.ts";
+import {
+  acceptsTraffic,
+  type ChangeSet,
+  changesOf,
+  hasFailed,
+  hasMemberCheck,
+  isWanted,
+  passingMembers,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { isAwake, sleepChanges, sleepOf } from "./sleep-state.ts";
-import type { TaskRecord } from "./task-row.ts";
-import { acceptsTraffic, hasFailed, isWanted } from "./task-state.ts";
-import type { StoreView } from "./view.ts";
 
 /** The update follows the service's own settings, and every ready task gets traffic. */
 const NO_PLAN = UpdatePlan.fromPartial({ traffic: "both" });
@@ -85,4 +91,14 @@ export function servingTasks(
   const { old, fresh } = readyTasks(view, service, plan, isEligible);
   if (plan.traffic === "both" || old.length === 0 || fresh.length === 0) return [...old, ...fresh];
   return plan.traffic === "old" ? old : fresh;
+}
+
+/** The tasks behind the service's address, published ports and routes. */
+export function addressedTasks(view: StoreView, service: Service): TaskRecord[] {
+  if (!hasMemberCheck(service)) return servingTasks(view, service);
+  const passing = passingMembers(view, service);
+  // tasks from before the service had a check
+  const unchecked = servingTasks(view, service).filter((task) => !hasMemberCheck(task));
+  if (!service.spec.task.members?.hasPrimary) return [...passing, ...unchecked];
+  return passing.length > 0 ? passing.slice(0, 1) : unchecked;
 }

@@ -9,11 +9,8 @@ import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { hasChangedIn, SLEEPS, sleepsSoundly } from "@creel/shared/kinds/sleep";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import type { ChangeSet } from "./changes.ts";
-import { changesOf } from "./kinds.ts";
+import { type ChangeSet, changesOf, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
 import { isPreview } from "./preview-state.ts";
-import { isUpdating, stackOf } from "./service-state.ts";
-import type { StoreView } from "./view.ts";
 
 export { sleepsSoundly };
 

@@ -1,6 +1,6 @@
 // All that other folders know of previews.
 import { previewOf } from "@creel/shared/kinds/previews";
-import type { StoreView } from "./view.ts";
+import type { StoreView } from "../store/mod.ts";
 
 /** Whether the stack expires with its data. It gets no alerts, backups or standby copies. */
 export function isPreview(view: StoreView, stack: string | undefined): boolean {
