@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
 import { Databases } from "../src/failover/databases.ts";
 import type { Machine } from "../src/machine.ts";
@@ -184,6 +185,11 @@ describe("automatic failover", () => {
     others()[0]?.powerOff();
     await world.advance(30_000);
     assert.match(JSON.stringify(await state()), /not ready.*would lose their quorum/);
+    const deploy = Deploy.fromPartial({
+      content: { services: [{ spec: leader().view().serviceByName("db")?.spec }] },
+    });
+    assert.match(leader().features.policy.ineffectiveIn(deploy, false).join(), /no service will fail over/);
+    assert.deepEqual(leader().features.policy.ineffectiveIn(deploy, true), [], "--strict still deploys");
     others()[1]?.powerOff();
     await world.advance(90_000);
     assert.equal(place(), home.name);

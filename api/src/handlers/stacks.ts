@@ -87,8 +87,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     return { deploy, warnings, external: body.ExternalVolumes ?? [] };
   }
 
-  async function ineffectiveIn(deploy: Deploy): Promise<string[]> {
-    return (await cluster.requireManager()).features.policy.ineffectiveIn(deploy);
+  async function ineffectiveIn(deploy: Deploy, isStrict = false): Promise<string[]> {
+    return (await cluster.requireManager()).features.policy.ineffectiveIn(deploy, isStrict);
   }
 
   /** A deployment of some services keeps the others. */
@@ -116,7 +116,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const env = new EnvValues(view, callerOf(request), body.ValuesFrom ?? []);
     return await env.hideInErrors(async () => {
       const { deploy, warnings, external } = await deployOf(request, body, env, stack);
-      const ineffective = body.Strict ? await ineffectiveIn(deploy) : [];
+      const ineffective = body.Strict ? await ineffectiveIn(deploy, true) : [];
       if (ineffective.length > 0)
         throw new CreelError("ineffective_settings", {
           settings: ineffective.map((text) => `\n  ${text}`).join(""),

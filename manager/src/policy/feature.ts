@@ -1,7 +1,12 @@
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { ManagerFeature } from "../feature.ts";
 import { admit } from "./admission.ts";
-import { ineffectiveInDeployment, ineffectiveInService, ineffectiveRisks } from "./ineffective.ts";
+import {
+  ineffectiveInDeployment,
+  ineffectiveInService,
+  ineffectiveRisks,
+  suspendedInDeployment,
+} from "./ineffective.ts";
 
 /** Refuses invalid labels, and reports the settings that cannot take effect. */
 export const policy = {
@@ -11,6 +16,9 @@ export const policy = {
   },
   risks: ineffectiveRisks,
   serve: ({ replica }) => ({
-    ineffectiveIn: (deploy: Deploy): string[] => ineffectiveInDeployment(replica.view(), deploy),
+    ineffectiveIn: (deploy: Deploy, isStrict: boolean): string[] => [
+      ...ineffectiveInDeployment(replica.view(), deploy),
+      ...(isStrict ? [] : suspendedInDeployment(replica.view(), deploy)),
+    ],
   }),
 } satisfies ManagerFeature;

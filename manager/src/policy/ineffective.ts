@@ -19,6 +19,7 @@ import { hasLeft, type StoreView, stackOf } from "../store/mod.ts";
 
 /** Leaves room for the other risks in the status. */
 const MAX_RISKS = 20;
+const NO_COPY = "creel.failover needs creel.standby or creel.backup.continuous";
 
 interface Named {
   name: string;
@@ -37,18 +38,30 @@ export function ineffectiveInService(
   return [...ownIssues(view, spec, inPreview), ...(inPreview ? [] : missingInCluster(view, spec))];
 }
 
-/** All that `creel up` lists at its end. */
+/** What `creel up` adds during an outage. `--strict` ignores it, so that a fix can still be deployed. */
+export function suspendedInDeployment(view: StoreView, { content, preview }: Deploy): string[] {
+  const blocker = !preview && hasEnoughManagers(view) && clusterBlocker(view);
+  if (!blocker || !content?.services.some(({ spec }) => policyOf(spec).failover)) return [];
+  return [`no service will fail over, because ${blocker.cause}: ${blocker.fix}`];
+}
+
+/** What `creel up` lists at its end. */
 export function ineffectiveInDeployment(
   view: StoreView,
   { stack, content, preview, partial }: Deploy,
 ): string[] {
   if (!content) return [];
   const names = content.services.map(({ spec }) => spec.name);
+  // the label may be on another service that mounts the same data
+  const hasCopies = content.services
+    .map(({ spec }) => policyOf(spec))
+    .some(({ standby, backup }) => standby ?? backup.continuous);
   const inPreview = preview !== undefined || isPreview(view, stack);
   return [
     ...content.services.flatMap(({ spec, ignored }) => [
       ...ineffectiveInService(view, spec, inPreview),
       ...(inPreview || partial ? [] : missingServices(view, spec, names)),
+      ...(inPreview || partial || hasCopies || !policyOf(spec).failover ? [] : [about(spec, NO_COPY)]),
       ...ignored.map((text) => about(spec, text)),
     ]),
     ...content.networks.flatMap((spec) => objectIssues("network", spec)),
@@ -129,7 +142,7 @@ function missingServices(view: StoreView, spec: ServiceSpec, planned: string[]):
 function missingInCluster(view: StoreView, spec: ServiceSpec): string[] {
   const { backup, standby, failover } = policyOf(spec);
   const wantsBackups = backup.isEnabled ?? backup.schedule ?? backup.dump ?? backup.continuous;
-  const blocker = failover && hasEnoughManagers(view) && (clusterBlocker(view) ?? specBlocker(view, spec));
+  const blocker = failover && hasEnoughManagers(view) && specBlocker(view, spec);
   const texts = [
     blocker && `will not fail over, because ${blocker.cause}: ${blocker.fix}`,
     wantsBackups && !configIn(view)?.repository && "is not backed up until you run creel backup init",

@@ -115,6 +115,21 @@ describe("a service's policy", () => {
     assert.equal(needed("DB_HOST=db", {}, inStack({ dependsOn: [optional] })), "");
   });
 
+  it("does not copy another stack's volume along with a reader's own", () => {
+    const mounts = [
+      { ...DATA, readOnly: true },
+      { ...DATA, source: "own", target: "/own" },
+    ];
+    const { view } = cluster(
+      spec({ name: "shop_db", labels: { [STACK_LABEL]: "shop" } }, { mounts: [DATA] }),
+      spec({ name: "bi_reader", labels: { [STACK_LABEL]: "bi", "creel.standby": "1m" } }, { mounts }),
+    );
+    assert.deepEqual(
+      groupsIn(view).map(({ holdings }) => holdings.map(({ name }) => name)),
+      [["own"]],
+    );
+  });
+
   it("applies only to data that its stack writes", () => {
     const effectsOfReaderIn = (stack: string) => {
       const labels = {
@@ -212,6 +227,12 @@ describe("a setting that cannot take effect", () => {
     const count = (partial: boolean) =>
       ineffectiveInDeployment(cluster().view, Deploy.fromPartial({ content, partial })).length;
     assert.deepEqual([count(false), count(true)], [1, 0]);
+  });
+
+  it("includes failover without a copy", () => {
+    const services = [{ spec: spec({ labels: { "creel.failover": "5m" } }, { mounts: [DATA] }) }];
+    const deploy = Deploy.fromPartial({ content: { services } });
+    assert.match(ineffectiveInDeployment(cluster().view, deploy).join(), /needs creel.standby/);
   });
 
   it("includes what the cluster lacks, except in a preview", () => {
