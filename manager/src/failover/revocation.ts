@@ -3,6 +3,7 @@
 import { type Millis, maxOf } from "@creel/shared";
 import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
 import { isUnderLease, leaseTermMs } from "@creel/shared/leases";
+import { nodeCondition } from "../loops/lost-tasks.ts";
 import { isDown, isShuttingDown, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 
 /** How long a dead node usually counts as down before its lease has expired. One that still renewed it has written for longer. */
@@ -30,9 +31,10 @@ export function revocationOf(
     return { state: "revoked", lostAt: downAt, stoppedAt: ends.length > 0 ? maxOf(ends) : now };
   }
   const { activeUntil = now, extended } = lease;
-  return {
-    state: "revoked",
-    lostAt: Math.min(activeUntil, Math.max(downAt, extended ? now : now - DOWN_TO_EXPIRY_MS)),
-    stoppedAt: Math.min(activeUntil + leaseTermMs(false), now),
-  };
+  const stoppedAt = Math.min(activeUntil + leaseTermMs(false), now);
+  // its tasks have had traffic until the end of the lease
+  if (nodeCondition(view, lease.nodeId) === "reachable")
+    return { state: "revoked", lostAt: stoppedAt, stoppedAt };
+  const lostAt = Math.min(activeUntil, Math.max(downAt, extended ? now : now - DOWN_TO_EXPIRY_MS));
+  return { state: "revoked", lostAt, stoppedAt };
 }
