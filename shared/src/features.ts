@@ -67,6 +67,9 @@ export const PLACES: Feature = { what: "adopting a host directory", level: 5, ev
 /** `Operation.lastCopy` and `Lease.activeUntil` */
 export const PROMOTION: Feature = { what: "promoting a standby copy", level: 5 };
 
+/** Alert receivers of the format `email`. */
+export const EMAIL_ALERTS: Feature = { what: "sending alerts by email", level: 5 };
+
 /** Leases on data, which every node has to honour. */
 export const FAILOVER: Feature = {
   what: "the label creel.failover",

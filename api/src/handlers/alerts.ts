@@ -17,6 +17,7 @@ import {
   lastMessageNumber,
   MAX_SILENCE_DAYS,
 } from "@creel/shared/kinds/alerts";
+import { isSmtpUrl } from "@creel/shared/smtp-url";
 import { callerOf } from "../access.ts";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
@@ -58,7 +59,7 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
     const { URL: given, Name, Format } = readReceiver(request.body);
     const url = URL.parse(given.trim());
     // the leader checks the receiver
-    const format = (Format || (url ? formatOf(url) : "json")) as AlertFormat;
+    const format = (Format || formatOf(given.trim())) as AlertFormat;
     const view = await currentView();
     const receivers = view.of(ALERT_RECEIVERS);
     const base = format === "json" ? "webhook" : format;
@@ -98,7 +99,9 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
   });
 }
 
-function formatOf({ hostname }: URL): AlertFormat {
+function formatOf(url: string): AlertFormat {
+  if (isSmtpUrl(url)) return "email";
+  const hostname = URL.parse(url)?.hostname ?? "";
   if (hostname === "hooks.slack.com") return "slack";
   if (/(^|\.)discord(app)?\.com$/.test(hostname)) return "discord";
   return hostname.startsWith("ntfy.") ? "ntfy" : "json";
@@ -111,11 +114,12 @@ function findReceiver(view: ClusterView, name: string): StoredReceiver {
 }
 
 function toReceiver(view: ClusterView, { id, url, format, delivered, error }: StoredReceiver): AlertReceiver {
+  const { protocol, host } = new URL(url);
   const queued = format === "heartbeat" ? [] : view.of(ALERT_MESSAGES).list();
   return {
     Name: id,
     Format: format,
-    Origin: new URL(url).origin,
+    Origin: `${protocol}//${host}`,
     Waiting: queued.filter(({ number }) => number > delivered).length,
     ...(error !== "" && { Error: error }),
   };

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { rmSync, statfsSync } from "node:fs";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { SMTPServer } from "smtp-server";
 import { removeAll } from "../../src/cleanup.ts";
 import { creel } from "../../src/cli.ts";
 import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
@@ -80,6 +84,40 @@ describe("creel status and alerts", () => {
       /exists already/,
     );
     assert.match((await cli().fails("alert", "rm", "none")).stderr, /receiver none not found/);
+  });
+
+  it("sends email, and neither shows a password nor sends it unencrypted [main]", async () => {
+    const mails: string[] = [];
+    let logins = 0;
+    const server = new SMTPServer({
+      disabledCommands: ["STARTTLS"],
+      authOptional: true,
+      disableReverseLookup: true,
+      onAuth: (_auth, _session, done) => done(null, { user: `user${++logins}` }),
+      async onData(stream, _, done) {
+        mails.push(await text(stream));
+        done();
+      },
+    }).on("error", () => {});
+    const { hostname } = new URL(hooks.url("/"));
+    await once(server.listen(0, hostname), "listening");
+    try {
+      const host = `${hostname}:${(server.server.address() as AddressInfo).port}`;
+      await cli().ok("alert", "add", `smtp://${host}?from=creel@example.test&to=ops@example.test`);
+      await cli().ok("alert", "add", `smtp://creel@example.test:s3cret@${host}?to=ops@example.test`);
+      const { stdout } = await cli().fails("alert", "test");
+      assert.match(stdout, /^email: delivered$/m);
+      assert.match(stdout, /^email-2: failed: the server refused STARTTLS/m);
+      assert.match(mails.join(), /^Subject: .*This is a test/m);
+      assert.equal(logins, 0);
+      const { stderr } = await cli().fails("alert", "add", `smtp://creel:s3cret@${host}`);
+      assert.match(stderr, /needs valid recipients/);
+      const list = await cli().ok("alert", "ls", "--json");
+      assert.ok(list.includes(`"smtp://${host}"`), list);
+      assert.doesNotMatch(stdout + stderr + list + (await cli().ok("audit")), /s3cret/);
+    } finally {
+      server.close();
+    }
   });
 
   it("tells of a crash loop and a lost leader once when they begin and once when they end [long]", async () => {

@@ -20,8 +20,8 @@ export function retryDelay(failures: number, { retryAfterMs = 0 }: WebhookFailur
 }
 
 /** Whether a message is given up, so that it does not hold up later ones. */
-export function isGivenUp(failures: number, { isPermanent = false }: WebhookFailure): boolean {
-  return isPermanent && failures >= MAX_REFUSALS;
+export function isGivenUp(failures: number, { isPermanent = false, isPartial }: WebhookFailure): boolean {
+  return isPartial || (isPermanent && failures >= MAX_REFUSALS);
 }
 
 /** Sends each receiver its messages in their order, or its heartbeats. A receiver that hangs delays no other. */

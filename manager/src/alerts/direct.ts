@@ -106,7 +106,7 @@ export class DirectAlerts {
       const failure = await callWebhook(webhookRequest(receiver, message), signal);
       if (!failure) return true;
       logger.warn({ receiver: receiver.id, error: failure.message }, "cannot deliver an alert");
-      if (isGivenUp(attempt, failure)) break;
+      if (isGivenUp(attempt, failure)) return failure.isPartial === true;
       await sleep(clock, retryDelay(attempt, failure), signal);
     }
     return false;

@@ -56,6 +56,12 @@ export function webhookRequest({ url, format }: AlertReceiver, message: AlertMes
     }
     case "ntfy":
       return ntfyRequest(url, message);
+    case "email":
+      return {
+        url,
+        headers: { subject: titleLine(message.Title), "auto-submitted": "auto-generated" },
+        body: message.Text,
+      };
     default:
       return json(message);
   }
@@ -74,11 +80,15 @@ function ntfyRequest(url: string, { Title, Text, Alerts }: AlertMessage): Webhoo
 
 /** Headers carry only ASCII; ntfy reads other letters as RFC 2047 encodes them. */
 function headerText(text: string): string {
-  const line = text
+  const line = titleLine(text);
+  return /[^ -~]|=\?/.test(line) ? `=?UTF-8?B?${Buffer.from(line).toString("base64")}?=` : line;
+}
+
+function titleLine(text: string): string {
+  return text
     .replace(/\p{Cc}+/gu, " ")
     .slice(0, MAX_TITLE)
     .toWellFormed();
-  return /[^ -~]|=\?/.test(line) ? `=?UTF-8?B?${Buffer.from(line).toString("base64")}?=` : line;
 }
 
 function cut(text: string, bytes: number): string {

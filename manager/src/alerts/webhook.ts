@@ -20,6 +20,8 @@ export interface WebhookFailure {
   message: string;
   /** The receiver has said that the same request will not succeed. */
   isPermanent?: boolean;
+  /** Some recipients have the message, so a retry would duplicate it. */
+  isPartial?: boolean;
   /** How long it wants to be left alone. */
   retryAfterMs?: Millis;
 }

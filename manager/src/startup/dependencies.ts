@@ -1,5 +1,7 @@
+import { isSmtpUrl } from "@creel/shared/smtp-url";
 import { type IdentitySource, type NodeConnector, tlsNodeConnector } from "@creel/shared/tls";
 import type { RaftOptions } from "node-raft-server";
+import { sendEmail } from "../alerts/email.ts";
 import { type CallWebhook, webhookCaller } from "../alerts/webhook.ts";
 import { issueCertificate } from "../ca/certificates.ts";
 import { type OpenDnsProvider, systemDnsProviders } from "../dns/providers/choice.ts";
@@ -39,7 +41,8 @@ export function dependenciesOf({
   return {
     peers: tlsNodeConnector(identity),
     files: diskFiles,
-    callWebhook: webhookCaller(proxies),
+    callWebhook: (request, signal) =>
+      (isSmtpUrl(request.url) ? sendEmail : webhookCaller(proxies))(request, signal),
     web: systemWeb(proxies),
     orderByDns: legoOrders(proxies),
     findDnsProviders: legoProviders,

@@ -2,7 +2,7 @@ import { maybe, type Static, Type } from "./schema.ts";
 import type { Problem } from "./status.ts";
 
 /** The form of a receiver's messages. A `heartbeat` receiver gets no alerts, but a request each minute. */
-export type AlertFormat = "json" | "slack" | "discord" | "ntfy" | "heartbeat";
+export type AlertFormat = "json" | "slack" | "discord" | "ntfy" | "email" | "heartbeat";
 
 export const NewReceiverSchema = Type.Object({
   URL: Type.String({ maxLength: 2048 }),
@@ -15,7 +15,7 @@ export const NewSilenceSchema = Type.Object({
   Seconds: Type.Number(),
 });
 
-/** A webhook that gets alerts. */
+/** A webhook or mail server that gets alerts. */
 export interface AlertReceiver {
   Name: string;
   Format: AlertFormat;

@@ -20,7 +20,7 @@ export function add(command: Command, bind: Bind): void {
     "payload format (default: detected from the URL, otherwise json)",
   );
   command
-    .argument("<url>", "webhook URL; - reads it from stdin")
+    .argument("<url>", "webhook URL, or smtp:// or smtps:// URL for email; - reads it from stdin")
     .option("--name <name>", "name of the receiver")
     .addOption(format.choices(["json", "slack", "discord", "ntfy"]).conflicts("heartbeat"))
     .option(
@@ -44,6 +44,7 @@ export function add(command: Command, bind: Bind): void {
     command,
     "creel alert add https://hooks.slack.com/services/T000/B000/XXXX",
     "creel alert add --format ntfy --name phone https://push.example/my-topic",
+    "creel alert add 'smtp://creel@example.com:PASSWORD@mail.example.com?to=ops@example.com'",
     "creel alert add --heartbeat https://monitor.example/ping/1234",
   );
 }
