@@ -6,14 +6,15 @@ import type {
   NewClusterOptions,
   StoreView,
 } from "@creel/manager";
-import type { DistributionProgress, EngineServices, Plan } from "@creel/shared";
+import type { CallOptions, DistributionProgress, EngineServices, Plan } from "@creel/shared";
 import type { SwarmInfo } from "@creel/shared/api/system";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
-import type { ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { Image, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 
 /** This node's place in a cluster, at one moment. The texts are empty while it is `inactive`. */
 export interface LocalNode {
@@ -89,6 +90,14 @@ export interface NodeImages {
   silent: string[];
 }
 
+/** Another node that runs build steps for this one. */
+export interface BuildNode {
+  /** This node's engine, except that build steps and their pulls run there. */
+  engine: EngineBackend;
+  /** Copies one of this node's images there. */
+  sendImage(image: Image, options?: CallOptions): Promise<void>;
+}
+
 /** An immutable snapshot of the cluster's objects. */
 export interface ClusterView
   extends Pick<
@@ -110,6 +119,8 @@ export interface ClusterBackend {
   control(request: ControlRequest): Promise<ControlReply>;
   /** The images that a name may mean on this node, and for a manager on all nodes. */
   findImages(ref: string): Promise<NodeImages>;
+  /** Returns the same object for as long as its connection lasts. */
+  buildNode(node: Node): BuildNode;
   /** Makes all nodes, or those with the given labels, fetch an image from this node. Ends when `signal` aborts. */
   distributeImage(request: DistributeImageRequest, signal: AbortSignal): AsyncIterable<DistributionProgress>;
   /**

@@ -12,6 +12,7 @@ export { authorizationGuard } from "./authorization.ts";
 export type {
   AuditBackend,
   AuditTopic,
+  BuildNode,
   ClusterBackend,
   ClusterView,
   DistributeImageRequest,

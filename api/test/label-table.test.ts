@@ -81,6 +81,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.dns.starting": ["true"],
   "creel.drain": ["stop-first"],
   "creel.stacks": ["blog"],
+  "creel.build": ["true"],
   "creel.public-address": ["203.0.113.7"],
   "creel.docker.shared": ["true"],
   "creel.failover": ["5m"],
@@ -105,7 +106,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
 
 /** Not taken from the table, so that giving deployers a label takes two edits. */
 const ADMIN_ONLY =
-  /^creel\.(stacks|public-address|addresses|cluster|compose-name|continuous-backup|copy|replaced|scratch-for|ssh)$/;
+  /^creel\.(stacks|build|public-address|addresses|cluster|compose-name|continuous-backup|copy|replaced|scratch-for|ssh)$/;
 const PLACES = ["service", "container"] as const;
 type Place = (typeof PLACES)[number];
 
@@ -190,7 +191,9 @@ describe("the label table", () => {
         it(`suggests the value ${choice}`, () => {
           for (const place of PLACES)
             assert.match(
-              issuesOf(specWith(place, { [name]: `${choice}!` }, needs)),
+              on.includes("node")
+                ? labelErrors({ [name]: `${choice}!` }, "node").join()
+                : issuesOf(specWith(place, { [name]: `${choice}!` }, needs)),
               new RegExp(`${name}.*(did you mean ${choice}\\?|must be ${choice})$`),
             );
         });

@@ -71,6 +71,9 @@ export const noCluster: ClusterBackend = {
   async *distributeImage() {
     throw new CreelError("not_a_manager");
   },
+  buildNode: () => {
+    throw new CreelError("not_a_manager");
+  },
   needs: () => ({ volumes: [], images: [] }),
   attachNetwork: () => Promise.reject(new CreelError("not_in_swarm")),
   requireManager: () => Promise.reject(new CreelError("not_a_manager")),

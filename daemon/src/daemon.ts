@@ -142,6 +142,7 @@ export async function startDaemon(
       hostname,
       registry,
       dataRoot: config.dataRoot,
+      allowInsecureBuilds: config.allowInsecureBuilds,
       dockerSocket: config.dockerSocket,
       hostPaths: hostPaths(config),
       imageSocketDir: join(config.execRoot, "images"),

@@ -70,6 +70,9 @@ export const PROMOTION: Feature = { what: "promoting a standby copy", level: 5 }
 /** Alert receivers of the format `email`. */
 export const EMAIL_ALERTS: Feature = { what: "sending alerts by email", level: 5 };
 
+/** The service `NodeBuilds`. Only the build node and the manager that uses it need it. */
+export const BUILD_NODES: Feature = { what: "building for a manager", level: 5 };
+
 /** Leases on data, which every node has to honour. */
 export const FAILOVER: Feature = {
   what: "the label creel.failover",

@@ -15,8 +15,9 @@ import { bridgeService } from "./bridge.ts";
 import { controlService, type Shared } from "./control.ts";
 import { Handlers } from "./grpc.ts";
 import type { Job } from "./job.ts";
-import { readSessionHeaders, type Sessions } from "./sessions.ts";
+import { readSessionHeaders } from "./sessions.ts";
 import { Solver } from "./solver.ts";
+import type { BuildTargets } from "./targets.ts";
 
 /** As large as BuildKit's. */
 const MAX_MESSAGE = 16 << 20;
@@ -25,7 +26,8 @@ const MAX_MESSAGE = 16 << 20;
  * BuildKit's API, with which docker build, buildx, bake and compose build images. Each connection of `POST /grpc` becomes
  * one of a gRPC server. On those of `POST /session`, the client is the server, and the engine its client.
  */
-export function buildkitHandlers(rest: RestTable, context: ApiContext, sessions: Sessions): void {
+export function buildkitHandlers(rest: RestTable, context: ApiContext, targets: BuildTargets): void {
+  const { sessions } = targets.local;
   const shared: Shared = {
     context,
     sessions,
@@ -60,7 +62,7 @@ export function buildkitHandlers(rest: RestTable, context: ApiContext, sessions:
     "POST /session",
     { access: "deploy:build", changes: false },
     toHttp2(async ({ headers, socket }) => {
-      const { engine, taken } = await sessions.open({
+      const { engine, taken } = await (await targets.of(headers)).sessions.open({
         ...readSessionHeaders(headers),
         client: clientSocket(socket),
       });
@@ -68,7 +70,9 @@ export function buildkitHandlers(rest: RestTable, context: ApiContext, sessions:
     }),
     async (request, reply) => {
       if (request.headers.upgrade !== "h2c") throw notUpgraded(request, "h2c");
-      const { engine } = await sessions.open(readSessionHeaders(request.headers));
+      const { engine } = await (await targets.of(request.headers)).sessions.open(
+        readSessionHeaders(request.headers),
+      );
       await proxy(takeSocket(reply, RAW_STREAM, "h2c"), engine, {});
     },
   );

@@ -7,6 +7,7 @@ import { bytesToKeep } from "../build-cache-limit.ts";
 import { checkEntitlements, INSECURE } from "../buildkit/entitlements.ts";
 import { remoteContexts } from "../buildkit/frontend/contexts.ts";
 import type { Sessions } from "../buildkit/sessions.ts";
+import type { BuildTarget, BuildTargets } from "../buildkit/targets.ts";
 import { BuildkitOutput } from "../buildkit/trace-output.ts";
 import type { ApiContext } from "../context.ts";
 import { BuildIds } from "../http/build-ids.ts";
@@ -36,8 +37,8 @@ const HUB_IN_SESSIONS = "registry-1.docker.io";
 type BuildCall = FastifyRequest<{ Querystring: Query }>;
 
 /** `POST /build`, which SDKs use, and the build cache. BuildKit's API is in ../buildkit. */
-export function buildHandlers(rest: RestTable, context: ApiContext, sessions: Sessions): void {
-  const state = { ids: new BuildIds(), images: new RecentImages(), sessions };
+export function buildHandlers(rest: RestTable, context: ApiContext, targets: BuildTargets): void {
+  const state = { ids: new BuildIds(), images: new RecentImages() };
   const { ids } = state;
 
   rest.add("POST /build", { access: "deploy:build", streamsBody: true }, async (request, reply) => {
@@ -47,7 +48,7 @@ export function buildHandlers(rest: RestTable, context: ApiContext, sessions: Se
       return "";
     }
     try {
-      await serveBuild(context, state, request, reply);
+      await serveBuild(context, state, await targets.of(request.headers), request, reply);
     } catch (error) {
       await discardBody(request.raw);
       throw error;
@@ -73,7 +74,8 @@ export function buildHandlers(rest: RestTable, context: ApiContext, sessions: Se
 /** Runs a build. An error before the first line becomes an error response, a later one the last line. */
 async function serveBuild(
   context: ApiContext,
-  { ids, images, sessions }: { ids: BuildIds; images: RecentImages; sessions: Sessions },
+  { ids, images }: { ids: BuildIds; images: RecentImages },
+  { builder, sessions }: BuildTarget,
   request: BuildCall,
   reply: FastifyReply,
 ): Promise<void> {
@@ -101,7 +103,7 @@ async function serveBuild(
     const from = await contextOf(options, ids, request.raw);
     // the output waits for the end of the body, which the builder reads only if it is the context
     if (options.remote !== "") request.raw.resume();
-    build = await context.builder.begin((event) => hasFailed || send(output.event(event)), signal);
+    build = await builder.begin((event) => hasFailed || send(output.event(event)), signal);
     // `creel` of any release sends no User-Agent, and gets the same images as BuildKit's clients
     const classic = request.headers["user-agent"] === undefined ? undefined : options.request.classic;
     const result = await build.solve({

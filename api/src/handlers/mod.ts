@@ -1,5 +1,5 @@
 import { buildkitHandlers } from "../buildkit/handlers.ts";
-import { Sessions } from "../buildkit/sessions.ts";
+import { BuildTargets } from "../buildkit/targets.ts";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { RecentLookups } from "../recent-lookups.ts";
@@ -53,13 +53,13 @@ import { whyHandlers } from "./why.ts";
 export function registerHandlers(rest: RestTable, context: ApiContext): void {
   systemHandlers(rest, context);
   diskUsageHandlers(rest, context);
-  const sessions = new Sessions(context.engine.builds, context.clock);
-  buildkitHandlers(rest, context, sessions);
+  const targets = new BuildTargets(context);
+  buildkitHandlers(rest, context, targets);
   imageHandlers(rest, context);
   imageArchiveHandlers(rest, context);
   const lookups = new RecentLookups(context.clock);
   registryHandlers(rest, context, lookups);
-  buildHandlers(rest, context, sessions);
+  buildHandlers(rest, context, targets);
   containerHandlers(rest, context);
   containerLifecycleHandlers(rest, context);
   containerFileHandlers(rest, context);

@@ -10,6 +10,7 @@ import {
   type StackPlan,
   StackValueSchema,
 } from "@creel/shared/api/stacks";
+import { buildCandidates } from "@creel/shared/build-node";
 import { CANCELLING, requireFeatures } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -249,6 +250,11 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       ),
       Memory: toMemory(await currentView(), stackOf(request)),
       SupportsStrict: true,
+      BuildNodes: buildCandidates(nodes, cluster.local().id).map(({ node, problem }) => ({
+        ID: node.id,
+        Hostname: hostnameOf(node),
+        Problem: problem,
+      })),
       OutdatedManagers: [],
     };
   });

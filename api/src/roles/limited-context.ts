@@ -3,7 +3,7 @@ import type { Served } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { requireSupported } from "@creel/shared/features";
 import type { Guard } from "../access.ts";
-import type { ClusterBackend, ManagerBackend, PlannedCluster } from "../backend.ts";
+import type { BuildNode, ClusterBackend, EngineBackend, ManagerBackend, PlannedCluster } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import type { EventHub } from "../events.ts";
 import { findService, findTask } from "../map/find.ts";
@@ -31,14 +31,17 @@ export function limitedContext(context: ApiContext, user: LimitedUser): ApiConte
   const scopeOf = async (cluster: PlannedCluster, linearizable = false) =>
     new Scope(user, await cluster.view({ linearizable }));
   const scope = () => scopeOf(context.cluster);
-  const engine = limitedEngine(context, user, scope);
+  const built = new Set<string>();
+  const limitEngine = (engine: EngineBackend): EngineBackend =>
+    limitedEngine({ ...context, engine }, user, scope, built);
+  const engine = limitEngine(context.engine);
   return {
     ...context,
     guards: [...(context.guards ?? []), streamGuard(() => scopeOf(context.cluster, true))],
     engine,
     builder: createBuilder({ engine, clock, logger, registry }),
     allowInsecureBuilds: false,
-    cluster: limitedCluster(context, user, scopeOf),
+    cluster: limitedCluster(context, user, scopeOf, limitEngine),
     membership: onlyMethods({}, (call) => refusal(user, `do this with the cluster: ${call}`)),
     events: clusterEvents(context.events, scope),
   };
@@ -48,7 +51,9 @@ function limitedCluster(
   context: ApiContext,
   user: LimitedUser,
   scopeOf: (cluster: PlannedCluster, linearizable?: boolean) => Promise<Scope>,
+  limitEngine: (engine: EngineBackend) => EngineBackend,
 ): ClusterBackend {
+  const buildNodes = new WeakMap<BuildNode, BuildNode>();
   const { cluster } = context;
   const refuse = (call: string) => refusal(user, `do this with the cluster: ${call}`);
   const limited = (state: PlannedCluster): PlannedCluster => ({
@@ -61,6 +66,11 @@ function limitedCluster(
       local: () => cluster.local(),
       needs: () => cluster.needs(),
       findImages: (ref) => cluster.findImages(ref),
+      buildNode: (node) =>
+        buildNodes.getOrInsertComputed(cluster.buildNode(node), (whole) => ({
+          engine: limitEngine(whole.engine),
+          sendImage: (...call) => whole.sendImage(...call),
+        })),
       onEvent: (listener) => cluster.onEvent(listener),
       async requireManager() {
         const [manager, scope] = [await cluster.requireManager(), await scopeOf(cluster)];

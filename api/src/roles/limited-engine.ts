@@ -16,18 +16,20 @@ const MAX_BUILT = 1_000;
 
 type Part<K extends keyof EngineBackend> = Partial<EngineBackend[K]>;
 
-/** The engine for a viewer or deployer. It has only the calls that are listed here. */
+/**
+ * The engine for a viewer or deployer. It has only the calls that are listed here. `built` collects the ids of the images
+ * that the user has just built, also without a name.
+ */
 export function limitedEngine(
   context: NamesContext,
   user: LimitedUser,
   scope: () => Promise<Scope>,
+  built = new Set<string>(),
 ): EngineBackend {
   const { engine } = context;
   const take = async (name: string) => takeImageName(await scope(), context, name);
   const { containers, networks, volumes, images } = engine;
   const isDeployer = user.role === "deployer";
-  /** The ids of the images that the user has just built, also without a name. */
-  const built = new Set<string>();
   const hide = <V extends { options: Record<string, string> }>(volume: V) => ({
     ...volume,
     options: hideValues(volume.options),

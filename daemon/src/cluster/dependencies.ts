@@ -22,6 +22,7 @@ export interface NodeDependencies {
   hostname(): string;
   /** The current settings for registries, which are part of each request to the engine. */
   registry(): RegistryOptions;
+  allowInsecureBuilds: boolean;
   dataRoot: string;
   places: Places;
   hostPaths: HostPaths;

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import type { DistributeImageRequest, NodeImage, NodeImages } from "@creel/api";
+import type { BuildNode, DistributeImageRequest, NodeImage, NodeImages } from "@creel/api";
 import { type Manager, nodeAddress } from "@creel/manager";
 import { append, CreelError, type DistributionProgress, invalid } from "@creel/shared";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
@@ -9,6 +9,7 @@ import { NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { AuthenticatedCall, IdentitySource, NodeServer } from "@creel/shared/tls";
 import {
+  BuildNodeClient,
   ClusterPeers,
   distributeImageTo,
   type Engine,
@@ -17,6 +18,7 @@ import {
   ImageFetcher,
   nodeImagesService,
   nodeStacksService,
+  serveBuilds,
   stackResourcesService,
   TransferTracker,
   UsedTags,
@@ -42,6 +44,8 @@ export interface ImageExchange {
     request: DistributeImageRequest,
     signal: AbortSignal,
   ): AsyncIterable<DistributionProgress>;
+  /** See {@link ClusterBackend.buildNode}. */
+  buildNode(node: Node): BuildNode;
   stop(): void;
 }
 
@@ -65,6 +69,7 @@ export function startImageExchange(
     random,
     logger: imageLogger,
   });
+  const buildNodes = new Map<string, BuildNodeClient>();
   const usedTags = new UsedTags(join(dataRoot, "used-tags.json"), clock, imageLogger);
 
   /** Undefined if the node does not answer. */
@@ -107,6 +112,7 @@ export function startImageExchange(
         fetch: MANAGERS,
       };
       server.add(FastNodeImagesService, service, rules);
+      serveBuilds(server, { ...dependencies, fetcher });
       const resources = stackResourcesService(
         engine,
         stackTags,
@@ -158,7 +164,19 @@ export function startImageExchange(
       }
       return distributeImageTo(selected, image, signal);
     },
-    stop: () => peers.close(),
+    buildNode(node) {
+      const target = { id: node.id, hostname: hostnameOf(node), addr: nodeAddress(node) };
+      const known = buildNodes.get(node.id);
+      if (known?.isUsableFor(target.addr)) return known;
+      known?.close();
+      const client = new BuildNodeClient({ engine, fetcher, identity, socketDir: imageSocketDir }, target);
+      buildNodes.set(node.id, client);
+      return client;
+    },
+    stop() {
+      peers.close();
+      for (const client of buildNodes.values()) client.close();
+    },
   };
 }
 

@@ -204,6 +204,11 @@ export class ClusterNode implements ClusterBackend {
       : findOnThisNode(this.#dependencies, ref);
   }
 
+  readonly buildNode: ClusterBackend["buildNode"] = (node) => {
+    if (!this.#member) throw new CreelError("not_in_swarm");
+    return this.#member.images.buildNode(node);
+  };
+
   async *distributeImage(
     request: DistributeImageRequest,
     signal: AbortSignal,

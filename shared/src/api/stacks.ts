@@ -143,6 +143,8 @@ export interface StackPaths {
   Limited?: boolean;
   /** This manager honours `Strict` in a deployment. Absent before release 0.6.0. */
   SupportsStrict?: boolean;
+  /** The build nodes, in order of preference. `Problem`: why one cannot build now. Absent before release 0.6.0. */
+  BuildNodes?: { ID: string; Hostname: string; Problem?: string }[];
   /** The managers whose release cannot run deployments. Always empty since 0.6.0. */
   OutdatedManagers: string[];
   Memory: StackMemory;

@@ -14,6 +14,9 @@ export const API_VERSION = "1.51";
  */
 export const END_MARK_HEADER = "x-creel-end-mark";
 
+/** With `POST /build` and `POST /session`: the id of the build node that runs the steps. */
+export const BUILD_NODE_HEADER = "x-creel-build-node";
+
 /** A node's part in its cluster. */
 export interface SwarmInfo {
   NodeID: string;

@@ -226,6 +226,7 @@ export const ERRORS = {
     text: "remote CA does not match fingerprint. Expected: {expected}, got {found}",
     hint: "the address belongs to another cluster, or the connection is being intercepted",
   },
+  build_node_unavailable: { ...UNAVAILABLE, text: "build node {node} is unavailable: {message}" },
   remote_unreachable: {
     ...UNAVAILABLE,
     text: "cannot reach {addr}: {message}",

@@ -223,6 +223,14 @@ export const OTHER_LABELS = {
       "On a network, secret, config or service: the stacks whose [deployers](../cluster/users.md) may use it, such as `shop,blog` or `*`.",
     default: "none",
   },
+  "creel.build": {
+    value: boolean,
+    on: ["node"],
+    adminOnly: true,
+    meaning:
+      "On a node: `true` makes it the [build node](../deploy/build.md#use-a-dedicated-build-node) of `creel up`.",
+    default: "`false`",
+  },
   "creel.public-address": {
     value: { expected: "a comma-separated list of IP addresses, or none", parse: parsePublicAddresses },
     on: ["node"],

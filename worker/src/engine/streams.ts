@@ -83,7 +83,7 @@ export function nodeStreams(
 }
 
 /** Copies bytes in both directions until both connections are closed. */
-function join(a: Duplex, b: Duplex): void {
+export function join(a: Duplex, b: Duplex): void {
   for (const [from, to] of [
     [a, b],
     [b, a],

@@ -21,6 +21,10 @@ export interface ImageRequest {
   auth: RegistryAuth | undefined;
   /** Download from other nodes only, not from a registry. */
   onlyNodes: boolean;
+  /** Default: the node's. */
+  platform?: string;
+  /** Stores the image under this key in the build cache, instead of among the node's images. */
+  cacheKey?: string;
 }
 
 /** Bytes of all layers whose download has started. */
@@ -71,7 +75,8 @@ export class ImageFetcher {
     signal: AbortSignal,
     onProgress?: (progress: PullProgress) => void,
   ): Promise<boolean> {
-    if ((await this.#isPresent(request.ref)) && !(await this.#isOutdated(request))) return true;
+    if (!request.cacheKey && (await this.#isPresent(request.ref)) && !(await this.#isOutdated(request)))
+      return true;
     const pull = this.#share(request);
     const timer = onProgress && setInterval(() => onProgress(sumOf(pull.layers.values())), 500);
     try {
@@ -131,7 +136,7 @@ export class ImageFetcher {
   }
 
   async #pull(
-    { ref, auth, onlyNodes }: ImageRequest,
+    { ref, auth, onlyNodes, platform = "", cacheKey = "" }: ImageRequest,
     layers: Pull["layers"],
     signal: AbortSignal,
   ): Promise<void> {
@@ -144,9 +149,9 @@ export class ImageFetcher {
       onlyPeers: onlyNodes,
       peerSocket: socket.path,
       registry: registry(),
-      platform: "",
+      platform,
       allTags: false,
-      cacheKey: "",
+      cacheKey,
     };
     try {
       for await (const progress of client.images.pull(request, { signal })) recordProgress(layers, progress);

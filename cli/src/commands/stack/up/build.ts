@@ -50,7 +50,7 @@ export async function build(
 export async function resolveImages(
   context: Context,
   { name, stack, keys }: Selection,
-  { objects, takeover }: Inspection,
+  { objects, buildNodes, takeover }: Inspection,
   o: BuildOptions,
   keeping: string[] = [],
 ): Promise<Images> {
@@ -62,7 +62,8 @@ export async function resolveImages(
     .map(repositoryOf);
   const needed = keys.filter((key) => !takeover?.images.has(key));
   const building =
-    o.promotion?.built ?? lookups.during(buildImages(context, name, stack, needed, lookups, o));
+    o.promotion?.built ??
+    lookups.during(buildImages(context, name, stack, needed, lookups, { ...o, buildNodes }));
 
   const ofServices: Images["ofServices"] = new Map();
   const resolving = Promise.all(

@@ -1,6 +1,7 @@
 import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import type { StackPaths } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { removeTreeSync } from "@creel/shared/remove-tree";
@@ -15,6 +16,7 @@ import { sendBuild } from "../../build/build.ts";
 import { openContext } from "../../build/context.ts";
 import { type ImageLookups, type ImageOptions, tagForStack } from "../images.ts";
 import { BuildInputs } from "./build-inputs.ts";
+import { BuildNodes } from "./build-node.ts";
 import type { ReadAhead } from "./read-ahead.ts";
 
 /** When a stack's images are built. */
@@ -23,6 +25,7 @@ export interface BuildOptions extends ImageOptions {
   build?: boolean;
   quiet?: boolean;
   readAhead?: ReadAhead;
+  buildNodes?: StackPaths["BuildNodes"];
 }
 
 /** An image that was built: its id, and the digest of what went into it, if that is known. */
@@ -57,6 +60,7 @@ export async function buildImages(
     (key) => JSON.stringify([services[key]?.build, services[key]?.platform]),
   );
   const ids = new Map<string, Built>();
+  const nodes = new BuildNodes(context, o.buildNodes);
   const pending = new Set<string>();
   /** Builds the service with those of its group, after the services that it has as contexts. */
   const buildService = async (key: string): Promise<Built> => {
@@ -85,18 +89,14 @@ export async function buildImages(
           inputs: other?.inputs,
         });
       }
-      if (!o.quiet) context.warn(`Building ${group.join(", ")}`);
-      const built = await buildOne(
-        context,
-        { context: stack.folder, ...build },
-        o.isPlan ? [] : tags,
-        platform,
-        {
+      const built = await nodes.run((target, node) => {
+        if (!o.quiet) context.warn(`Building ${group.join(", ")}${node ? ` on ${node}` : ""}`);
+        return buildOne(target, { context: stack.folder, ...build }, o.isPlan ? [] : tags, platform, {
           ...o,
           attachables: attachablesOf(build, stack),
           contexts,
-        },
-      );
+        });
+      });
       const named = o.isPlan ? [] : group.flatMap((each) => services[each]?.image || []);
       for (const tag of new Set(named)) await tagForStack(context.client, built.id, tag, name);
       for (const each of group) ids.set(each, built);

@@ -30,6 +30,7 @@ import { warnOfTraefikLabels } from "./traefik.ts";
 export interface Inspection {
   objects: StackObjects;
   paths: ClusterPaths;
+  buildNodes?: StackPaths["BuildNodes"];
   /** Where each mounted path goes. */
   places: Map<string, Place>;
   /** The services of other stacks whose namespaces are joined. */
@@ -91,7 +92,7 @@ export async function inspectServices(
   await checkIgnoredKeys(context, name, stack, keys, objects);
   // a migration may bring Traefik along, and checks the sites itself
   if (!takeover) await warnOfTraefikLabels(context, stack.model, keys);
-  return { objects, paths, places, foreign, takeover };
+  return { objects, paths, places, foreign, takeover, buildNodes: found.paths.BuildNodes };
 }
 
 /** What the nodes have of a stack's paths. Throws if a node is too old for a deployment. */
