@@ -13,7 +13,8 @@ const PROJECT = optionsOf(
   "--env-file <file>",
 );
 const DRY_RUN = new Option("--dry-run");
-const IGNORED = optionsOf("--ansi <when>", "--progress <type>", "--parallel <n>", "--compatibility");
+const PROGRESS = new Option("--progress <type>");
+const IGNORED = optionsOf("--ansi <when>", "--parallel <n>", "--compatibility");
 
 /** A command line whose options are where commander expects them. */
 export interface CommandLine {
@@ -25,7 +26,7 @@ export interface CommandLine {
 
 /** Moves Compose's leading options behind the command's name. They also select Compose's meaning of `ps`, `run` and so on. */
 export async function normalize(program: Command, args: string[]): Promise<CommandLine> {
-  const known = [...program.options, ...PROJECT, DRY_RUN, ...IGNORED];
+  const known = [...program.options, ...PROJECT, DRY_RUN, PROGRESS, ...IGNORED];
   const rest = [...args];
   const globals: string[] = [];
   const project: string[] = [];
@@ -44,6 +45,7 @@ export async function normalize(program: Command, args: string[]): Promise<Comma
     const taken = rest.splice(0, length);
     if (PROJECT.includes(option)) project.push(`${option.long}=${attached ?? taken[1]}`);
     else if (option === DRY_RUN) dryRun.push(word);
+    else if (option === PROGRESS) process.env.COMPOSE_PROGRESS = attached ?? taken[1];
     else if (!IGNORED.includes(option)) for (const each of taken) globals.push(each);
   }
   if (project.length + dryRun.length === 0) return { globals, words: [...path, ...rest] };

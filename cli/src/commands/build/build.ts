@@ -25,7 +25,7 @@ import { addressOf } from "../../rest/address.ts";
 import { collectUlimits, type Ulimit } from "../service/limits.ts";
 import { type Attachables, findAgent, readSecret } from "./attachables.ts";
 import { type BuildContext, openContext, openFiles } from "./context.ts";
-import { followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";
+import { BriefDisplay, followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";
 
 interface BuildOptions {
   tag?: string[];
@@ -146,6 +146,8 @@ interface Exchange {
   attachables: Attachables;
   /** Where the output goes unless it is drawn on a terminal. */
   output?: NodeJS.WriteStream;
+  /** Shows only the steps that run or fail. */
+  isBrief?: boolean;
   observe?: (text: string) => void;
   /** Gets the digest of each further context that is a directory. */
   onContext?: (name: string, digest: string) => void;
@@ -178,7 +180,7 @@ async function requestBuild(
   source: BuildContext,
   o: BuildOptions,
   session: string | undefined,
-  { output = process.stdout, observe, onContext }: Omit<Exchange, "attachables">,
+  { output = process.stdout, isBrief = false, observe, onContext }: Omit<Exchange, "attachables">,
 ): Promise<string> {
   const buildcontexts = o.buildContext?.length
     ? JSON.stringify(await namedContexts(context, o, onContext))
@@ -188,7 +190,7 @@ async function requestBuild(
   const { client, warn } = context;
   const auths = new Credentials().all((error) => warn(`creel: ${error.message}`));
   const header = Buffer.from(JSON.stringify(auths)).toString("base64url");
-  const stopProgress = live && source.body ? showUpload(source) : () => {};
+  const stopProgress = live && source.body ? showUpload(source, isBrief) : () => {};
   const response = await client
     .with({ "x-registry-config": header })
     .open("POST /build", { query, body: source.body })
@@ -203,7 +205,7 @@ async function requestBuild(
     : live
       ? new LiveDisplay()
       : new PlainDisplay((text) => logOutput(output).write(text));
-  return await followBuild(response, display, observe);
+  return await followBuild(response, isBrief ? new BriefDisplay(display) : display, observe);
 }
 
 /** The sources of `--build-context` by name. A request has only one archive, so each directory is made an image first. */
@@ -233,13 +235,14 @@ async function namedContexts(
 }
 
 /** Shows how much of the context has been sent. Returns the function that ends this. */
-function showUpload(source: BuildContext): () => void {
+function showUpload(source: BuildContext, isBrief: boolean): () => void {
   const lines = new StatusLines(false);
   const text = () => `Sending the build context  ${humanSize(source.bytes())}`;
   const timer = setInterval(() => lines.show(text(), []), 200);
   return () => {
     clearInterval(timer);
-    lines.finish([text()]);
+    if (isBrief) lines.clear();
+    else lines.finish([text()]);
   };
 }
 

@@ -13,11 +13,16 @@ type BuildMessage = ProgressLine & { aux?: { ID?: string } };
 const MAX_OUTPUT = 200;
 const REDRAW_MS = 200;
 const STEP = /^Step (\d+)\/(\d+) : ([\s\S]*)\n$/;
-const RESULT = /^ ---> [0-9a-f]{12}?\n$/;
+const RESULT = /^ ---> ([0-9a-f]{12})?\n$/;
+const CACHED = " ---> Using cache\n";
+const SUMMARY = /^Successfully (built|tagged) \S+\n$/;
+const BASE_STEP = /^Step \S+ : FROM\s/i;
 
 /** Shows a build. */
 export interface BuildDisplay {
   message(message: BuildMessage): void;
+  /** Announces a step that may be cached. If it runs, its heading follows as a message. */
+  pending?(heading: string): void;
   /** Ends the display; `failed`: the output of the last step is shown in full. */
   end(failed: boolean): void;
 }
@@ -63,6 +68,50 @@ export class PlainDisplay implements BuildDisplay {
   end(): void {}
 }
 
+/** Passes on only warnings, and the steps that run or fail. */
+export class BriefDisplay implements BuildDisplay {
+  readonly #display: BuildDisplay;
+  /** The current step's heading, until the step is known to run. */
+  #held: string | undefined;
+  #isShown = false;
+
+  constructor(display: BuildDisplay) {
+    this.#display = display;
+  }
+
+  message(message: BuildMessage): void {
+    const { stream = "" } = message;
+    if (STEP.test(stream)) {
+      this.#held = stream;
+      this.#isShown = false;
+      this.#display.pending?.(stream);
+    } else if (stream === CACHED && !this.#isShown) {
+      this.#held = undefined;
+    } else if (RESULT.test(stream)) {
+      // a base image is never reported as cached; a download has shown its step already
+      if (!BASE_STEP.test(this.#held ?? "")) this.#show();
+      if (this.#isShown) this.#display.message(message);
+      this.#held = undefined;
+      this.#isShown = false;
+    } else if (this.#isShown || !SUMMARY.test(stream)) {
+      if (!withoutColours(stream).startsWith("[Warning]")) this.#show();
+      this.#display.message(message);
+    }
+  }
+
+  end(failed: boolean): void {
+    if (failed) this.#show();
+    this.#display.end(failed);
+  }
+
+  #show(): void {
+    if (this.#held === undefined) return;
+    this.#display.message({ stream: this.#held });
+    this.#held = undefined;
+    this.#isShown = true;
+  }
+}
+
 /** Nothing, unless the build fails: then the end of its output, on standard error. */
 export class QuietDisplay implements BuildDisplay {
   #output = "";
@@ -90,6 +139,13 @@ export class LiveDisplay implements BuildDisplay {
   readonly #lines = new StatusLines(false);
   readonly #timer = setInterval(() => this.#draw(), REDRAW_MS);
   #step: Step | undefined;
+  /** Drawn while it lasts, but leaves no line. */
+  #pending: Step | undefined;
+
+  pending(heading: string): void {
+    this.#finish();
+    this.#pending = stepOf(heading);
+  }
 
   message({ stream, status, id, progress }: BuildMessage): void {
     const step = this.#step;
@@ -97,15 +153,16 @@ export class LiveDisplay implements BuildDisplay {
       if (step) step.transfer = [id, status, progress?.replace(/^\[.*?\]\s*/, "")].filter(Boolean).join(" ");
       return;
     }
-    const [, number, total, text] = STEP.exec(stream) ?? [];
-    if (number !== undefined) {
+    if (STEP.test(stream)) {
       this.#finish();
-      const title = `[${number}/${total}] ${text!.replace(/\s+/g, " ")}`;
-      this.#step = { title, startedAt: Date.now(), cached: false, output: "", transfer: "" };
+      this.#step = this.#pending ?? stepOf(stream);
+      this.#pending = undefined;
       this.#draw();
-    } else if (!step) logOutput().write(stream);
-    else if (stream === " ---> Using cache\n") step.cached = true;
-    else if (RESULT.test(stream) || stream === " ---> \n") this.#finish();
+    } else if (!step) {
+      this.#lines.clear();
+      logOutput().write(stream);
+    } else if (stream === CACHED) step.cached = true;
+    else if (RESULT.test(stream)) this.#finish();
     else step.output = lastLines(step.output + stream, MAX_OUTPUT);
   }
 
@@ -113,6 +170,7 @@ export class LiveDisplay implements BuildDisplay {
     clearInterval(this.#timer);
     const output = this.#step?.output ?? "";
     this.#finish(failed);
+    this.#lines.clear();
     if (failed && output !== "") logOutput().write(`${output.trimEnd()}\n`);
   }
 
@@ -125,7 +183,7 @@ export class LiveDisplay implements BuildDisplay {
   }
 
   #draw(): void {
-    const step = this.#step;
+    const step = this.#step ?? this.#pending;
     if (!step) return;
     const last =
       withoutColours(
@@ -136,6 +194,12 @@ export class LiveDisplay implements BuildDisplay {
       ) || step.transfer;
     this.#lines.show(line(step, seconds(step)), last === "" ? [] : [last]);
   }
+}
+
+function stepOf(heading: string): Step {
+  const [, number, total, text = ""] = STEP.exec(heading) ?? [];
+  const title = `[${number}/${total}] ${text.replace(/\s+/g, " ")}`;
+  return { title, startedAt: Date.now(), cached: false, output: "", transfer: "" };
 }
 
 /** A step's line: the title is cut if the terminal is too narrow, the result is not. */

@@ -19,6 +19,9 @@ export const CLIENT_VARIABLES: Record<string, string> = {
   COMPOSE_PATH_SEPARATOR: "Another separator for `COMPOSE_FILE`.",
   COMPOSE_PROJECT_NAME: "The name of the stack, as for `--project`. It can also be in `.env`.",
   COMPOSE_PROFILES: "The active profiles, separated by commas. It can also be in `.env`.",
+  COMPOSE_PROGRESS:
+    "`plain`: `creel up` also shows cached build steps, as with `--progress plain` before the command.",
+  BUILDKIT_PROGRESS: "Used if `COMPOSE_PROGRESS` is not set.",
   COMPOSE_ENV_FILES: "The env files to read instead of `.env`, separated by commas, as for `--env-file`.",
   COMPOSE_DISABLE_ENV_FILE: "`true`: `.env` is not read.",
   COMPOSE_REMOVE_ORPHANS:

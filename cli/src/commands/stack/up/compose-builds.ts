@@ -209,6 +209,7 @@ async function buildOne(
         onContext: inputs.addContext,
         attachables: o.attachables,
         output: process.stderr,
+        isBrief: (process.env.COMPOSE_PROGRESS || process.env.BUILDKIT_PROGRESS) !== "plain",
         observe: inputs.observe,
       },
     );
