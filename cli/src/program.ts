@@ -58,6 +58,13 @@ export function makeProgram(output: OutputConfiguration = {}): Command {
       const named = { ...context.globalOptions, ...command.opts() };
       if ((named.environment ?? named.preview) !== undefined)
         context = await (await import("./commands/stack/environment.ts")).enterEnvironment(context, command);
+      else {
+        const implied = await (await import("./implied-environment.ts")).impliedEnvironment(context, command);
+        if (implied) {
+          context.warn(`Using environment ${implied.name}`);
+          context = (await import("./commands/stack/environment.ts")).contextOf(implied, context);
+        }
+      }
       if (context.environment) {
         const { scopeCommand } = await import("./scope/command.ts");
         return await action(...(await scopeCommand(context, context.environment, command, args)));

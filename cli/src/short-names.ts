@@ -9,7 +9,8 @@ import { UnnamedEnvironment } from "./error.ts";
 import type { Client } from "./rest/client.ts";
 import { findsItsStack, type ObjectKind as Kind, pathOf, type Slot, slotOf } from "./scope/arguments.ts";
 
-const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
+/** Lists the names that a cluster has. */
+export const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
   service: async (client) => (await client.call("GET /services")).map(({ Spec }) => Spec.Name),
   volume: async (client) => (await client.call("GET /creel/volumes")).map(({ Name }) => Name),
   network: async (client) => (await client.call("GET /networks")).map(({ Name }) => Name),
@@ -21,7 +22,7 @@ const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
 const TAKES_SERVICE = ["exec", "logs", "top", "restart", "cp"];
 
 /** What an argument can be the short name of. */
-function kindOf(command: Command, slot: Slot): Kind | undefined {
+export function kindOf(command: Command, slot: Slot): Kind | undefined {
   if (slot.kind === "any" || TAKES_SERVICE.includes(pathOf(command))) return "service";
   return !slot.isNew && slot.syntax !== "path" && slot.kind in NAMES ? (slot.kind as Kind) : undefined;
 }
@@ -94,12 +95,14 @@ async function fullNames(context: Context, kind: Kind, given: string[], slot: Sl
   );
 }
 
-async function isContainer(client: Client, id: string): Promise<boolean> {
+/** By its name, not by its id. */
+export async function isContainer(client: Client, id: string): Promise<boolean> {
   const [found] = await Promise.allSettled([client.call("GET /containers/:id/json", { params: { id } })]);
   return found.status === "fulfilled" && found.value.Name === `/${id}`;
 }
 
-async function isNode(client: Client, id: string): Promise<boolean> {
+/** By its host name, not by its id. */
+export async function isNode(client: Client, id: string): Promise<boolean> {
   const [found] = await Promise.allSettled([client.call("GET /nodes/:id", { params: { id } })]);
   return found.status === "fulfilled" && found.value.Description?.Hostname === id;
 }

@@ -102,6 +102,28 @@ describe("environments", () => {
     assert.match(failure("up", "--expires", "0s"), /must expire/);
   });
 
+  for (const [line, isImplied] of [
+    ["logs web", true],
+    ["why web.1", true],
+    ["stack ps", true],
+    ["stack history", true],
+    ["logs other", false],
+    ["stack ps other", false],
+    ["-c other stack ps", false],
+    ["restart web", false],
+    ["down", false],
+  ] as const)
+    it(`${isImplied ? "default" : "do not default"} to the only one in creel ${line}`, () => {
+      write({
+        "creel.yaml": "environments: {production: {context: prod, stack: s, files: compose.yaml}}",
+        "compose.yaml": "services: {web: {image: 'web:${TAG:?}', env_file: absent.env}}",
+      });
+      const nowhere = `unix://${folder}/none.sock`;
+      const env = { ...process.env, DOCKER_CONFIG: folder, CREEL_HOST: nowhere };
+      const { stderr } = spawnSync(creel, line.split(" "), { cwd: folder, env, encoding: "utf8" });
+      assert.equal(/context "?prod\b/.test(stderr), isImplied, stderr);
+    });
+
   it("are never guessed, nor mixed with other options", () => {
     const nowhere = `unix://${folder}/none.sock`;
     const env = { ...process.env, DOCKER_CONFIG: folder, CREEL_HOST: nowhere };

@@ -78,6 +78,20 @@ describe("environments, as a deployer on two clusters", () => {
     assert.match(await notes.ok("up", "-e", "production", "--from", "staging"), /Nothing to change/);
     await notes.ok("down", "-e", "demo");
     assert.equal(await creel(test.lab).ok("stack", "ls", "--format", "{{.Name}}"), "notes-staging");
+
+    notes.write({
+      "creel.yaml":
+        "environments: {staging: {context: test, stack: notes-staging, files: compose.yaml, variables: {WHERE: staging}}}",
+      ...version(1),
+    });
+    await Promise.all([notes.ok("logs", "web"), notes.ok("stack", "history")]);
+    assert.match(await notes.ok("why", "web"), /notes-staging_web/);
+    assert.match(await notes.ok("stack", "ps"), /notes-staging_web/);
+    assert.match(await notes.fails("down"), /select one/);
+    const cached = await notes.run(["up", "-e", "staging"]);
+    assert.match(cached.stderr, /^Building web$/m);
+    assert.doesNotMatch(cached.stderr, /Step|--->|Successfully/);
+    assert.match((await notes.run(["--progress", "plain", "up", "-e", "staging"])).stderr, /Using cache/);
   });
 
   it("keeps two on one cluster from each other's volumes, secrets and networks [long]", async () => {
