@@ -1,5 +1,6 @@
 // The names and hosts of previews.
 import { createHash } from "node:crypto";
+import type { Preview } from "@creel/shared/api/previews";
 
 /** With `_` and a hash, the names of its services still begin with it. */
 const MAX_STACK = 55;
@@ -29,4 +30,16 @@ export function previewLabel(prefix: string, text: string): string {
 /** The template's host for this name. */
 export function hostOf(template: string, label: string): string {
   return template.replaceAll("{name}", label).toLowerCase();
+}
+
+/** Whether the text is how a preview appears in its stack or URL, which may differ from its name. */
+export function isAliasOf(
+  text: string,
+  { Prefix, Stack }: Pick<Preview, "Prefix" | "Stack">,
+  template: string,
+): boolean {
+  const label = Stack.slice(Prefix.length + 1);
+  const part = template.split(".").find((each) => each.includes("{name}")) ?? template;
+  const given = URL.parse(text)?.hostname || text;
+  return [label, Stack, hostOf(part, label), hostOf(template, label)].includes(given);
 }

@@ -7,7 +7,7 @@ import { clusterName } from "../../src/compose/convert/names.ts";
 import type { Model } from "../../src/compose/model.ts";
 import { allPreviews, parseEnvironments, previewNamed } from "../../src/environments/file.ts";
 import { loadEnvironment } from "../../src/environments/load.ts";
-import { previewLabel } from "../../src/environments/preview-names.ts";
+import { isAliasOf, previewLabel } from "../../src/environments/preview-names.ts";
 
 const FILE = `environments:
   production: {stack: shop, files: compose.yaml}
@@ -129,5 +129,17 @@ networks: {default: {name: shop}}`);
     assert.throws(parse("{name}.preview", "preview"), /hostname containing \{name\}/);
     assert.throws(parse("idle: 5m", "copy_from: staging"), /there is no environment staging/);
     assert.throws(parse("idle: 5m", "expires: soon"), /must be a duration/);
+  });
+});
+
+describe("a preview's aliases", () => {
+  it("are its stack and the forms of its URL, but not the names of similar branches", () => {
+    const label = previewLabel("shop", "fix/login");
+    const preview = { Prefix: "shop", Stack: `shop-${label}` };
+    const isAlias = (text: string) => isAliasOf(text, preview, "www.app-{name}.example");
+    const host = `www.app-${label}.example`;
+    for (const text of [label, preview.Stack, `app-${label}`, host, `https://${host}/a`])
+      assert.ok(isAlias(text), text);
+    assert.deepEqual(["fix-login", "fix", "www", "example", "shop"].filter(isAlias), []);
   });
 });

@@ -82,6 +82,7 @@ describe("previews, as a deployer", () => {
     );
 
     const refusals = [
+      [["down", "--preview", second.Stack.replace("shop-preview-", "")], /refers to the preview named "Fix/],
       [
         ["--preview", "pr-12", "service", "update", "--publish-add", "8080:80", "web"],
         /cannot have published ports/,

@@ -21,7 +21,7 @@ import {
   targetOf,
 } from "./files.ts";
 import { volumesOfNeighbours } from "./neighbours.ts";
-import { previewDown } from "./preview.ts";
+import { previewDown, refuseAlias } from "./preview.ts";
 import { planRemoval, removeStack } from "./remove.ts";
 import { removeServices, servicesToRemove } from "./remove-services.ts";
 import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
@@ -119,7 +119,10 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
 
 async function planPreviewDown(context: Context, stack: string, o: DryRunOptions): Promise<void> {
   const found = (await context.client.call("GET /creel/previews")).find(({ Stack }) => Stack === stack);
-  if (!found) return showRemoval(context, [], o);
+  if (!found) {
+    await refuseAlias(context);
+    return showRemoval(context, [], o);
+  }
   const preview: Removed = { Kind: "preview", Name: found.Name, Stack: stack };
   showRemoval(context, [preview, ...(await removedWith(context, stack))], o);
 }

@@ -4,6 +4,7 @@ import { invalid } from "@creel/shared/errors";
 import { imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
+import { isAliasOf } from "../../environments/preview-names.ts";
 import { DaemonError, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 
@@ -87,7 +88,12 @@ export async function previewDown(
   o: { detach?: boolean; json?: boolean },
 ): Promise<void> {
   const Name = context.environment?.name;
-  const Result = await removePreview(context, stack, o).catch((error: unknown) => {
+  const remove = async (): Promise<Removal> => {
+    const removal = await removePreview(context, stack, o);
+    if (removal === "absent") await refuseAlias(context);
+    return removal;
+  };
+  const Result = await remove().catch((error: unknown) => {
     if (o.json)
       context.print(JSON.stringify({ Name, Stack: stack, Result: "failed", Error: errorText(error) }));
     throw error;
@@ -95,6 +101,19 @@ export async function previewDown(
   if (Result === "absent") await warnOfValues(context, stack);
   const texts = { removed: "is removed", pending: "is being removed", absent: "does not exist" };
   context.print(o.json ? JSON.stringify({ Name, Stack: stack, Result }) : `Preview ${Name} ${texts[Result]}`);
+}
+
+/** For a preview that does not exist: throws if its name is from the URL of one that does. That may be another branch's, so it stays. */
+export async function refuseAlias({ client, environment }: Context): Promise<void> {
+  if (!environment?.preview) return;
+  const { name, preview } = environment;
+  const meant = (await client.call("GET /creel/previews")).find(
+    (each) => each.Prefix === preview.prefix && isAliasOf(name, each, preview.hostTemplate),
+  );
+  if (meant)
+    throw invalid(
+      `${name} refers to the preview named "${meant.Name}": use that name, or run creel preview rm ${meant.Stack}`,
+    );
 }
 
 /** Values may have been set for a preview that was never deployed. Nothing records that they are a preview's, so they stay. */
