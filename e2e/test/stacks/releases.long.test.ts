@@ -212,6 +212,14 @@ describe("a release", () => {
         assert.match(stdout, /rolled back as a new task cannot be reached: it listens on port 8001/);
         assert.equal(await visit(site("swarm"), 0), "v1");
       },
+      "is the first and has a wrong route port fails before the timeout": async () => {
+        const file = composeFile({ ...site("typo"), routePort: 3000 }, 2);
+        const project = new Project(fixture.lab, "typo").write({ "compose.yaml": file });
+        assert.match(
+          await project.fails("up"),
+          /cannot converge: typo_web\.\d cannot be reached: it listens on port 8000, but not on port 3000/,
+        );
+      },
       "only leads its route to a wrong port is no success of service update": async () => {
         const project = await deployFirst(site("label"));
         const update = ["service", "update", "--label-add", "creel.http.port=8001", "label_web"];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Availability, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Availability, TaskError, TaskListeners, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { servingTasks } from "../../src/feature-state/mod.ts";
@@ -40,12 +40,17 @@ class Site extends Cluster {
     assert.equal(this.view.of(ROLLOUTS).size, 0);
   }
   /** Lets the next task of the site stay at its start, with this error. */
-  stallNext(errCode: TaskError): void {
+  stallNext(errCode: TaskError, listeners?: TaskListeners): void {
     const starting = () => this.tasks("web").find(({ state }) => state === TaskState.TASK_STATE_STARTING);
     this.runUntil(() => starting() !== undefined);
     const task = starting()!;
     this.stalled.add(task.id);
-    const status = { ...task.toTask().status!, err: "it listens on port 81", errCode };
+    const status = {
+      ...task.toTask().status!,
+      err: "it listens on port 81",
+      errCode,
+      ...(listeners && { listeners }),
+    };
     this.apply({
       kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates: [{ taskId: task.id, status }] } },
     });
@@ -278,6 +283,26 @@ describe("a probation", () => {
     sim.stallNext(TaskError.TASK_ERROR_UNROUTABLE);
     sim.run(54_000);
     assert.match(sim.last.error, /s_web\.1 cannot be reached/);
+  });
+
+  it("gives up on the first task of a site after 45 s if it listens elsewhere, unless it may be slow", () => {
+    for (const [listeners, state] of [
+      [{ open: [81] }, "failed"],
+      [{ open: [81], exposed: [81] }, "failed"],
+      [{ loopback: [80], exposed: [80] }, "failed"],
+      [{ open: [81], exposed: [80, 81] }, "running"],
+      [{ open: [40_000] }, "running"],
+      [{ loopback: [81] }, "running"],
+    ] satisfies [Partial<TaskListeners>, string][]) {
+      const sim = new Site();
+      const labels = { ...web(1).spec.labels, "creel.http.port": "80" };
+      sim.start([web(1, { ...replicas(1), labels })]);
+      sim.stallNext(TaskError.TASK_ERROR_LISTENS_ELSEWHERE, TaskListeners.fromPartial(listeners));
+      sim.run(44_000);
+      assert.equal(sim.last.state, "running");
+      sim.run(10_000);
+      assert.equal(sim.last.state, state, JSON.stringify(listeners));
+    }
   });
 
   it("is not blocked where both versions have no room, and keeps the last old task", () => {

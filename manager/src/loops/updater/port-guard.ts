@@ -20,6 +20,7 @@ import {
   type PortFault,
   type PortRegression,
   portCondition,
+  portFaults,
   portRegressions,
   type StoreView,
   secondsToOpen,
@@ -77,6 +78,15 @@ export function mustRestore(view: StoreView, service: Service): boolean {
   return (
     dataOfOtherImage(previousSpec.task, spec.task).length === 0 &&
     awaitedPorts(view, service).some(({ isDown }) => isDown)
+  );
+}
+
+/** Whether a task with no old version to compare listens elsewhere. A port that its image exposes may yet be opened. */
+export function listensElsewhere(service: Service, task: TaskRecord): boolean {
+  return portFaults(service, [task]).some(
+    ({ port, mayBeStarting }) =>
+      portCondition(task, port) === "loopback" ||
+      (!mayBeStarting && port !== 0 && !task.listeners?.exposed.includes(port)),
   );
 }
 

@@ -11,6 +11,7 @@ import { nodeName, taskName } from "../../causes/format.ts";
 import { STARTED_MS } from "../../causes/progress.ts";
 import { endedByItself, endedWithin, isRecycled } from "../../loops/restart-policy.ts";
 import { exceedsFailureRatio } from "../../loops/updater/failures.ts";
+import { listensElsewhere } from "../../loops/updater/port-guard.ts";
 import {
   couldNotStart,
   errorCodeOf,
@@ -139,13 +140,17 @@ function updateFailure({ round: { view }, step, service, verdict: { state, cause
 
 /**
  * A new task that does not serve a port. It has as long as in a `service update`, unless the deployment has its own timeout. One that
- * is still starting has that timeout while old tasks serve.
+ * is still starting has that timeout while old tasks serve, or if it is the first and may only be slow.
  */
-function unreachable({ round, verdict, awaited }: Observation, { earlier }: Rollout): Fault {
+function unreachable({ round, service, verdict, awaited }: Observation, { earlier }: Rollout): Fault {
   const port = awaited.find(({ task, isDown, until }) => {
     const isRunning = task.runningSince > 0;
     if (round.deployment.timeout !== 0) return isRunning && round.now >= verdict.deadline;
-    return round.now >= until && (isRunning || isDown || task.errCode === TaskError.TASK_ERROR_UNROUTABLE);
+    const isWrong = earlier.length === 0 && isMisdirected(task) && listensElsewhere(service, task);
+    return (
+      round.now >= until &&
+      (isRunning || isDown || isWrong || task.errCode === TaskError.TASK_ERROR_UNROUTABLE)
+    );
   });
   if (!port) return undefined;
   const { task, obstacle } = port;
