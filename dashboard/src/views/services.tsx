@@ -1,6 +1,7 @@
 import type { ServiceSummary } from "@creel/shared/api/overview";
 import { href } from "../address.ts";
 import { cluster, isJob, mayChange, serviceNamed } from "../cluster.ts";
+import { bytes } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, Facts, labelList, Page, Search, searched, Time } from "../parts/basics.tsx";
 import { NONE, nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
@@ -123,7 +124,14 @@ export function ServiceActions({ service }: { service: ServiceSummary }) {
 }
 
 function Summary({ service }: { service: ServiceSummary }) {
-  const { ID, Stack, Mode, Image, Ports, Labels, UpdatedAt } = service;
+  const { ID, Stack, Mode, Image, Ports, Labels, UpdatedAt, Addresses = [], MemoryLimit } = service;
+  const links = Addresses.map((url) => (
+    <p key={url}>
+      <a href={url} target="_blank" rel="noreferrer">
+        {url}
+      </a>
+    </p>
+  ));
   return (
     <>
       <Problems all={problems().filter(({ Subject }) => Subject.ID === ID)} />
@@ -146,10 +154,12 @@ function Summary({ service }: { service: ServiceSummary }) {
           <Card title="Details">
             <Facts
               of={[
+                ["URL", links.length > 0 && links],
                 ["Stack", Stack && <a href={href("stacks", Stack)}>{Stack}</a>],
                 ["Image", <code>{Image}</code>],
                 ["Mode", Mode],
                 ["Ports", Ports.join(", ")],
+                ["Memory limit", MemoryLimit && bytes(MemoryLimit)],
                 ["Changed", <Time at={UpdatedAt} />],
                 ["ID", <code>{ID}</code>],
                 ["Labels", labelList(Labels)],

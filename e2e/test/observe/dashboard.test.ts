@@ -29,7 +29,7 @@ describe("creel dashboard", () => {
     const labels = ["--label", "com.docker.stack.namespace=shop", "--label", `note=${MARKUP}`];
     const talk = `echo '${MARKUP}'; echo needle >&2; sleep 1000`;
     await create("shop_web", ...labels, "--replicas", "2", "busybox", "sh", "-c", talk);
-    await create("stuck", "--constraint", "node.labels.disk==ssd", "whoami");
+    await create("stuck", "--limit-memory=64m", "--constraint", "node.labels.disk==ssd", "whoami");
     await until(
       "shop_web runs",
       async () => (await runningTasks(fixture.lab, "node1", "shop_web")).length === 2,
@@ -104,6 +104,7 @@ describe("creel dashboard", () => {
       ["services", "busybox:latest"],
       ["services/shop_web", `note=${MARKUP}`],
       ["services/shop_web/logs", MARKUP],
+      ["services/stuck", /^64(\.0)?\s?MiB$/],
       ["tasks?q=web.2", "shop_web.2"],
       ["nodes", "leader"],
       ["nodes/node1", /node1 is ready; /],
@@ -133,6 +134,22 @@ describe("creel dashboard", () => {
     await shows(/no backups of 1 volume: kept.*creel backup init/);
     await assertAccessible();
     await cli().ok("service", "rm", "keeps");
+  });
+
+  it("links to a service's site", async () => {
+    await create(
+      "site",
+      "--replicas=0",
+      "--label=creel.http.hosts=site.internal",
+      "--label=creel.http.port=8080",
+      "whoami",
+    );
+    try {
+      await view("services/site");
+      await page.locator('main a[href="https://site.internal"]').waitFor();
+    } finally {
+      await cli().ok("service", "rm", "site");
+    }
   });
 
   it("is used by keyboard, and searches logs [long]", async () => {

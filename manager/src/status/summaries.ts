@@ -1,6 +1,7 @@
 import type { NodeSummary, ServiceSummary, TaskSummary } from "@creel/shared/api/overview";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { addressesOf, policyOf } from "@creel/shared/policy";
 import { failureText, taskName } from "../causes/format.ts";
 import { restartsBefore } from "../loops/restart-policy.ts";
 import {
@@ -76,6 +77,8 @@ function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSum
       .slice(0, 16)
       .map(({ publishedPort, targetPort, protocol }) => `${publishedPort}:${targetPort}/${protocol}`),
     Labels: spec?.labels ?? {},
+    Addresses: addressesOf(policyOf(spec).routes).slice(0, 16),
+    MemoryLimit: spec.task.limits?.memory || undefined,
     CanRollBack: service.previousSpec !== undefined,
     UpdatedAt: new Date(meta?.updatedAt ?? 0).toISOString(),
   };

@@ -48,6 +48,10 @@ export interface ServiceSummary {
   Running: number;
   /** `8080:80/tcp` */
   Ports: string[];
+  /** The URLs of its sites, the main one first. Absent from managers before 0.6.0. */
+  Addresses?: string[];
+  /** Of each task, in bytes. Absent if it has none. */
+  MemoryLimit?: number;
   Labels: Record<string, string>;
   /** Whether it has a previous spec. */
   CanRollBack: boolean;
