@@ -16,6 +16,8 @@ import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.
 export interface Engine {
   /** The node's description for the scheduler, and the id of the engine process. */
   describe(): Promise<{ description: NodeDescription; instance: string }>;
+  /** Whether the container's own memory limit caused its last OOM kill, if that is known. */
+  wasKilledAtLimit?(containerId: string): boolean | undefined;
   /** Pulls the image unless this node has it, of a tag the current one. Rejects with the registry's error, or when `signal` aborts. */
   ensureImage(ref: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<void>;
   /** Running and stopped containers with that label. */

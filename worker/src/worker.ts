@@ -202,6 +202,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.fullDisk,
       node.places,
       node.oomKills,
+      node.highMemoryTasks,
       node.damagedTasks,
       node.lostAddress,
       node.publicIpv4,

@@ -1,15 +1,27 @@
 import assert from "node:assert/strict";
 import { SERVICE_LABEL, TASK_LABEL } from "@creel/shared/task-template";
+import { wasAtLimit } from "../src/engine/kernel-log.ts";
 import { RecentOomKills } from "../src/engine/oom-kills.ts";
 
 describe("a node's OOM kills", () => {
+  const record = (cause: string) =>
+    `6,20,3165,-;oom-kill:constraint=CONSTRAINT_MEMCG,nodemask=(null),cpuset=c1-1,mems_allowed=0,${cause},task_memcg=/creel/c1-1,task=c2,pid=9,uid=0\n`;
+
+  it("are blamed on the limit only if the kernel names the container's cgroup", () => {
+    const own = record("oom_memcg=/creel/c1-1");
+    assert.equal(wasAtLimit([own], "c1"), true);
+    assert.equal(wasAtLimit([own, record("global_oom")], "c1"), false);
+    assert.equal(wasAtLimit([record("oom_memcg=/creel")], "c1"), false);
+    assert.equal(wasAtLimit([own], "c2"), undefined);
+  });
+
   it("are reported for an hour: the last of each service, and none of other containers", () => {
     let now = 10;
-    const kills = new RecentOomKills({ now: () => now });
-    kills.note({}, "1000000");
-    kills.note({ [SERVICE_LABEL]: "db", [TASK_LABEL]: "t1" }, "2000000");
-    kills.note({ [SERVICE_LABEL]: "db", [TASK_LABEL]: "t2" }, "3000000");
-    assert.deepEqual(kills.list(), { kills: [{ serviceId: "db", taskId: "t2", time: 3 }] });
+    const kills = new RecentOomKills({ now: () => now }, () => [record("oom_memcg=/creel/c1-1")]);
+    kills.note("c0", {}, "1000000");
+    kills.note("c1", { [SERVICE_LABEL]: "db", [TASK_LABEL]: "t1" }, "2000000");
+    kills.note("c1", { [SERVICE_LABEL]: "db", [TASK_LABEL]: "t2" }, "3000000");
+    assert.deepEqual(kills.list(), { kills: [{ serviceId: "db", taskId: "t2", time: 3, atLimit: true }] });
     now += 3_600_000;
     assert.equal(kills.list(), undefined);
   });

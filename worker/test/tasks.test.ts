@@ -156,6 +156,16 @@ describe("tasks", () => {
       );
     });
 
+  it("names the memory limit that a killed task has reached", async () => {
+    const { engine, tasks, reached } = setUp();
+    Object.assign(engine, { wasKilledAtLimit: () => true });
+    tasks.set(task({ spec: { container: { image: "app:1" }, limits: { memory: 64 << 20 } } }));
+    const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
+    Object.assign(engine.records.get(containerId)?.state ?? {}, { oomKilled: true });
+    engine.exit(containerId, 137);
+    assert.match((await reached(TaskState.TASK_STATE_FAILED)).err, /: it reached its memory limit of 64MiB$/);
+  });
+
   it("creates only some containers of a service at a time, while others start and waiting ones can be stopped", async () => {
     const engine = new SimulatedEngine();
     const create = engine.createContainer.bind(engine);

@@ -24,6 +24,7 @@ import {
   type Worker,
   workerEngine,
 } from "@creel/worker";
+import { HighMemory } from "../usage/high-memory.ts";
 import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
 import { assignmentFile } from "./assignment-file.ts";
@@ -64,6 +65,7 @@ export class Member {
   /** Encrypts the keys on disk; empty: they are not encrypted. */
   #unlockKey: string;
   readonly #server: ClusterServer;
+  readonly #highMemory = new HighMemory();
   readonly #stopping = new AbortController();
   #manager: Manager | undefined;
   #managerFailure: unknown;
@@ -281,6 +283,7 @@ export class Member {
         clusterPlugins: () => plugins.states(),
         lostAddress: () => this.#lostAddress(),
         publicAddresses,
+        highMemoryTasks: () => this.#highMemory.list(),
         disks: () => this.#dependencies.places.describe(),
         port,
         proxyKey: proxy.join(this.identity.current().nodeId, port),
@@ -334,6 +337,7 @@ export class Member {
       nodeId: this.identity.current().nodeId,
       dataPathAddr: addresses.dataPath,
       worker,
+      highMemory: this.#highMemory,
       manager: () => this.#manager,
       signal: this.#stopping.signal,
     });

@@ -6,6 +6,7 @@ import type { ClusterServer } from "@creel/shared/tls";
 import { nodeStreams, type Worker } from "@creel/worker";
 import { serveAudit } from "../audit/nodes.ts";
 import { serveProxy } from "../proxy/service.ts";
+import type { HighMemory } from "../usage/high-memory.ts";
 import { UsageMeter } from "../usage/meter.ts";
 import { serveTaskLoads } from "../usage/task-loads.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -18,6 +19,7 @@ interface RunningNode {
   nodeId: string;
   dataPathAddr: string;
   worker: Worker;
+  highMemory: HighMemory;
   manager(): Manager | undefined;
   signal: AbortSignal;
 }
@@ -25,7 +27,7 @@ interface RunningNode {
 /** Registers the gRPC services that every node offers to the rest of the cluster. */
 export function serveNodeServices(
   { engine, taskApi, proxy, auditLog, dataRoot, clock, logger }: NodeDependencies,
-  { server, nodeId, dataPathAddr, worker, manager, signal }: RunningNode,
+  { server, nodeId, dataPathAddr, worker, highMemory, manager, signal }: RunningNode,
 ): void {
   const containerOf: Worker["containerOf"] = (taskId) => worker.containerOf(taskId);
   const managers = [NodeRole.NODE_ROLE_MANAGER];
@@ -40,7 +42,10 @@ export function serveNodeServices(
     return await running.linearizableView();
   });
   serveAudit(server, auditLog);
-  new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger }).serve(server, signal);
+  new UsageMeter({ engine: engine.containers, proxy, highMemory, dataRoot, clock, logger }).serve(
+    server,
+    signal,
+  );
   serveTaskLoads(server, { engine, containerOf, clock, logger });
   serveProxy(server, proxy, engine);
   serveNodePaths(server, engine, dataPathAddr, clock, () => worker.connected());

@@ -22,6 +22,8 @@ export interface ContainerCounters {
   cpuSeconds: number;
   /** Without inactive page cache, which the kernel can reclaim at any time. */
   memory: number;
+  /** Anonymous and shared memory, which the kernel cannot drop as it does page cache. */
+  unreclaimable: number;
   memoryLimit: number;
   pids: number;
   traffic: Traffic;
@@ -63,6 +65,7 @@ function countersOf({ id, name, spec, state }: Container, stats: ContainerStats)
     readAt: Number(stats.timeNanos) / 1e6,
     cpuSeconds: stats.cpuTotal / 1e9,
     memory: cache < stats.memory ? stats.memory - cache : stats.memory,
+    unreclaimable: unreclaimableOf(stats.memoryDetails),
     memoryLimit: stats.memoryLimit,
     pids: stats.pids,
     traffic: {
@@ -72,6 +75,11 @@ function countersOf({ id, name, spec, state }: Container, stats: ContainerStats)
       diskWrite: io("write"),
     },
   };
+}
+
+/** From `memory.stat` of either cgroup version. */
+export function unreclaimableOf(stat: Record<string, number>): number {
+  return (stat.total_rss ?? stat.anon ?? 0) + (stat.total_shmem ?? stat.shmem ?? 0);
 }
 
 /** The counters of the whole machine. */

@@ -17,6 +17,7 @@ import {
   readCounters,
   readMachine,
 } from "./counters.ts";
+import type { HighMemory } from "./high-memory.ts";
 import { UsageHistory } from "./history.ts";
 import { MIN_SPAN_MS, perSecond, requestRates, sampleOf, seriesOf } from "./rates.ts";
 
@@ -30,6 +31,7 @@ const MAX_WAITING = 64;
 export interface MeterOptions {
   engine: CountingEngine;
   proxy: Pick<ProxySupervisor, "metrics" | "serviceOf">;
+  highMemory: HighMemory;
   dataRoot: string;
   clock: Clock;
   logger: Logger;
@@ -123,6 +125,7 @@ export class UsageMeter {
     const all = wantsAll || clock.now() < this.#allUntil;
     const [containers, routes] = await Promise.all([readCounters(engine, all), proxy.metrics()]);
     const [at, machine, before] = [clock.now(), readMachine(dataRoot), this.#last];
+    this.#options.highMemory.note(containers, at);
     let usage: CurrentUsage | undefined;
     if (before) {
       usage = {

@@ -82,6 +82,27 @@ describe("a node with 1 GB of memory", () => {
     }
   });
 
+  it("says whether a task's limit or the node's memory ran out", async () => {
+    const says = (text: RegExp) =>
+      eventually(String(text), async () => assert.match((await project.run(["status"])).stdout, text));
+    await start("tight", holdMemory(100), "--limit-memory=64m");
+    await says(/it reached its memory limit of 64MiB: raise/);
+    await start("roomy", holdMemory(1_100), "--limit-memory=2g");
+    await says(/the node was short of memory before it reached its memory limit of 2GiB/);
+  });
+
+  it("warns of a task that stays near its limit, but not of page cache [long]", async function () {
+    this.timeout(360_000);
+    const fill = (file: string) =>
+      `dd if=/dev/zero of=${file} bs=64k count=960; cat ${file} ${file} >/dev/null; sleep 100000`;
+    await start("cached", fill("/file"), "--limit-memory=64m");
+    await start("full", fill("/dev/shm/file"), "--limit-memory=64m");
+    const isReported = async () =>
+      /full stays near its memory limit of 64MiB/.test(await project.ok("status"));
+    await until("the risk is listed", isReported, 300_000, 5_000);
+    assert.doesNotMatch(await project.ok("status"), /cached stays near/);
+  });
+
   it("keeps working beside tasks that fork without end", async () => {
     // a shell exits when it cannot fork, so a child does that
     const forks = "(while :; do sleep 100000 & done) 2>/dev/null; echo refused; exec sleep 100000";

@@ -135,7 +135,12 @@ describe("creel why", () => {
       "1",
     ];
     await on().ok("service", "create", "-d", "--name", "ill", ...often, ...check, "busybox", "sleep", "1000");
-    await cause("service", "hungry", "restarted", /^restarted \d+ times?: exit 137, out of memory$/);
+    await cause(
+      "service",
+      "hungry",
+      "restarted",
+      /^restarted \d+ times?: exit 137, out of memory: it reached its memory limit of \d+MiB/,
+    );
     await cause("service", "exits", "restarted", /^restarted [2-9] times: exit 3$/);
     await cause(
       "service",
@@ -146,7 +151,10 @@ describe("creel why", () => {
     const waits = await cause("task", "exits.1", "restart-delay", /^is waiting for the restart delay$/);
     assert.ok(Date.parse(waits.Until!) > Date.parse(waits.At!));
     assert.match(await errors("exits"), /^task: non-zero exit \(3\)$/m);
-    assert.match(await errors("hungry"), /^task: non-zero exit \(137\): out of memory$/m);
+    assert.match(
+      await errors("hungry"),
+      /^task: non-zero exit \(137\): out of memory: it reached its memory limit of \d+MiB/m,
+    );
     await on().ok("service", "rm", "hungry", "exits", "ill");
   });
 

@@ -1,9 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Millis, minOf } from "@creel/shared";
+import { binarySize } from "@creel/shared/amounts";
+import type { Risk } from "@creel/shared/api/status";
 import type { OomKill, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { oomReason } from "@creel/shared/oom-reason";
 import { type Finding, serviceSubject } from "../causes/finding.ts";
-import { isReady, isRebooting, type StoreView, stackOf } from "../store/mod.ts";
+import { isLive, isReady, isRebooting, type StoreView, stackOf } from "../store/mod.ts";
 import type { ServiceHealth } from "./services.ts";
 
 const MAX_NODES_NAMED = 3;
@@ -19,8 +22,10 @@ export function oomFindings(view: StoreView, services: ServiceHealth[], now: Mil
     const kills = byService.get(service.id)?.filter((kill) => isOfCurrentVersion(view, service, kill));
     if (!kills?.length) return [];
     const Subject = serviceSubject(service);
-    const advice = service.spec.task.limits?.memory
-      ? "it reached its memory limit, or the node is short of memory: see creel top"
+    const limit = service.spec.task.limits?.memory;
+    const atLimit = kills.every((kill) => kill.atLimit === kills[0]?.atLimit) ? kills[0]?.atLimit : undefined;
+    const advice = limit
+      ? `${oomReason(limit, atLimit)}: ${atLimit ? "raise mem_limit, or look for a leak" : "see creel top"}`
       : "the node is short of memory: find the cause with creel top, and set mem_limit or add memory";
     return {
       ID: `memory/${service.id}`,
@@ -37,6 +42,24 @@ export function oomFindings(view: StoreView, services: ServiceHealth[], now: Mil
           .map(({ node }) => `the kernel killed one of its processes on ${hostnameOf(node)}`),
         advice,
       ],
+    };
+  });
+}
+
+/** Only a risk: a program with a fixed heap, such as a JVM, can run near its limit for ever. */
+export function memoryRisks(view: StoreView): Risk[] {
+  const ids = view
+    .nodes()
+    .flatMap((node) => (isReady(node) && node.description?.highMemoryTasks?.taskIds) || []);
+  const tasks = ids.flatMap((id) => view.record(id) ?? []).filter(isLive);
+  return [...Map.groupBy(tasks, ({ serviceId }) => serviceId)].flatMap(([id, [task]]): Risk | [] => {
+    const [service, limit] = [view.service(id), task?.spec.limits?.memory];
+    if (!service || !limit) return [];
+    return {
+      Kind: "near-memory-limit",
+      Subject: serviceSubject(service),
+      Summary: `${service.spec.name} stays near its memory limit of ${binarySize(limit)}`,
+      Advice: "if its usage in creel top still grows, raise mem_limit before the kernel kills it",
     };
   });
 }

@@ -5,6 +5,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { formatCidr, hasLeft, overlaps, parseCidr, rangesOf, type StoreView } from "../store/mod.ts";
 import { fullNetworks } from "./full-networks.ts";
 import { clusterSubject, nodeSubject } from "./nodes.ts";
+import { memoryRisks } from "./out-of-memory.ts";
 import type { StatusSource } from "./services.ts";
 
 const MAX_RISKS = 50;
@@ -18,6 +19,7 @@ export function risksOf(view: StoreView, sources: readonly StatusSource[]): Risk
     ...fullNetworks(view),
     ...overlappingNetworks(view),
     ...ofFeatures,
+    ...memoryRisks(view),
   ].slice(0, MAX_RISKS);
 }
 

@@ -25,6 +25,15 @@ describe("the cluster's risks", () => {
     assert.match(risks().join(), /^two-managers: .*; add a third: creel node promote host-\w+$/);
   });
 
+  it("include a service that stays near its memory limit", () => {
+    cluster.service("jvm", aServiceSpec("jvm", 1, { task: aTaskSpec({ limits: { memory: 64 << 20 } }) }));
+    cluster.run(60_000);
+    const { id, nodeId } = cluster.view.recordsOfService("jvm")[0]!;
+    const { status, description } = cluster.view.node(nodeId)!;
+    cluster.setNode(nodeId, status, { ...description!, highMemoryTasks: { taskIds: [id, "gone"] } });
+    assert.match(risks().join(), /^near-memory-limit: jvm stays near its memory limit of 64MiB;/);
+  });
+
   it("include nodes with one host name", () => {
     const twin = aNode("twin");
     cluster.apply(putNode({ ...twin, description: aNode("w").description }));

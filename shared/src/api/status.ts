@@ -82,6 +82,7 @@ export type RiskKind =
   | "ineffective-setting"
   | "no-failover"
   | "standby-pause"
+  | "near-memory-limit"
   | "no-backups"
   | "alerts-refused"
   | "no-heartbeat";

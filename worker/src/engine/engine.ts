@@ -17,6 +17,7 @@ import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 import { exec } from "./exec.ts";
 import { latestListeners } from "./host-listeners.ts";
+import { readOomRecords, wasAtLimit } from "./kernel-log.ts";
 import { RecentOomKills } from "./oom-kills.ts";
 import { isDataUnchanged } from "./unchanged-data.ts";
 import { volumeFacts } from "./volume-facts.ts";
@@ -37,6 +38,7 @@ export interface NodeFacts {
   clusterPlugins?(): Promise<NodePlugin[]>;
   /** An address of this node that its machine does not have. */
   lostAddress?(): LostAddress | undefined;
+  highMemoryTasks?(): NodeDescription["highMemoryTasks"];
   disks(): Pick<NodeDescription, "places" | "fullDisk">;
   publicAddresses?(): Pick<NodeDescription, "publicIpv4" | "publicIpv6">;
   /** TCP port on which this node serves other nodes. */
@@ -59,7 +61,7 @@ export function workerEngine(
   logger: Logger,
 ): Engine {
   const { engine, containers, networks } = client;
-  const oomKills = new RecentOomKills(clock);
+  const oomKills = new RecentOomKills(clock, readOomRecords);
   const findVolume: Engine["findVolume"] = (name) =>
     client.volumes.inspect({ name }).catch(unless("no_such_volume"));
   const certificateFields = cachedCertificateFields(facts);
@@ -77,6 +79,7 @@ export function workerEngine(
     return taskIds.length > 0 ? { taskIds: taskIds.sort().slice(0, MAX_LISTED) } : undefined;
   }
   return {
+    wasKilledAtLimit: (id) => wasAtLimit(readOomRecords(), id),
     async describe() {
       const [info, listeners, volumes] = await Promise.all([
         engine.info({}, limit),
@@ -108,6 +111,7 @@ export function workerEngine(
         port: facts.port,
         ...facts.disks(),
         oomKills: oomKills.list(),
+        highMemoryTasks: facts.highMemoryTasks?.(),
         damagedTasks: await damagedTasks(info.damagedContainers),
         lostAddress: facts.lostAddress?.(),
         ...facts.publicAddresses?.(),
@@ -243,7 +247,7 @@ async function watch(
       first = false;
       for await (const event of events) {
         if (event.missed) await reportAll(client, oomKills, onChange);
-        if (event.action === "oom") oomKills.note(event.attributes, event.timeNanos);
+        if (event.action === "oom") oomKills.note(event.id, event.attributes, event.timeNanos);
         if (event.type === "container") onChange(event.id);
         else if (event.type === "network" && event.attributes.container) onChange(event.attributes.container);
       }
@@ -280,10 +284,10 @@ async function reportAll(
   onChange: (id: string) => void,
 ): Promise<void> {
   const { containers } = await client.containers.list({ all: true, labels: {} });
-  const killed = containers.flatMap(({ spec, state }) =>
-    state?.oomKilledNanos ? { spec, nanos: state.oomKilledNanos } : [],
+  const killed = containers.flatMap(({ id, spec, state }) =>
+    state?.oomKilledNanos ? { id, spec, nanos: state.oomKilledNanos } : [],
   );
-  for (const { spec, nanos } of killed.sort((a, b) => Number(a.nanos) - Number(b.nanos)))
-    oomKills.note(spec.labels, nanos);
+  for (const { id, spec, nanos } of killed.sort((a, b) => Number(a.nanos) - Number(b.nanos)))
+    oomKills.note(id, spec.labels, nanos);
   for (const { id } of containers) onChange(id);
 }

@@ -1,6 +1,7 @@
 import { type Clock, dropOldest } from "@creel/shared";
 import type { OomKill, OomKills } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LABEL, TASK_LABEL } from "@creel/shared/task-template";
+import { wasAtLimit } from "./kernel-log.ts";
 
 /** How long a kill is reported, and so how long it is a problem. */
 const RECENT_MS = 60 * 60_000;
@@ -10,17 +11,23 @@ const MAX_SERVICES = 100;
 export class RecentOomKills {
   readonly #clock: Pick<Clock, "now">;
   readonly #byService = new Map<string, OomKill>();
+  /** The containers of the kills that have not been looked up in the kernel's log. */
+  readonly #unexplained = new WeakMap<OomKill, string>();
+  readonly #readRecords: () => string[];
 
-  constructor(clock: Pick<Clock, "now">) {
+  constructor(clock: Pick<Clock, "now">, readRecords: () => string[]) {
+    this.#readRecords = readRecords;
     this.#clock = clock;
   }
 
   /** Records a kill in the container with these labels, if that is a task's. */
-  note(labels: Record<string, string>, timeNanos: string): void {
+  note(containerId: string, labels: Record<string, string>, timeNanos: string): void {
     const [serviceId, taskId] = [labels[SERVICE_LABEL], labels[TASK_LABEL]];
     if (!serviceId || !taskId) return;
     this.#byService.delete(serviceId);
-    this.#byService.set(serviceId, { serviceId, taskId, time: Math.floor(Number(timeNanos) / 1e6) });
+    const kill = { serviceId, taskId, time: Math.floor(Number(timeNanos) / 1e6) };
+    this.#byService.set(serviceId, kill);
+    this.#unexplained.set(kill, containerId);
     dropOldest(this.#byService, MAX_SERVICES);
   }
 
@@ -28,6 +35,14 @@ export class RecentOomKills {
   list(): OomKills | undefined {
     const now = this.#clock.now();
     const kills = [...this.#byService.values()].filter(({ time }) => Math.abs(now - time) < RECENT_MS);
+    let records: string[] | undefined;
+    for (const kill of kills) {
+      const containerId = this.#unexplained.get(kill);
+      if (containerId === undefined) continue;
+      records ??= this.#readRecords();
+      kill.atLimit = wasAtLimit(records, containerId);
+      this.#unexplained.delete(kill);
+    }
     return kills.length > 0 ? { kills } : undefined;
   }
 }

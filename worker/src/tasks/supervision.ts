@@ -1,6 +1,7 @@
 import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import { oomReason } from "@creel/shared/oom-reason";
 import { joinedServices } from "@creel/shared/stack";
 import {
   CONTAINER_GONE,
@@ -26,7 +27,6 @@ const DRAIN_MS = 500;
 const ENDS_WITH_HOOK_MS = 500;
 /** The pauses before a starting task's failing health check is reported. They are few, since each report counts as progress. */
 const HEALTH_REPORT_PAUSES_MS = [10_000, 50_000];
-const OUT_OF_MEMORY: Trouble = { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: "out of memory" };
 const NEIGHBOUR_ENDED: Trouble = {
   code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
   text: "the task whose namespaces it shares has ended",
@@ -211,6 +211,14 @@ export class Supervision {
       this.#preStopFailure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text };
   }
 
+  #outOfMemory(): Trouble {
+    const limit = this.#runner.task().spec?.limits?.memory;
+    const reason = limit
+      ? `: ${oomReason(limit, this.#env.engine.wasKilledAtLimit?.(this.#containerId))}`
+      : "";
+    return { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: `out of memory${reason}` };
+  }
+
   #endOf({ exitCode, trouble }: Exit, state: ContainerState | undefined): End {
     if (state?.interrupted) return { ...interrupted(this.#runner.task(), state.error), exitCode };
     if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
@@ -223,7 +231,7 @@ export class Supervision {
         trouble: this.#preStopFailure,
       };
     if (trouble.text === "" && state && isOomExit(this.#runner.task(), exitCode, state))
-      return failedExit(exitCode, OUT_OF_MEMORY);
+      return failedExit(exitCode, this.#outOfMemory());
     if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
     // The engine knows nothing of a shutdown in which init signals the containers itself. A server then exits with 0, and has to come back.
     const mayBeServer =

@@ -159,6 +159,7 @@ const RISKS: Record<RiskKind, string> = {
     "a label or a compose key [has no effect](service-policy.md#settings-without-effect)",
   "standby-pause":
     "the last refresh of a [standby copy](../data/failover.md#the-cost-of-a-refresh) paused its service for over a second",
+  "near-memory-limit": "a task stays near its [memory limit](../cluster/resources.md#out-of-memory-oom)",
   "shared-hostname": "several nodes have the same host name",
   "closed-ports":
     "a [firewall](../networking/firewall.md#if-a-firewall-blocks-your-site) blocks port 80 or 443 of a node",

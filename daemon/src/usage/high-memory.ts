@@ -1,0 +1,36 @@
+import type { Millis } from "@creel/shared";
+import type { HighMemoryTasks } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
+import type { ContainerCounters } from "./counters.ts";
+
+/** Shares of the limit. They differ so that a task at the threshold does not keep changing the node's description. */
+const SHARE = { begins: 0.9, ends: 0.85 };
+const SUSTAINED_MS = 2 * 60_000;
+const MAX_TASKS = 100;
+
+type Reading = Pick<ContainerCounters, "labels" | "unreclaimable" | "memoryLimit">;
+
+/** Finds the tasks that stay near their memory limit. */
+export class HighMemory {
+  #since = new Map<string, Millis>();
+  #taskIds: string[] = [];
+
+  /** Takes a measurement of all running tasks. */
+  note(containers: Reading[], now: Millis): void {
+    const since = new Map<string, Millis>();
+    for (const { labels, unreclaimable, memoryLimit } of containers) {
+      const id = labels[TASK_LABEL];
+      if (!id) continue;
+      const share = this.#taskIds.includes(id) ? SHARE.ends : SHARE.begins;
+      if (unreclaimable > share * memoryLimit) since.set(id, this.#since.get(id) ?? now);
+    }
+    this.#since = since;
+    const sustained = [...since].flatMap(([id, time]) => (now - time >= SUSTAINED_MS ? id : []));
+    this.#taskIds = sustained.sort().slice(0, MAX_TASKS);
+  }
+
+  /** For the node's description. */
+  list(): HighMemoryTasks | undefined {
+    return this.#taskIds.length > 0 ? { taskIds: this.#taskIds } : undefined;
+  }
+}
