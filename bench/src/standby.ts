@@ -9,6 +9,7 @@ import type { FileSystem } from "../../tools/src/lab/node-disk.ts";
 import type { Bench, Run } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";
 import { type Measure, measure } from "./measure.ts";
+import { find } from "./peers.ts";
 import { plainRsync } from "./rsync.ts";
 import { dataOn, seconds, startOnVolume } from "./volume.ts";
 
@@ -112,7 +113,7 @@ async function sample(
     for (let i = 0; i < chunks; i++) appendFileSync(join(data, String(i % files)), randomBytes(CHUNK));
   });
   const [source, standby, refreshes] = [lab.disk("node1"), lab.disk("node2"), new Refreshes(lab)];
-  const rsync = fileSystem === "ext4" ? plainRsync(lab, dir) : undefined;
+  const rsync = fileSystem === "ext4" && find("sshd") ? plainRsync(lab, dir) : undefined;
   const copy = join(standby.mountPoint, "plain-copy");
   await rsync?.("node1", "node2", copy);
   await refreshes.run();
@@ -150,8 +151,8 @@ function measuresOf(title: string, { fileSystem, files }: Part, samples: Samples
 
 /** What the refresh of a standby copy writes, and for how long it pauses. */
 export const standby: Bench = {
-  peers: [],
-  needs: ["rsync", "sshd", "busybox", "mkfs.xfs", "mkfs.btrfs"],
+  peers: ["sshd"],
+  needs: ["rsync", "busybox", "mkfs.xfs", "mkfs.btrfs"],
   rounds: 3,
   async run(run): Promise<Measure[]> {
     const measures: Measure[] = [];
