@@ -69,15 +69,9 @@ describe("a standby copy", function () {
       "app",
       "cd /data; echo old > row; echo x > gone; busybox touch -d 2020-01-01 row; busybox chown 70 .",
     );
-    await until(
-      "the problem",
-      async () =>
-        /no standby copy of site_data.*no node can get/s.test((await project.run(["status"])).stdout),
-      WAIT_MS,
-      2_000,
-    );
-    await allowNode1();
+    // also while no other node may run the service
     await refreshed();
+    await allowNode1();
     return project;
   }
 
