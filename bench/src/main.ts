@@ -31,6 +31,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   recovery: async () => (await import("./recovery.ts")).recovery,
   api: async () => (await import("./api.ts")).api,
   idle: async () => (await import("./idle.ts")).idle,
+  upload: async () => (await import("./http/upload.ts")).upload,
   wake: async () => (await import("./wake.ts")).wake,
   sleepers: async () => (await import("./wake.ts")).sleepers,
   dashboard: async () => (await import("./dashboard/bench.ts")).dashboard,

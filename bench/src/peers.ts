@@ -22,6 +22,8 @@ const PACKAGES = {
   "nats-server": "nats-server",
   ip: "iproute2",
   nft: "nftables",
+  curl: "curl",
+  dnsmasq: "dnsmasq-base",
   restic: "restic",
   rsync: "rsync",
   sshd: "openssh-server",

@@ -3,13 +3,14 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 
-/** A connection stops reading while it has this much in transit. */
 const WINDOW_BYTES = 1 << 20;
 
 /** The properties of a link. The bandwidth applies to each direction. */
 export interface Link {
   roundTripMs: number;
   bitsPerSecond: number;
+  /** A connection stops reading while it has this much in transit. */
+  windowBytes?: number;
 }
 
 /** One direction of a link, which all connections share. */
@@ -25,6 +26,7 @@ class Direction {
   carry(from: Socket, to: Socket): void {
     let queue = Promise.resolve();
     let inTransit = 0;
+    const { windowBytes = WINDOW_BYTES } = this.#link;
     const send = (bytes: number, deliver: () => void): void => {
       this.bytes += bytes;
       this.#freeAt = Math.max(this.#freeAt, performance.now()) + (bytes * 8_000) / this.#link.bitsPerSecond;
@@ -36,11 +38,11 @@ class Direction {
     };
     from.on("data", (chunk: Buffer) => {
       inTransit += chunk.length;
-      if (inTransit >= WINDOW_BYTES) from.pause();
+      if (inTransit >= windowBytes) from.pause();
       send(chunk.length, () =>
         to.write(chunk, () => {
           inTransit -= chunk.length;
-          if (inTransit < WINDOW_BYTES) from.resume();
+          if (inTransit < windowBytes) from.resume();
         }),
       );
     });

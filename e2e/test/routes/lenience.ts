@@ -181,6 +181,23 @@ for size in range(40000, 400000, 20000):
       for (const session of sessions) session.destroy();
     });
 
+    it("large HTTP/2 uploads, with a large window for a limited number of connections", async () => {
+      const body = Buffer.alloc(1 << 20);
+      const headers = { ":authority": "plain.internal", ":method": "POST", "content-length": body.length };
+      const largeWindowsAmong = async (length: number): Promise<number> => {
+        const sessions = Array.from({ length }, () => connectHttp2(`http://${edge.addresses[0]}`));
+        try {
+          for (const session of sessions)
+            assert.equal(JSON.parse(await text(session.request(headers).end(body))).bytes, body.length);
+          return sessions.filter(({ remoteSettings }) => remoteSettings.initialWindowSize === 4 << 20).length;
+        } finally {
+          for (const session of sessions) session.destroy();
+        }
+      };
+      await until("16 connections get one", async () => (await largeWindowsAmong(18)) === 16);
+      await until("closed connections return theirs", async () => (await largeWindowsAmong(1)) === 1);
+    });
+
     it("a refusal to a client that reads only when it has sent all", async () => {
       const body = Buffer.alloc(20 << 20, "a");
       const heads = {

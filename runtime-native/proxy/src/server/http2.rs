@@ -7,6 +7,7 @@ use crate::protocol::upload::RequestBody;
 use crate::response::answers::Answer;
 use crate::routing::request;
 use crate::server::batched::batched;
+use crate::server::upload_window::{CONNECTION_WINDOW, UploadWindow};
 use crate::server::watch::watch;
 use crate::state::proxy::Proxy;
 use crate::system::sockets::Role;
@@ -31,7 +32,6 @@ const MAX_STREAMS: u32 = 128;
 const MAX_PEER_STREAMS: u32 = 20_000;
 /// More than a request may have, so that its client can be told why it is refused. Beyond this, h2 answers with a bare status.
 const MAX_READ_HEADER_BYTES: u32 = 4 * MAX_HEADER_BYTES as u32;
-const CONNECTION_WINDOW: u32 = 1 << 20;
 /// An upload that is not read to its end gets a reset. If that comes with the answer, curl 7 reports an error and shows no answer.
 const BEFORE_RESET: Duration = Duration::from_secs(1);
 
@@ -55,12 +55,23 @@ where
     let (handshake, is_to_close) = (Box::pin(handshake), Arc::new(AtomicBool::new(false)));
     let served = pin!(async {
         let Ok(mut streams) = handshake.await else { return };
+        let mut window = UploadWindow::default();
         poll_fn(|context| {
             if is_to_close.load(Relaxed) {
                 is_to_close.store(false, Relaxed);
                 streams.graceful_shutdown();
             }
-            while let Some(Ok((request, respond))) = ready!(streams.poll_accept(context)) {
+            loop {
+                let polled = streams.poll_accept(context);
+                if polled.is_pending() && window.announce(&mut streams) {
+                    continue;
+                }
+                let Some(Ok((request, respond))) = ready!(polled) else {
+                    break;
+                };
+                if !is_peer {
+                    window.reserve_for(&request);
+                }
                 // Boxed, as tokio moves it several times.
                 let exchanged = exchange(proxy, connection.clone(), request, respond, is_to_close.clone());
                 tokio::spawn(Box::pin(exchanged));

@@ -5,4 +5,5 @@ mod batched;
 mod http1;
 mod http2;
 mod tls;
+mod upload_window;
 mod watch;
