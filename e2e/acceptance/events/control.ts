@@ -4,6 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { onNode, standbyRefreshed } from "../../src/disk-faults.ts";
 import { nodeState, type Program, pidOf } from "../../src/faults.ts";
 import { busyboxImage } from "../../src/images.ts";
+import { takeOffline } from "../../src/offline.ts";
 import { suspend } from "../../src/partial-faults.ts";
 import { until } from "../../src/wait.ts";
 import { LedgerStack, WRITE_EVERY_MS } from "../ledger-stack.ts";
@@ -65,7 +66,10 @@ export const TRIALS: Record<string, Trial> = {
     losesWrites: true,
     async strike(world, labelled) {
       await Promise.all(world.lab.nodes.map(({ name }) => world.lab.cutPower(name)));
-      await world.boot("node1", "node2");
+      // World.boot needs all nodes
+      const survivors = ["node1", "node2"];
+      await Promise.all(survivors.map((name) => world.lab.restart(name)));
+      takeOffline(world.lab, survivors);
       await labelled.serves(BOOT_WAIT_MS + world.deadlineMs);
     },
   },

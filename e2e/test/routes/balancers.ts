@@ -27,7 +27,7 @@ export function balancers(edge: Edge): void {
     );
 
   describe("behind a balancer", () => {
-    before(() => {
+    before(async () => {
       const [one, two] = edge.addresses;
       const config = join(edge.lab.dir, "node1", "haproxy.cfg");
       const lines = [
@@ -50,6 +50,7 @@ export function balancers(edge: Edge): void {
       const [runner = "", ...args] = edge.lab.command("node1", ["haproxy", "-f", config]);
       // it ends with the lab
       spawn(runner, args, { stdio: "ignore" });
+      await until("HAProxy listens", () => through(8086));
     });
     const through = (port: number, scheme = "http") =>
       curl(`${first()}`, `${scheme}://plain.internal:${port}/`, "-H", "X-Forwarded-For: 192.0.2.9");

@@ -16,10 +16,10 @@ describe("a build node", () => {
   const cacheOf = async (node: string) =>
     JSON.stringify((await world.lab.rest(node).get<{ BuildCache: unknown }>("/system/df")).BuildCache);
 
-  before(() =>
+  beforeEach(() =>
     world.admin.ok("node", "update", "--label-add", "creel.build=true", "--availability", "pause", "node2"),
   );
-  after(() =>
+  afterEach(() =>
     world.admin.ok("node", "update", "--label-rm", "creel.build", "--availability", "active", "node2"),
   );
 
@@ -40,6 +40,12 @@ describe("a build node", () => {
   });
 
   it("is replaced by the manager if it dies during a build [long]", async () => {
+    // the loss of one of two managers would end the quorum
+    await world.admin.ok("node", "demote", "node2");
+    await until(
+      "node2 is a worker",
+      async () => (await world.admin.ok("info", "-f", "{{.Swarm.Managers}}")) === "1",
+    );
     const up = creel(world.lab).run(["up", ...project("lost", "RUN echo done > /started\nRUN sleep 15")], {
       timeout: 2 * WAIT_MS,
     });
