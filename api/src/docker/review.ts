@@ -111,7 +111,7 @@ function checkHealth(
     else blockers.add(`${text}, so its deployment would fail: ${advice}`);
   };
   if (Status === "paused") risks.add(`${container.name} is paused in Docker, and would be started`);
-  else if (Status === "restarting") report("keeps restarting", "fix it, or stop it with docker stop");
+  else if (Status === "restarting") report("keeps restarting", "fix it, or stop that container in Docker");
   else if (Health?.Status === "unhealthy")
     report("is unhealthy", "fix its health check, or set healthcheck.disable: true");
   else if (Health?.Status === "starting") risks.add(`${container.name} has not passed its health check yet`);
