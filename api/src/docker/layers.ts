@@ -68,7 +68,7 @@ export function planReturnOfLayers(draft: MigrationDraft): void {
     const { id, nodeId, slot = 0, layer: earlier } = planned;
     planned.layer = undefined;
     const container = draft.replicas.find((each) => each.id === id);
-    const spec = draft.specs.find(({ name }) => plan.source.services[name] === planned.service);
+    const spec = draft.specOf(planned.service);
     const replica = spec && replicaFor(spec, slot, nodeId);
     const tasks = view.recordsOfService(view.serviceByName(spec?.name ?? "")?.id ?? "");
     const task = tasks.findLast((each) => replica === `${spec?.name}.${each.slot || each.nodeId}`);

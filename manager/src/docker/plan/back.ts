@@ -87,7 +87,7 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
   const { plan } = draft;
   const wasStopped = !origin?.containers.some(({ running }) => running);
   const wanted = (key: string): number => {
-    const mode = draft.specs.find(({ name }) => plan.source.services[name] === key)?.mode;
+    const mode = draft.specOf(key)?.mode;
     return mode?.$case === "replicated"
       ? mode.value.replicas
       : Number(
@@ -123,8 +123,9 @@ function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
 }
 
 /** Whether the replica has exited with 0 and is not restarted, as a seed script does. */
-function hasCompleted({ view, specs, plan }: Draft, key: string, slot: number): boolean {
-  const name = specs.find((spec) => plan.source.services[spec.name] === key)?.name ?? "";
+function hasCompleted(draft: Draft, key: string, slot: number): boolean {
+  const { view } = draft;
+  const name = draft.specOf(key)?.name ?? "";
   const tasks = view
     .recordsOfService(view.serviceByName(name)?.id ?? "")
     .filter((task) => task.slot === slot);

@@ -52,10 +52,8 @@ export function volumeNames(specs: ServiceSpec[]): string[] {
 }
 
 /** A container's slot in Creel. Docker's numbers may have gaps, and running containers come first. */
-export function slotOf(
-  { view, stack, replicas, specs, plan }: Draft,
-  { id, service, slot }: Located,
-): number {
+export function slotOf(draft: Draft, { id, service, slot }: Located): number {
+  const { view, stack, replicas } = draft;
   const own = replicas.filter((each) => each.service === service);
   const running = own.filter((each) => each.running);
   const origin = running.length === 0 ? view.of(DOCKER_ORIGINS).get(stack) : undefined;
@@ -63,7 +61,7 @@ export function slotOf(
   const isRenumbered = origin?.plan?.containers.some(({ layer }) => layer);
   if (slot === 0 || (earlier && isRenumbered)) return earlier?.slot ?? 0;
   const first = running.length > 0 ? running : own;
-  const spec = specs.find(({ name }) => plan.source.services[name] === service);
+  const spec = draft.specOf(service);
   const inPlace = first
     .slice(0, spec && slotsOf(spec).length)
     .map((_, i) => first.find((each) => each.slot === i + 1));
@@ -199,8 +197,8 @@ export function checkData(draft: Draft): void {
 }
 
 /** The client compares the files that it uploads with Docker's. */
-function isUploaded({ specs, plan }: Draft, key: string, target: string): boolean {
-  const sent = specs.find(({ name }) => plan.source.services[name] === key)?.task.container.sent?.files ?? [];
+function isUploaded(draft: Draft, key: string, target: string): boolean {
+  const sent = draft.specOf(key)?.task.container.sent?.files ?? [];
   return sent.some((each) => each.target === target && each.parts.length > 0);
 }
 

@@ -77,6 +77,11 @@ export class Draft {
     );
   }
 
+  /** The spec of the service with this key in the compose file. */
+  specOf(key: string): ServiceSpec | undefined {
+    return this.specs.find(({ name }) => this.plan.source.services[name] === key);
+  }
+
   replicasOf({ name }: ServiceSpec): Located[] {
     return this.replicas.filter(({ service }) => service === this.plan.source.services[name]);
   }
