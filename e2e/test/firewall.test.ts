@@ -87,7 +87,8 @@ describe("a host with a firewall", () => {
     await allWorks();
     on("node1", "nft flush ruleset; iptables -P FORWARD DROP");
     await repaired("node1");
-    await allWorks();
+    // A repair that was under way during the flush restores only the forwarding rules; the next one restores NAT.
+    await withGoal("firewall rules are repaired", REPAIR_MS, () => eventually("all works", allWorks));
     assert.match(forward("node1"), /-P FORWARD DROP/);
   });
 
