@@ -244,6 +244,7 @@ export async function startDaemon(
     void rotateLogs(dataRoot, clock, logger, stopping.signal);
     void runWatchdog({
       pidfile: join(config.execRoot, "watchdog.pid"),
+      env: process.env,
       limitMs,
       clock,
       logger,

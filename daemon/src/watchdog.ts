@@ -34,15 +34,20 @@ echo "creeld did not respond, and was killed by its watchdog" >&2
 /** What {@link runWatchdog} works with. */
 export interface WatchdogOptions {
   pidfile: string;
+  env: NodeJS.ProcessEnv;
   limitMs(): number;
   clock: Clock;
   logger: Logger;
   signal: AbortSignal;
 }
 
-/** Until the signal aborts, has this process killed if its event loop stands still for longer than the limit. */
+/**
+ * Kills this process if its event loop is blocked for longer than the limit. A hung creeld may still recover, whereas a killed one
+ * needs a service manager, so that has to enable the watchdog with CREEL_WATCHDOG=1.
+ */
 export async function runWatchdog(options: WatchdogOptions): Promise<void> {
-  const { clock, logger, signal } = options;
+  const { env, clock, logger, signal } = options;
+  if (env.CREEL_WATCHDOG !== "1") return;
   while (!signal.aborted) {
     await feedWatchdog(options).catch((error: unknown) =>
       logger.warn({ error: messageOf(error) }, "cannot start the watchdog; retrying"),

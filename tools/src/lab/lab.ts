@@ -378,7 +378,7 @@ export class Lab {
         "--log",
         join(home, "creeld.log"),
       ],
-      ...["--", "env", `STATE_DIRECTORY=${home}`],
+      ...["--", "env", `STATE_DIRECTORY=${home}`, "CREEL_WATCHDOG=1"],
       ...creeld,
     ]);
     node.pid = Number(pid);

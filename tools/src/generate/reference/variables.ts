@@ -52,6 +52,7 @@ export const OTHER_VARIABLES = [
     "LISTEN_PID",
     "LISTEN_FDS",
     "STATE_DIRECTORY",
+    "CREEL_WATCHDOG",
     "MALLOC_ARENA_MAX",
   ],
   ...["CREEL_CLIENT"],
