@@ -38,6 +38,8 @@ export const DAEMON_VARIABLES: Record<string, string> = {
   HTTP_PROXY: "The default of `proxies.http-proxy`. The lowercase name works too.",
   HTTPS_PROXY: "The same for `proxies.https-proxy`.",
   NO_PROXY: "The same for `proxies.no-proxy`.",
+  CREEL_WATCHDOG:
+    "`1`: a [hung creeld](failure-handling.md#a-hung-creeld-or-engine) is killed, for its service manager to restart it.",
 };
 
 /** What the system sets for every program, and what only the pipelines of `creel init` read. */
@@ -52,7 +54,6 @@ export const OTHER_VARIABLES = [
     "LISTEN_PID",
     "LISTEN_FDS",
     "STATE_DIRECTORY",
-    "CREEL_WATCHDOG",
     "MALLOC_ARENA_MAX",
   ],
   ...["CREEL_CLIENT"],
