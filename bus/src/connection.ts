@@ -5,7 +5,7 @@ import {
   getCACertificates,
   type PeerCertificate,
 } from "node:tls";
-import { messageOf } from "@creel/shared";
+import { messageOf } from "@creel/shared/errors";
 import { pemOf, textOf } from "@creel/shared/text";
 import {
   type Authenticator,

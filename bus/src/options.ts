@@ -1,6 +1,6 @@
 import querystring from "node:querystring";
-import { type CreelError, invalid } from "@creel/shared";
 import { durationInMillis } from "@creel/shared/duration";
+import { type CreelError, invalid } from "@creel/shared/errors";
 import { sizeInBytes } from "@creel/shared/text";
 
 /** What a node publishes. */

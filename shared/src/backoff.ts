@@ -1,5 +1,5 @@
 import type { Millis } from "./clock.ts";
-import { isOutOfSequence } from "./errors/mod.ts";
+import { isOutOfSequence } from "./errors/error.ts";
 import type { Random } from "./random.ts";
 
 /** The wait after so many failures in a row: `first`, and `factor` times as long after each further one, up to `longest`. */

@@ -1,5 +1,5 @@
-import { retryOutOfSequence } from "@creel/shared";
 import type { Node, NodeSpec } from "@creel/shared/api/nodes";
+import { retryOutOfSequence } from "@creel/shared/backoff";
 import { ContextStore, DEFAULT, hostsOf } from "../config/contexts.ts";
 import { isRefusal } from "../error.ts";
 import type { GlobalOptions } from "../global-options.ts";

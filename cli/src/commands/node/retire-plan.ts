@@ -1,6 +1,6 @@
-import { retryOutOfSequence } from "@creel/shared";
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
+import { retryOutOfSequence } from "@creel/shared/backoff";
 import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
 import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";

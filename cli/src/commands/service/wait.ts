@@ -1,5 +1,5 @@
-import { append } from "@creel/shared";
 import type { ServiceVerdict, Verdicts } from "@creel/shared/api/verdicts";
+import { append } from "@creel/shared/lists";
 import { isFailure } from "@creel/shared/verdict";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";

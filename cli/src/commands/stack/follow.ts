@@ -1,5 +1,5 @@
-import { sleep } from "@creel/shared";
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
+import { sleep } from "@creel/shared/clock";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit, isRefusal } from "../../error.ts";
 import { follow } from "../../live/follow.ts";
