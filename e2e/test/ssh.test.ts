@@ -274,6 +274,7 @@ describe("ssh:// as the daemon's address", () => {
       "build",
       "build/creel",
       "build/creel/main.cjs",
+      "build/creel/program.cjs",
       "package.json",
     ]);
     const cwd = join(hosts.dir, "project");

@@ -1,6 +1,6 @@
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { buildSync } from "esbuild";
+import { type BuildOptions, buildSync } from "esbuild";
 import { PUBLISHER_FILE, type Publisher } from "../../../shared/src/release.ts";
 import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { root } from "../root.ts";
@@ -20,9 +20,17 @@ const POLYFILLS = [
   "promise/try",
   "regexp/escape",
 ];
+const PROGRAM = "build/creel/program.cjs";
 const START = `
   if (!RegExp.escape) { ${POLYFILLS.map((name) => `require("core-js/es/${name}");`).join(" ")} }
-  require("./build/creel/main.cjs");`;
+  require("./${PROGRAM}");`;
+const BUILD_OPTIONS: BuildOptions = {
+  bundle: true,
+  platform: "node",
+  target: "node20.19",
+  minifyWhitespace: true,
+  logLevel: "error",
+};
 
 /** Makes the npm package of `creel` alone, which runs on the user's own Node on any system. Returns its path. */
 export function packClient(directory: string, publisher?: Publisher): string {
@@ -39,15 +47,16 @@ export function packClient(directory: string, publisher?: Publisher): string {
   const tree = join(directory, "client.tree");
   try {
     buildSync({
+      ...BUILD_OPTIONS,
       stdin: { contents: START, resolveDir: root },
+      outfile: join(tree, PROGRAM),
+    });
+    buildSync({
+      ...BUILD_OPTIONS,
+      entryPoints: [join(root, manifest.bin.creel)],
       outfile: join(tree, manifest.bin.creel),
       // npm reads this line to make the command, also on Windows.
       banner: { js: "#!/usr/bin/env node" },
-      bundle: true,
-      platform: "node",
-      target: "node20.19",
-      minifyWhitespace: true,
-      logLevel: "error",
     });
     cpSync(join(root, "LICENSE"), join(tree, "LICENSE"));
     writeFileSync(join(tree, NOTICES), noticesOf(clientComponents()));

@@ -88,7 +88,7 @@ export async function bundleDaemon() {
   if (!lstatSync(addon, { throwIfNoEntry: false })) symlinkSync("../../node-raft-server/raft.node", addon);
 }
 
-/** Bundles the client and its dashboard into one file, which Node starts faster than many. */
+/** Bundles the client and its dashboard into one file, which Node starts faster than many, and its launcher into another. */
 export async function bundleClient() {
   await runStep({
     title: "bundling the dashboard",
@@ -99,7 +99,7 @@ export async function bundleClient() {
   });
   const inputs = [...sourcesOf(["shared", "bus", "dashboard", "cli"]), "dashboard/dist"];
   await bundle("creel", inputs, "build/creel/main.cjs", {
-    entryPoints: ["cli/src/main.ts"],
+    entryPoints: { main: "cli/src/launcher/main.ts", program: "cli/src/main.ts" },
     format: "cjs",
     outExtension: { ".js": ".cjs" },
     // As literals, the Unicode patterns of string-width would be checked whenever the bundle is parsed.

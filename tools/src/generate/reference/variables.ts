@@ -29,6 +29,9 @@ export const CLIENT_VARIABLES: Record<string, string> = {
   COMPOSE_IGNORE_ORPHANS: "`true`: `creel up` does not warn about orphaned services.",
   SSH_AUTH_SOCK: "The SSH agent that a build gets with `--ssh default`.",
   BROWSER: "The browser that `creel dashboard` opens.",
+  NODE_COMPILE_CACHE:
+    "Where `creel` caches its compiled code. Default: `creel` in `$XDG_CACHE_HOME`, `%LOCALAPPDATA%` or `~/.cache`.",
+  NODE_DISABLE_COMPILE_CACHE: "Any value: no such cache.",
   NO_COLOR: "Any value: no colours.",
   TERM: "`dumb`: no colours, and no lines that change in place.",
 };
@@ -47,6 +50,8 @@ export const OTHER_VARIABLES = [
   ...[
     "HOME",
     "USERPROFILE",
+    "XDG_CACHE_HOME",
+    "LOCALAPPDATA",
     "PATH",
     "SUDO_UID",
     "SUDO_USER",
