@@ -94,7 +94,7 @@ export const deploy: Bench = {
     return [
       measure(time("a changed file to the new version served"), served.creel, command, {
         of: "ratio",
-        atMost: 0.25,
+        atMost: 0.2,
       }),
       measure(time("the same"), served.creel, {
         name: "served with docker compose",

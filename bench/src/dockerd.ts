@@ -1,17 +1,20 @@
-import { mkdirSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { unpackPackages } from "../../tools/src/debian-packages.ts";
 import { removeCgroups } from "../../tools/src/lab/cgroups.ts";
 import { MEMORY_DIR } from "../../tools/src/lab/lab.ts";
 import { Rest } from "../../tools/src/rest.ts";
 import type { Cleanup } from "./cleanup.ts";
 import { type PeerHost, PeerNetwork, tail } from "./host.ts";
-import { find } from "./peers.ts";
+import { CACHE, find } from "./peers.ts";
 
 const READY_MS = 60_000;
 
 /** dockerd and containerd on a host of their own, with data on the same disk as Creel's. */
 export interface Dockerd {
+  /** With its version, such as `dockerd 28.5.2`. */
+  name: string;
   socket: string;
   rest: Rest;
   host: PeerHost;
@@ -25,6 +28,19 @@ export interface DockerPrograms {
 
 /** The installed version. */
 const installed = (): DockerPrograms => ({ dockerd: find("dockerd")!, path: process.env.PATH ?? "" });
+
+/** Debian's newest dockerd and containerd, downloaded once. runc is the machine's, because Debian unstable's needs a newer libc. */
+export function newestDocker(log: (line: string) => void): DockerPrograms {
+  const dir = join(CACHE, "docker-sid");
+  if (!existsSync(dir)) log(`downloading dockerd from Debian unstable into ${dir}, once`);
+  unpackPackages(dir, "sid", ["docker.io", "containerd"]);
+  return {
+    dockerd: join(dir, "usr/sbin/dockerd"),
+    path: [join(dir, "usr/sbin"), join(dir, "usr/bin"), process.env.PATH ?? "", "/usr/sbin", "/sbin"].join(
+      ":",
+    ),
+  };
+}
 
 /** Starts dockerd in `dir`, with its exec root in memory like the lab's; resolves when it answers. */
 export async function startDockerd(
@@ -60,7 +76,10 @@ export async function startDockerd(
       () => undefined,
       (e: Error) => e,
     );
-    if (error === undefined) return { socket, rest, host };
+    if (error === undefined) {
+      const { Version } = await rest.get<{ Version: string }>("/version");
+      return { name: `dockerd ${Version.replace(/\+.*/, "")}`, socket, rest, host };
+    }
     if (Date.now() > until) throw new Error(`dockerd does not answer; the end of its log:\n${tail(log)}`);
     await delay(50);
   }

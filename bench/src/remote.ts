@@ -84,14 +84,24 @@ export const remote: Bench = {
     const time = (name: string) => ({ name, unit: "s", better: "less" }) as const;
     const peer = (samples: number[]) => ({ name: "docker compose up --build --wait", samples });
     return [
-      measure(time(`up with one changed file of ${FILES}`), changed.creel, peer(changed.compose), {
-        of: "ratio",
-        atMost: 0.25,
-      }),
-      measure(time("up with nothing to change"), unchanged.creel, peer(unchanged.compose), {
-        of: "value",
-        atMost: 2,
-      }),
+      measure(
+        time(`up with one changed file of ${FILES}, including the SSH login`),
+        changed.creel,
+        peer(changed.compose),
+        {
+          of: "ratio",
+          atMost: 0.15,
+        },
+      ),
+      measure(
+        time("up with nothing to change, including the SSH login"),
+        unchanged.creel,
+        peer(unchanged.compose),
+        {
+          of: "value",
+          atMost: 1.5,
+        },
+      ),
     ];
   },
 };

@@ -9,10 +9,9 @@ import type { Bench } from "./bench.ts";
 import type { Cleanup } from "./cleanup.ts";
 import { addressOf, createService, poll, runningTask, tasksOf } from "./cluster.ts";
 import { folder, startCreel } from "./creel.ts";
-import { startDockerd } from "./dockerd.ts";
+import { newestDocker, startDockerd } from "./dockerd.ts";
 import { buildLoad, loadImage } from "./load.ts";
 import { type Measure, measure } from "./measure.ts";
-import { find } from "./peers.ts";
 import { interleave, type Side } from "./rounds.ts";
 
 const REPLICAS = 50;
@@ -129,8 +128,8 @@ class Scaled {
 
 /** How fast a service scales up. */
 export const scale: Bench = {
-  peers: ["docker", "dockerd", "containerd", "runc"],
-  needs: ["docker"],
+  peers: [],
+  needs: ["docker", "runc"],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
     const dir = folder(cleanup);
@@ -140,23 +139,25 @@ export const scale: Bench = {
     const creelRest = lab.rest("node1");
     for (const archive of archives) await creelRest.post("/images/load", archive);
     const ours = await Scaled.create(creelRest, lab.socket("node1"), dir, names, cleanup);
-    let theirs: Scaled | undefined;
-    if (find("dockerd")) {
-      const { rest, socket, host } = await startDockerd(join(dir, "d"), cleanup);
-      for (const archive of archives) await rest.post("/images/load", archive);
-      await rest.post("/swarm/init", { ListenAddr: "0.0.0.0:2377", AdvertiseAddr: `${host.address}:2377` });
-      // By id: for a name, dockerd would query a registry for each task.
-      const id = async (name: string) => (await rest.get<{ Id: string }>(`/images/${name}/json`)).Id;
-      const ids = { whoami: await id(names.whoami), load: await id(names.load) };
-      theirs = await Scaled.create(rest, socket, dir, ids, cleanup);
-    }
+    const {
+      name: peerName,
+      rest,
+      socket,
+      host,
+    } = await startDockerd(join(dir, "d"), cleanup, newestDocker(log));
+    for (const archive of archives) await rest.post("/images/load", archive);
+    await rest.post("/swarm/init", { ListenAddr: "0.0.0.0:2377", AdvertiseAddr: `${host.address}:2377` });
+    // By id: for a name, dockerd would query a registry for each task.
+    const id = async (name: string) => (await rest.get<{ Id: string }>(`/images/${name}/json`)).Id;
+    const ids = { whoami: await id(names.whoami), load: await id(names.load) };
+    const theirs = await Scaled.create(rest, socket, dir, ids, cleanup);
     log(`${rounds} rounds of 1 → ${REPLICAS}`);
-    const samples = await interleave(rounds, { creel: ours.up, dockerd: theirs?.up });
+    const samples = await interleave(rounds, { creel: ours.up, dockerd: theirs.up });
     return [
       measure(
         { name: `1 → ${REPLICAS} whoami, all run and answer`, unit: "s", better: "less" },
         samples.creel,
-        theirs && { name: "dockerd (swarm)", samples: samples.dockerd },
+        { name: `${peerName} (swarm)`, samples: samples.dockerd },
         { of: "ratio", atMost: 0.1 },
       ),
     ];

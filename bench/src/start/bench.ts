@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import type { Bench } from "../bench.ts";
 import { folder, startCreel } from "../creel.ts";
-import { startDockerd } from "../dockerd.ts";
+import { newestDocker, startDockerd } from "../dockerd.ts";
 import { buildLoad, loadImage } from "../load.ts";
 import { type Measure, measure } from "../measure.ts";
 import { find } from "../peers.ts";
@@ -13,8 +13,8 @@ import { ociMeasures } from "./oci.ts";
 
 /** The start time of a container, by the OCI runtime, the engine and the client. */
 export const start: Bench = {
-  peers: ["docker", "dockerd", "containerd", "runc", "crun", "youki", "podman"],
-  needs: ["docker"],
+  peers: ["crun", "youki", "podman"],
+  needs: ["docker", "runc"],
   rounds: 30,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
     const dir = folder(cleanup);
@@ -26,32 +26,39 @@ export const start: Bench = {
     const lab = await startCreel(join(dir, "c"), 1, 1, cleanup);
     const creelRest = lab.rest("node1");
     await creelRest.post("/images/load", archive);
-    const peer = find("dockerd") ? await startDockerd(join(dir, "d"), cleanup) : undefined;
-    if (peer) await peer.rest.post("/images/load", archive);
+    const peer = await startDockerd(join(dir, "d"), cleanup, newestDocker(log));
+    await peer.rest.post("/images/load", archive);
     const engine = bySocket(join(lab.execRoot("node1"), "engine.sock"), tag, cleanup);
-    const engines = { engine, own: creelRest, dockerd: peer?.rest };
+    const engines = { engine, own: creelRest, dockerd: peer };
     measures.push(...(await engineMeasures(engines, tag, rounds, pace)));
 
     const env = { DOCKER_CONFIG: dir, DOCKER_CLI_HINTS: "false" };
     const ms = { unit: "ms", better: "less" } as const;
     const dockerRun = (socket: string, ...options: string[]) =>
       command("docker", ["-H", `unix://${socket}`, "run", "--rm", ...options, tag, "now"], CLOCK, env);
-    const crun = peer && find("crun") ? dockerRun(peer.socket, "--runtime", "crun") : undefined;
+    const crun = find("crun") ? dockerRun(peer.socket, "--runtime", "crun") : undefined;
     const sides = {
       creel: dockerRun(lab.socket("node1")),
-      runc: peer && dockerRun(peer.socket),
+      runc: dockerRun(peer.socket),
       crun: await working("dockerd with crun", crun, log),
     };
     const run = await interleave(rounds, sides, 2);
     const name = "docker run --rm";
     measures.push(
-      measure({ name, ...ms }, run.creel, sides.runc && { name: "dockerd", samples: run.runc }, {
-        of: "ratio",
-        atMost: 0.2,
-      }),
+      measure(
+        { name, ...ms },
+        run.creel,
+        { name: peer.name, samples: run.runc },
+        {
+          of: "ratio",
+          atMost: 0.2,
+        },
+      ),
     );
     if (sides.crun)
-      measures.push(measure({ name, ...ms }, run.creel, { name: "dockerd with crun", samples: run.crun }));
+      measures.push(
+        measure({ name, ...ms }, run.creel, { name: `${peer.name} with crun`, samples: run.crun }),
+      );
 
     const ps = (file: string) =>
       command(file, ["-H", `unix://${lab.socket("node1")}`, "ps"], /^CONTAINER ID/, env);

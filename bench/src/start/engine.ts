@@ -4,6 +4,7 @@ import { createInterface } from "node:readline";
 import type { Rest } from "../../../tools/src/rest.ts";
 import { root } from "../../../tools/src/root.ts";
 import type { Cleanup } from "../cleanup.ts";
+import type { Dockerd } from "../dockerd.ts";
 import { type Goal, type Measure, measure, type Pace, percentile } from "../measure.ts";
 import { interleave, type Side } from "../rounds.ts";
 
@@ -87,7 +88,7 @@ function toFirstInstruction(start: Starter, rest: Rest, count = 1): Side {
 export interface Engines {
   engine: Starter;
   own: Rest;
-  dockerd: Rest | undefined;
+  dockerd: Dockerd;
 }
 
 /** The time to create and start containers: one after another, and many at once. */
@@ -103,7 +104,7 @@ export async function engineMeasures(
   });
   const all = (count?: number) => ({
     ...ours(count),
-    dockerd: dockerd && toFirstInstruction(byRest(dockerd, image), dockerd, count),
+    dockerd: toFirstInstruction(byRest(dockerd.rest, image), dockerd.rest, count),
   });
   const single = await interleave(rounds, all(), 2);
   const bursts = Math.max(1, Math.round(rounds / ROUNDS_PER_BURST));
@@ -115,7 +116,7 @@ export async function engineMeasures(
   const engineRow = (more: string, samples: number[], atMost: number, at?: typeof p99) =>
     measure({ name: `engine: create + start${more}`, ...ms }, samples, undefined, goal(atMost), at);
   const restRow = (more: string, samples: { rest: number[]; dockerd?: number[] }, at?: typeof p99) => {
-    const peer = samples.dockerd && { name: "dockerd", samples: samples.dockerd };
+    const peer = samples.dockerd && { name: dockerd.name, samples: samples.dockerd };
     return measure({ name: `by REST: create + start${more}`, ...ms }, samples.rest, peer, undefined, at);
   };
   return [
