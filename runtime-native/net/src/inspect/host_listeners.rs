@@ -1,12 +1,16 @@
 //! Lists the programs of the host that listen on ports, so that published ports do not take connections from them.
 
+use crate::inspect::socket_owners::{Owner, SocketOwners};
 use crate::kernel::netns::Netns;
 use crate::kernel::sock_diag::{InetSocket, LISTEN, UNCONNECTED, inet_sockets};
 use crate::types::error::Result;
 use crate::types::model::Protocol;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::IpAddr;
+use std::sync::{LazyLock, Mutex, PoisonError};
+
+static OWNERS: LazyLock<Mutex<SocketOwners>> = LazyLock::new(Mutex::default);
 
 /// A port on which a program of the host accepts connections or datagrams.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,18 +35,17 @@ pub fn host_listeners(netns: &Netns) -> Result<Vec<HostListener>> {
     })?;
     let outgoing = netns.run(outgoing_ports)?;
     found.retain(|_, l| l.protocol == Protocol::Tcp || !outgoing.contains(&l.port));
-    let programs = if found.is_empty() {
-        HashMap::new()
-    } else {
-        programs(&found)
-    };
+    let owners = OWNERS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .find(found.keys().copied().collect());
     let own = std::process::id();
     let mut listeners: Vec<_> = found
         .into_iter()
-        .filter_map(|(inode, listener)| match programs.get(&inode) {
-            Some((pid, _)) if *pid == own => None,
+        .filter_map(|(inode, listener)| match owners.get(&inode) {
+            Some(owner) if owner.pid == own => None,
             known => Some(HostListener {
-                program: known.map(|(_, name)| name.clone()).unwrap_or_default(),
+                program: known.map(Owner::program).unwrap_or_default(),
                 ..listener
             }),
         })
@@ -66,29 +69,4 @@ fn outgoing_ports() -> std::ops::RangeInclusive<u16> {
     let text = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let mut ends = text.split_whitespace().filter_map(|n| n.parse().ok());
     ends.next().unwrap_or(32768)..=ends.next().unwrap_or(60999)
-}
-
-/// The process id and name of the program that has each of these sockets.
-fn programs(sockets: &BTreeMap<u32, HostListener>) -> HashMap<u32, (u32, String)> {
-    let mut found = HashMap::new();
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    for (pid, path) in processes.filter_map(|e| Some((e.file_name().to_str()?.parse().ok()?, e.path()))) {
-        for file in fs::read_dir(path.join("fd")).into_iter().flatten().flatten() {
-            let Ok(target) = fs::read_link(file.path()) else {
-                continue;
-            };
-            let inode = target.to_str().and_then(|t| t.strip_prefix("socket:["));
-            let Some(inode) = inode.and_then(|t| t.strip_suffix(']')?.parse().ok()) else {
-                continue;
-            };
-            if sockets.contains_key(&inode) && !found.contains_key(&inode) {
-                let name = fs::read_to_string(path.join("comm")).unwrap_or_default();
-                found.insert(inode, (pid, name.trim_end().to_string()));
-            }
-        }
-        if found.len() == sockets.len() {
-            break;
-        }
-    }
-    found
 }

@@ -5,3 +5,4 @@ pub(crate) mod conntrack_limit;
 pub(crate) mod conntrack_usage;
 pub(crate) mod host_listeners;
 pub(crate) mod listening_ports;
+mod socket_owners;
