@@ -1,13 +1,7 @@
 // Records how the old version responds, before any of its tasks is stopped.
 
 import { sleep } from "@creel/shared";
-import {
-  type Baseline,
-  type Check,
-  Outcome,
-  Overlap,
-  type Page,
-} from "@creel/shared/gen/cluster/v1/probation.ts";
+import { type Baseline, type Check, Outcome, Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import {
@@ -17,8 +11,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
-import type { PageLoader, Site } from "./page.ts";
-import type { ProbeContext } from "./probe.ts";
+import { isSettled, type ProbeContext } from "./probe.ts";
 import { checkFor, siteOf } from "./site-map.ts";
 import { NO_VISITS, sum } from "./statistics.ts";
 import type { RolloutState } from "./task-check.ts";
@@ -26,7 +19,6 @@ import { visitsOf } from "./visits.ts";
 
 /** How long the visitors of tasks are counted that will be gone when their replacements start. */
 const COUNT_MS = 1_000;
-const PAGE_ATTEMPTS = 3;
 
 /** The old tasks, until they have been probed. */
 export function baselineTasks(view: StoreView, rollout: Rollout): TaskRecord[] {
@@ -39,17 +31,18 @@ export function baselineTasks(view: StoreView, rollout: Rollout): TaskRecord[] {
 
 export async function takeBaseline(
   { nodes, clock, pages }: ProbeContext,
-  { view, service, rollout }: RolloutState,
+  { view, service, rollout, deployment }: RolloutState,
 ): Promise<Baseline> {
   const tasks = baselineTasks(view, rollout);
   const { checks } = policyOf(service.spec);
   const baseline: Baseline = { answers: {}, pages: {}, visits: NO_VISITS };
+  const followsChange = deployment.steps.some((step) => step.changes && isSettled(step));
   const takePage = async (check: Check): Promise<void> => {
     for (const task of tasks.slice(0, 2)) {
       // also for a task that the update keeps
       const earlier = checkFor({ ...service, specVersion: -1 }, task, check);
       if (!check.isRoute && !mayServePort(task, earlier.port)) continue;
-      const page = await baselinePage(pages, siteOf(view, nodes, service, task, earlier));
+      const page = await pages.baseline(siteOf(view, nodes, service, task, earlier), followsChange);
       if (!page) continue;
       const outcome =
         page.status > 0 || check.path === "" ? Outcome.OUTCOME_ANSWERED : Outcome.OUTCOME_CLOSED;
@@ -65,12 +58,4 @@ export async function takeBaseline(
   };
   await Promise.all([...checks.map(takePage), takeVisits()]);
   return baseline;
-}
-
-/** One error does not make a page broken, which would excuse all later errors. */
-export async function baselinePage(pages: PageLoader, site: Site): Promise<Page | undefined> {
-  for (let attempt = 1; ; attempt++) {
-    const page = await pages.load(site);
-    if (!page || page.status < 500 || attempt === PAGE_ATTEMPTS) return page;
-  }
 }

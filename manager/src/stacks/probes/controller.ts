@@ -34,7 +34,10 @@ export function probes(connect: (context: ControllerContext) => Nodes): Controll
       const start = (probe: string, check: () => Promise<unknown>): void => {
         if (busy.has(probe)) return;
         busy.add(probe);
-        const release = (): boolean => busy.delete(probe);
+        const release = (): void => {
+          busy.delete(probe);
+          if (context.view().index !== view.index) context.wake();
+        };
         check().then(release, (error: unknown) => {
           if (signal.aborted) return;
           logger.warn({ probe, error: messageOf(error) }, "could not probe a deployment; retrying");

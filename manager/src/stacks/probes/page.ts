@@ -7,6 +7,7 @@ const MAX_REDIRECTS = 20;
 const MAX_ASSETS = 20;
 const MAX_COOKIES = 20;
 const MAX_PATH = 200;
+const BASELINE_ATTEMPTS = 3;
 /** The pause between two loads of a page from one task, and the pause if it has a rate limit. */
 export const INTERVAL_MS = 1_000;
 const LIMITED_MS = 10_000;
@@ -29,9 +30,23 @@ export interface Site {
 export class PageLoader {
   readonly #clock: Clock;
   readonly #queues = new Map<string, { free?: Promise<void>; pause: Millis; hasWorked?: boolean }>();
+  readonly #baselines = new Map<string, Promise<Page | undefined>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  /** Loads a page of the old version. Probes share a plain success, since a second load would wait for the pause. */
+  async baseline(site: Site, mustReload = false): Promise<Page | undefined> {
+    const key = `${site.key} ${site.url}`;
+    // The probe that started a load reports its error.
+    const shared = this.#baselines.has(key) && (await this.#baselines.get(key)?.catch(() => undefined));
+    if (shared && !mustReload && shared.status === 200 && !shared.location) return shared;
+    this.#baselines.set(key, this.load(site));
+    let page = await this.#baselines.get(key);
+    // One error does not make a page broken, which would excuse all later errors.
+    for (let n = 1; page && page.status >= 500 && n < BASELINE_ATTEMPTS; n++) page = await this.load(site);
+    return page;
   }
 
   /** Undefined if a task could not be probed. */

@@ -26,7 +26,6 @@ import {
 } from "../../store/mod.ts";
 import { dependenciesOf } from "../round.ts";
 import { isRecovering } from "../unrelated-failures.ts";
-import { baselinePage } from "./baseline.ts";
 import { INTERVAL_MS } from "./page.ts";
 import { isBroken, type LoadedPage, mayBeStarting, pageRegression, pageWarnings } from "./page-comparison.ts";
 import { GRACE_MS, isSettled, type ProbeContext, report, TICK_MS } from "./probe.ts";
@@ -113,7 +112,7 @@ export class SiteProbe {
   async #takeBaseline(watch: SiteWatch): Promise<Partial<SiteWatch>> {
     const pages = watch.pages.map(async (page): Promise<WatchedPage> => {
       const { site, check } = this.#targetOf(page) ?? {};
-      const before = site && (await baselinePage(this.#context.pages, site));
+      const before = site && (await this.#context.pages.baseline(site));
       // a published port need not speak HTTP
       return { ...page, before: check?.isRoute || before?.status ? before : undefined };
     });
