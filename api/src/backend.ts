@@ -147,8 +147,8 @@ export interface ManagerBackend
     | "connectToVolume"
   > {
   monitor: Pick<Monitor, "status" | "watch" | "verdicts" | "stats" | "history">;
-  /** Applies `change` to a copy of the cluster's state and returns what it would do. */
-  plan(change: (planned: PlannedCluster) => Promise<void>): Promise<Plan>;
+  /** Applies `change` to a copy of the cluster's state and returns what it would do. By default, also simulates the loss of each node. */
+  plan(change: (planned: PlannedCluster) => Promise<void>, checksNodeLoss?: boolean): Promise<Plan>;
 }
 
 /** The copy of the cluster that a plan changes. */

@@ -221,13 +221,14 @@ export class Manager {
   /** Applies `change` to a copy of the state and returns its consequences. */
   plan(
     change: (planned: { view(): Promise<StoreView>; control: Manager["control"] }) => Promise<void>,
+    checksNodeLoss?: boolean,
   ): Promise<Plan> {
     const { clock, random } = this.#options;
     return this.#plans.run(async () => {
       await this.#replica.linearizableView();
       const plan = new ChangePlan(this.#replica.fork(), this.#raft.status(), { clock, random });
       await change({ view: async () => plan.view(), control: async (request) => plan.control(request) });
-      return await plan.finish();
+      return await plan.finish(checksNodeLoss);
     });
   }
 

@@ -130,13 +130,13 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   async function rehearse(
     deploy: Deploy,
     external: string[],
-    explain?: () => Promise<string[]>,
+    { explain, checksNodeLoss = false }: { explain?: () => Promise<string[]>; checksNodeLoss?: boolean } = {},
   ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[]; volumeWarnings: string[] }> {
     let result: { id: string; before: ClusterView; view(): Promise<ClusterView> } | undefined;
     const plan = await (await cluster.requireManager()).plan(async (planned) => {
       const before = await planned.view();
       result = { before, id: (await planned.control(requestOf(deploy))).id, view: () => planned.view() };
-    });
+    }, checksNodeLoss);
     const { id, before, view } = result!;
     const deployment = (await view()).of(DEPLOYMENTS).get(id)!;
     if (deployment.refused) throw invalid([deployment.error, ...((await explain?.()) ?? [])].join("\n"));
@@ -151,11 +151,14 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   }
 
   /** Docker's container often has the stack's port too, but a second writer is the more useful error. */
-  async function rehearseBesideDocker(deploy: Deploy, external: string[]) {
+  async function rehearseBesideDocker(deploy: Deploy, external: string[], { checksNodeLoss = false } = {}) {
     const specs = deploy.content?.services.map(({ spec }) => spec) ?? [];
     await awaitFreedPorts(context, specs);
     const check = async () => (await cluster.requireManager()).features.docker.check(deploy.stack, specs);
-    const result = await rehearse(deploy, external, async () => (await check()).data);
+    const result = await rehearse(deploy, external, {
+      explain: async () => (await check()).data,
+      checksNodeLoss,
+    });
     const { data, warnings } = await check();
     return { ...result, dockerData: data, volumeWarnings: [...result.volumeWarnings, ...data, ...warnings] };
   }
@@ -167,7 +170,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       warnings: later,
       volumeWarnings,
       dockerData,
-    } = await rehearseBesideDocker(deploy, external);
+    } = await rehearseBesideDocker(deploy, external, { checksNodeLoss: true });
     return {
       ...toPlan(plan),
       Changes: changes,

@@ -85,7 +85,8 @@ function limitedCluster(
           managerStatus: (id) => manager.managerStatus(id),
           stuck: (id) => shownError(scope, scope.owns(scope.view.service(id)?.spec), manager.stuck(id)),
           monitor: limitedMonitor(manager.monitor, () => scopeOf(cluster)),
-          plan: (change) => manager.plan((planned) => change(limited(planned))),
+          plan: (change, checksNodeLoss) =>
+            manager.plan((planned) => change(limited(planned)), checksNodeLoss),
           why: async (kind, id) => {
             if (kind === "service") checkLogs(scope, id);
             if (kind === "task") checkLogs(scope, scope.view.task(id)?.serviceId);

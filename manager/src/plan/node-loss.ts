@@ -15,13 +15,14 @@ const MAX_WORK_MS = 5_000;
 export async function simulateNodeLosses(
   store: Store,
   environment: { clock: Clock; random: Random },
+  isEnabled: boolean,
 ): Promise<Plan["withoutANode"]> {
   const end = environment.clock.now() + MAX_WORK_MS;
   const nodes = busyNodes(store.view());
   const losses: Plan["withoutANode"]["losses"] = [];
   let checked = 0;
   for (const node of nodes) {
-    if (checked > 0 && environment.clock.now() >= end) break;
+    if (!isEnabled || (checked > 0 && environment.clock.now() >= end)) break;
     const unplacedTasks = await unplacedWithout(store, node, environment);
     if (unplacedTasks.length > 0) losses.push({ nodeId: node.id, unplaced: unplacedTasks });
     checked++;

@@ -64,7 +64,7 @@ export class ChangePlan {
   }
 
   /** Runs the loops until the cluster has settled, and compares it with the state before. */
-  async finish(): Promise<Plan> {
+  async finish(checksNodeLoss = true): Promise<Plan> {
     const complete = await this.#dryRun.runToEnd();
     const after = this.view();
     const services = differences(this.#before, after);
@@ -75,7 +75,7 @@ export class ChangePlan {
       untried.length === 0 &&
       !services.some(({ id }) => strandedSleepers(after).has(id)) &&
       unplaced(after).every((task) => waiting.has(task.id) && !changed.has(task.serviceId));
-    const without = await simulateNodeLosses(this.#dryRun.store, this.#environment);
+    const without = await simulateNodeLosses(this.#dryRun.store, this.#environment, checksNodeLoss);
     return {
       index: this.#before.index,
       at: this.#environment.clock.now(),

@@ -89,6 +89,13 @@ describe("a plan", () => {
     assert.deepEqual(plannedNodes(plan), actualNodes(sim));
   });
 
+  it("simulates no node loss if that is turned off", async () => {
+    const plan = new ChangePlan(threeNodes().store.fork(), raft, { clock: systemClock, random });
+    plan.control(create(aServiceSpec("web", 3)));
+    const { fits, withoutANode } = await plan.finish(false);
+    assert.deepEqual([fits, withoutANode.checked, withoutANode.nodes], [true, 0, 3]);
+  });
+
   it("predicts the effect of scaling, a new image, a constraint and a drain", async () => {
     const sim = threeNodes();
     execute(sim, create(aServiceSpec("web", 5)));
