@@ -63,6 +63,8 @@ export interface Tunnel {
 export async function openTunnel(target: SshTarget): Promise<Tunnel> {
   const ssh = new SshProcess(target, `creel -H unix://${target.socketPath ?? NODE_SOCKET} system dial-stdio`);
   ssh.input.write(GREETING);
+  // Loads the module while ssh logs in.
+  http2();
   await ssh.greeted(GREETING);
   const session = http2().connect("http://creeld", {
     ...SESSION,

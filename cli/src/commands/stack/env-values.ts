@@ -16,12 +16,13 @@ export async function loadWithEnv(
   context: Context,
   o: FileOptions,
   more: LoadOptions,
-  { mayBeOffline = false } = {},
+  { mayBeOffline = false, onName }: { mayBeOffline?: boolean; onName?: (stack: string) => void } = {},
 ): Promise<LoadedStack> {
   // whoever deploys asks for the name again, and is warned then
   const own = await uncheckedProjectOf({ ...context, warn: () => {} }, o);
   const ask = async (stack: string) => await context.client.call("GET /creel/env", { query: { stack } });
   const asking = Promise.all(stacksWithValues(context, own).map(ask));
+  onName?.(own);
   const [found = []] = await Promise.all([
     asking,
     mayBeOffline || refuseUnnamedEnvironment(context, own, o),

@@ -22,7 +22,7 @@ import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
 import type { Prepared } from "./prepared.ts";
 import { openPreview, previewBody } from "./preview.ts";
-import { announce, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts";
+import { announce, describeCluster, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts";
 import { resolveImages } from "./up/build.ts";
 import { convert } from "./up/convert.ts";
 import { askForPaths, inspectServices } from "./up/inspect.ts";
@@ -137,7 +137,7 @@ async function deployMissing(
     missing.Services.some((each) => each.Spec === Spec),
   );
   const summary = summaryOf(stack, { ...prepared, services, body: { ...body, Partial: true } }, source, []);
-  await announce(context, await headingOf(context, stack, source), summary, {});
+  await announce(context, headingOf(stack, await describeCluster(context.client), source), summary, {});
   const { Deployment, Warnings } = await context.client.call("POST /creel/stacks/:name/deploy", {
     params: { name: stack },
     body: {

@@ -14,6 +14,7 @@ import type { Context } from "../../context.ts";
 import { findEnvironments } from "../../environments/file.ts";
 import { Exit } from "../../error.ts";
 import { addressOf } from "../../rest/address.ts";
+import type { Client } from "../../rest/client.ts";
 import type { StackEnvironment } from "../../stack-environment.ts";
 import { confirm } from "../prune.ts";
 import type { Prepared } from "./prepared.ts";
@@ -56,12 +57,17 @@ export function sourceOf(
 }
 
 /** `Stack shop on cluster prod (ssh://root@a), from compose.yaml, compose.override.yaml` */
-export async function headingOf({ client }: Context, stack: string, { Files }: StackSource): Promise<string> {
+export function headingOf(stack: string, cluster: string, { Files }: StackSource): string {
+  return `Stack ${stack} on ${cluster}, from ${Files.join(", ")}`;
+}
+
+/** Returns a text such as `cluster prod (ssh://root@a)`. */
+export async function describeCluster(client: Client): Promise<string> {
   const { Name: node, Swarm } = await client.call("GET /info");
   const { Name, Labels } = Swarm.Cluster?.Spec ?? {};
   const name = Name === "default" ? Labels?.["creel.cluster"] : Name;
   const cluster = name ? `cluster ${name}` : `the cluster of ${node}`;
-  return `Stack ${stack} on ${cluster} (${addressOf(client.host)}), from ${Files.join(", ")}`;
+  return `${cluster} (${addressOf(client.host)})`;
 }
 
 /** A sentence if the stack was last deployed from what may be another project. Checkouts of one repository are the same. */

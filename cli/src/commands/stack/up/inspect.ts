@@ -24,6 +24,7 @@ import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
 import type { Project, Selection } from "./load.ts";
 import type { UpOptions } from "./options.ts";
+import { prefetch } from "./prefetch.ts";
 import { warnOfTraefikLabels } from "./traefik.ts";
 
 /** What the cluster has of a stack. */
@@ -41,21 +42,16 @@ export interface Inspection {
   heading?: string | undefined;
 }
 
-/** Reads the cluster in one round trip, and refuses what cannot be deployed before anything is built. */
+/** Reads the cluster, and refuses what cannot be deployed before anything is built. */
 export async function inspect(
   context: Context,
   project: Project,
   o: UpOptions,
 ): Promise<Inspection | "already migrated"> {
-  const { name, stack, source } = project;
-  // opening a preview may wait for the removal of its earlier objects
-  const early = context.environment?.preview ? undefined : fetchObjects(context.client, name);
-  // awaited below, since the request for the paths has the better error
-  early?.catch(() => {});
-  const [paths, heading] = await Promise.all([
-    askForPaths(context, name, stack),
-    headingOf(context, name, source),
-  ]);
+  const { name, stack, source, prefetched } = project;
+  const early = prefetched?.name === name ? prefetched : prefetch(context, name);
+  const paths = await askForPaths(context, name, stack, early.paths);
+  const heading = headingOf(name, await early.cluster, source);
   if (o.strict && !paths.SupportsStrict)
     throw invalid("--strict needs Creel 0.6.0 on the managers: run creel cluster upgrade");
   const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
@@ -66,7 +62,7 @@ export async function inspect(
   if (o.fromDocker && !takeover) return "already migrated";
   // the option overrides Docker's numbers too
   if (takeover) applyScale(stack.model, o.scale);
-  const objects = await (early ?? fetchObjects(context.client, name));
+  const objects = await (early.objects ?? fetchObjects(context.client, name));
   const inspection = await inspectServices(context, project, { paths, objects, takeover }, o);
   return { ...inspection, heading: printsHeading ? undefined : heading };
 }
@@ -96,12 +92,17 @@ export async function inspectServices(
 }
 
 /** What the nodes have of a stack's paths. Throws if a node is too old for a deployment. */
-export async function askForPaths(context: Context, name: string, stack: Mounting): Promise<StackPaths> {
+export async function askForPaths(
+  context: Context,
+  name: string,
+  stack: Mounting,
+  withoutPaths?: Promise<StackPaths>,
+): Promise<StackPaths> {
   const bound = [...boundPaths(stack).keys()];
   const Paths = (bound.length > 0 ? [...bound, stack.folder] : []).filter((path) => path.startsWith("/"));
-  const found = await fetchStackPaths(context.client, name, Paths).catch((error: unknown) =>
-    explainNoManager(context, error),
-  );
+  const request =
+    withoutPaths && Paths.length === 0 ? withoutPaths : fetchStackPaths(context.client, name, Paths);
+  const found = await request.catch((error: unknown) => explainNoManager(context, error));
   if (found.Memory.OutdatedNodes.length > 0) throw tooOldError(found.Memory.OutdatedNodes);
   if (!context.environment?.preview) return found;
   // the nodes' copy of the project has production's data, so a preview gets its paths as a deployer does

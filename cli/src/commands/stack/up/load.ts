@@ -10,6 +10,7 @@ import { loadWithEnv } from "../env-values.ts";
 import { stackName } from "../files.ts";
 import { sourceOf } from "../summary.ts";
 import type { UpOptions } from "./options.ts";
+import { type Prefetched, prefetch } from "./prefetch.ts";
 
 /** Services of a stack's files. */
 export interface Selection {
@@ -27,14 +28,19 @@ export interface Project extends Selection {
   /** Whether to remove the services that the files do not have. */
   prune: boolean;
   source: StackSource;
+  prefetched?: Prefetched | undefined;
 }
 
 /** Reads the compose files, and selects the stack and its services. */
 export async function load(context: Context, named: string[], o: UpOptions): Promise<Project> {
   if (o.expires === 0) throw invalid("a preview must expire: --expires must be greater than 0");
+  let prefetched: Prefetched | undefined;
+  const onName = (name: string): void => {
+    prefetched = prefetch(context, name);
+  };
   const stack = o.fromDocker
     ? await loadAsStarted(context, o)
-    : await loadWithEnv(context, o, { services: named, build: o.build });
+    : await loadWithEnv(context, o, { services: named, build: o.build }, { onName });
   const name = await stackName(context, stack, o.project);
   applyScale(stack.model, o.scale);
 
@@ -48,5 +54,5 @@ export async function load(context: Context, named: string[], o: UpOptions): Pro
   const keys = isWhole
     ? Object.keys(services)
     : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
-  return { name, stack, keys, named, prune, source: sourceOf(stack, context.environment) };
+  return { name, stack, keys, named, prune, prefetched, source: sourceOf(stack, context.environment) };
 }
