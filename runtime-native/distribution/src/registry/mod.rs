@@ -20,6 +20,7 @@
 mod auth;
 mod blob;
 mod challenge;
+mod document_cache;
 mod endpoint;
 mod error;
 mod login;
@@ -46,6 +47,7 @@ use reqwest::Url;
 use endpoint::{Address, Endpoint};
 
 pub use blob::BlobReader;
+pub use document_cache::DocumentCache;
 pub use error::{ErrorKind, RegistryError, Result};
 pub use login::Login;
 pub use manifest::{Document, ImageManifest, IndexEntry, Manifest, PLUGIN_CONFIG, Platform};

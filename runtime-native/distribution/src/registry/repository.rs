@@ -64,21 +64,33 @@ impl Repository {
 
     /// Media type, digest and size of the manifest of a tag or digest. Docker Hub does not count this as a pull.
     pub async fn head(&self, tag_or_digest: &str) -> Result<Descriptor> {
+        match self.describe(tag_or_digest).await? {
+            Some(descriptor) => Ok(descriptor),
+            None => Ok(self.manifest(tag_or_digest).await?.descriptor),
+        }
+    }
+
+    /// The repository's name, with its registry.
+    pub(super) fn name(&self) -> String {
+        format!("{}/{}", self.reference.domain(), self.reference.path())
+    }
+
+    /// What the headers say about a manifest. Not every registry sends all of them.
+    pub(super) async fn describe(&self, tag_or_digest: &str) -> Result<Option<Descriptor>> {
         let call = &self.manifest_call(Method::HEAD, tag_or_digest)?;
         let read = |endpoint: Arc<Endpoint>| async move { small(&endpoint, call, MAX_MANIFEST).await };
         let found = self.read(read).await;
         let headers = found.map_err(|error| self.of_pull(error, tag_or_digest))?.headers;
         let digest = text(&headers, DIGEST_HEADER).and_then(|digest| digest.parse().ok());
         let size = text(&headers, CONTENT_LENGTH.as_str()).and_then(|size| size.parse().ok());
-        match (digest, size) {
-            (Some(digest), Some(size)) => Ok(Descriptor {
-                media_type: media_type(&headers)?,
+        Ok(match (media_type(&headers), digest, size) {
+            (Ok(media_type), Some(digest), Some(size)) => Some(Descriptor {
+                media_type,
                 digest,
                 size,
             }),
-            // Not every registry returns these headers.
-            _ => Ok(self.manifest(tag_or_digest).await?.descriptor),
-        }
+            _ => None,
+        })
     }
 
     /// Downloads and verifies a small blob; more than `limit` bytes are an error.

@@ -2,6 +2,7 @@
 //! that misbehaves. All on loopback addresses.
 
 mod auth;
+mod document_cache;
 mod faults;
 mod fuzz;
 mod http;

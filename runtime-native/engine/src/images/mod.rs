@@ -14,6 +14,7 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use creel_distribution::registry::DocumentCache;
 use creel_distribution::{BlobLocations, Puller, Pusher};
 use creel_image::{ContainerConfig, Image, ImageError, ImageStore, ImageUse};
 use creel_storage::{Digest, PrepareOptions, StorageDriver};
@@ -44,6 +45,7 @@ pub struct Images {
     stream_sockets: Arc<StreamSockets>,
     /// Images from which containers are being created: they count as used before the containers exist.
     claims: Arc<Mutex<HashMap<String, Digest>>>,
+    documents: DocumentCache,
     puller: Arc<Puller>,
     pusher: Arc<Pusher>,
 }
@@ -108,6 +110,7 @@ impl Images {
         let locations = Arc::new(BlobLocations::open(data_root));
         Ok(Self {
             claims: Arc::default(),
+            documents: DocumentCache::default(),
             puller: Arc::new(Puller::new(Arc::clone(&store), Arc::clone(&locations))),
             pusher: Arc::new(Pusher::new(Arc::clone(&store), locations)),
             store,

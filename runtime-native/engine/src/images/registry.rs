@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use creel_distribution::Error;
 use creel_distribution::registry::{
-    self, Document, ErrorKind, IndexEntry, Registry, RegistryError, Repository,
+    self, Document, DocumentCache, ErrorKind, IndexEntry, Registry, RegistryError, Repository,
 };
 use creel_image::{ImageConfig, Reference};
 
@@ -110,23 +110,24 @@ impl Images {
             .digest()
             .map(|digest| digest.as_str())
             .or(reference.tag());
-        let manifest = repository
-            .manifest(name.unwrap_or_default())
+        let documents = &self.documents;
+        let manifest = documents
+            .resolve(&repository, name.unwrap_or_default())
             .await
             .map_err(registry_error)?;
         let (platforms, config, image_ids) = match manifest.read().map_err(registry_error)? {
             Document::Index(entries) => {
                 let is_linux = |entry: &&IndexEntry| entry.platform.as_ref().is_some_and(|p| p.os == "linux");
                 let config = match entries.iter().find(is_linux).filter(|_| request.with_config) {
-                    Some(entry) => config_of_entry(&repository, entry).await?,
+                    Some(entry) => config_of_entry(documents, &repository, entry).await?,
                     None => None,
                 };
-                let ids = image_ids(&repository, &entries, &request.architectures).await?;
+                let ids = image_ids(documents, &repository, &entries, &request.architectures).await?;
                 let platforms = entries.into_iter().filter_map(|entry| entry.platform);
                 (platforms.collect(), config, ids)
             }
             Document::Image(image) => {
-                let config = repository.read_blob(&image.config, MAX_CONFIG).await;
+                let config = documents.blob(&repository, &image.config, MAX_CONFIG).await;
                 let config = parse_config(&config.map_err(registry_error)?)?;
                 let id = image.config.digest.to_string();
                 (vec![platform_of(&config)], Some(config), vec![id])
@@ -198,17 +199,22 @@ impl Images {
 const MAX_CONFIG: u64 = 16 << 20;
 
 /// The configuration of an image of an index; none if the entry is another index.
-async fn config_of_entry(repository: &Repository, entry: &IndexEntry) -> Result<Option<ImageConfig>> {
-    let manifest = repository.manifest(entry.descriptor.digest.as_str()).await;
+async fn config_of_entry(
+    documents: &DocumentCache,
+    repository: &Repository,
+    entry: &IndexEntry,
+) -> Result<Option<ImageConfig>> {
+    let manifest = documents.manifest(repository, &entry.descriptor).await;
     let Document::Image(image) = manifest.and_then(|found| found.read()).map_err(registry_error)? else {
         return Ok(None);
     };
-    let config = repository.read_blob(&image.config, MAX_CONFIG).await;
+    let config = documents.blob(repository, &image.config, MAX_CONFIG).await;
     parse_config(&config.map_err(registry_error)?).map(Some)
 }
 
 /// The ids of an index's images for Linux on these architectures.
 async fn image_ids(
+    documents: &DocumentCache,
     repository: &Repository,
     entries: &[IndexEntry],
     architectures: &[String],
@@ -219,7 +225,7 @@ async fn image_ids(
         if !platform.is_some_and(|p| p.os == "linux" && architectures.contains(&p.architecture)) {
             continue;
         }
-        let manifest = repository.manifest(entry.descriptor.digest.as_str()).await;
+        let manifest = documents.manifest(repository, &entry.descriptor).await;
         if let Document::Image(image) = manifest.and_then(|found| found.read()).map_err(registry_error)? {
             ids.push(image.config.digest.to_string());
         }
