@@ -6,8 +6,6 @@ use std::io::Read;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 
 use creel_storage::Hasher;
 use creel_storage::files::file_xattrs;
@@ -15,13 +13,11 @@ use rustix::fs::{FileType, Mode, OFlags};
 
 use crate::content_cache::{ContentCache, FileVersion};
 use crate::error::{FilesError, Result};
+use crate::parallel::{FILES_PER_THREAD, run_all};
 
 const BUFFER: usize = 256 << 10;
 
-/// More threads would mostly wait for the disk.
-const MAX_THREADS: usize = 8;
 /// The least work for which a thread is worth starting.
-const MIN_FILES: usize = 32;
 const MIN_BYTES: u64 = 1 << 20;
 
 /// A regular file that is to be read.
@@ -37,35 +33,10 @@ pub(crate) struct Job {
 
 /// Returns the digest of content and extended attributes for each job's position.
 pub(crate) fn read_contents(jobs: &[Job], cache: &ContentCache) -> Result<Vec<(usize, [u8; 32])>> {
-    let next = AtomicUsize::new(0);
-    let work = || -> Result<Vec<(usize, [u8; 32])>> {
-        let mut done = Vec::new();
-        let mut buffer = Vec::new();
-        while let Some(job) = jobs.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let digest = read(job, cache, &mut buffer).inspect_err(|_| {
-                // The other threads need not go on.
-                next.store(jobs.len(), Ordering::Relaxed);
-            })?;
-            done.push((job.position, digest));
-        }
-        Ok(done)
-    };
     let bytes: u64 = jobs.iter().map(|job| job.size).sum();
-    let useful = (jobs.len() / MIN_FILES)
-        .max((bytes / MIN_BYTES) as usize)
-        .min(jobs.len());
-    let available = thread::available_parallelism().map_or(1, usize::from);
-    let others = useful.min(available).clamp(1, MAX_THREADS) - 1;
-    thread::scope(|scope| {
-        let threads: Vec<_> = (0..others).map(|_| scope.spawn(work)).collect();
-        let mut done = work()?;
-        for thread in threads {
-            match thread.join() {
-                Ok(more) => done.extend(more?),
-                Err(panic) => std::panic::resume_unwind(panic),
-            }
-        }
-        Ok(done)
+    let useful = (jobs.len() / FILES_PER_THREAD).max((bytes / MIN_BYTES) as usize);
+    run_all(jobs, useful, |job, buffer| {
+        Ok((job.position, read(job, cache, buffer)?))
     })
 }
 

@@ -13,6 +13,7 @@ mod git;
 mod glob;
 mod mode;
 mod owner;
+mod parallel;
 mod paths;
 mod patterns;
 #[cfg(test)]

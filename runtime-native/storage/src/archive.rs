@@ -76,6 +76,8 @@ pub(crate) struct ArchiveWriter<'a> {
     owners: Option<Owners>,
     /// Later modification times become this one, in seconds since 1970.
     pub(crate) max_mtime: Option<i64>,
+    /// Whether a container may replace or resize files meanwhile.
+    pub(crate) is_live: bool,
 }
 
 impl<'a> ArchiveWriter<'a> {
@@ -85,6 +87,7 @@ impl<'a> ArchiveWriter<'a> {
             links: HashMap::new(),
             owners: None,
             max_mtime: None,
+            is_live: true,
         }
     }
 
@@ -142,7 +145,10 @@ impl<'a> ArchiveWriter<'a> {
     /// Writes one file; for a directory, without its entries.
     pub(crate) fn append(&mut self, dir: &OwnedFd, name: &OsStr, path: &Path, stat: &Stat) -> io::Result<()> {
         let kind = FileType::from_raw_mode(stat.st_mode);
-        let file = (kind == FileType::RegularFile).then(|| open_regular(dir, name));
+        let file = (kind == FileType::RegularFile).then(|| match self.is_live {
+            true => open_regular(dir, name),
+            false => Ok(open_child(dir, name, OFlags::RDONLY | OFlags::NONBLOCK)?.into()),
+        });
         let file = file.transpose()?;
         let attributes = match &file {
             Some(file) => copy::file_xattrs(file)?,
@@ -162,7 +168,10 @@ impl<'a> ArchiveWriter<'a> {
             self.links.insert((stat.st_dev, stat.st_ino), path.to_owned());
         }
         if let Some(file) = file {
-            let size = file.metadata()?.len();
+            let size = match self.is_live {
+                true => file.metadata()?.len(),
+                false => stat.st_size as u64,
+            };
             let mut header = self.header(EntryType::Regular, stat);
             if let Some(map) = sparse::map(&file, size)? {
                 return self.finish_sparse(header, path, &map, &attributes, &file);

@@ -20,6 +20,8 @@ pub(crate) struct DiffOptions<'a> {
     pub leave_out: &'a [PathBuf],
     /// Later modification times become this one, in seconds since 1970.
     pub max_mtime: Option<i64>,
+    /// Whether the container may still be running.
+    pub is_live: bool,
 }
 
 /// Writes the changes that `walk` reports, with whiteouts for deleted files. Returns the size of the files in bytes.
@@ -30,6 +32,7 @@ pub(crate) fn write(
 ) -> Result<u64> {
     let mut archive = ArchiveWriter::new(out);
     archive.max_mtime = options.max_mtime;
+    archive.is_live = options.is_live;
     let mut layer = Layer {
         archive,
         leave_out: options.leave_out,

@@ -189,6 +189,7 @@ pub trait StorageDriver: Send + Sync {
 
     /// Writes the archive of the layer that [`Self::commit`] makes of the container's writable layer. Modification times
     /// after `max_mtime`, in seconds since 1970, become that time. Returns the size of the files in bytes.
+    /// The container must not be running.
     fn write_layer(&self, id: &str, max_mtime: Option<i64>, out: &mut dyn Write) -> Result<u64>;
 
     /// Turns the container's writable layer into the layer `chain` without copying it, and removes the container.

@@ -292,6 +292,7 @@ impl<B: Backend> StorageDriver for Store<B> {
         let options = DiffOptions {
             leave_out,
             max_mtime: None,
+            is_live: true,
         };
         let walk = |layer: &mut dyn Visitor| self.backend.walk(&self.layout, &container, layer);
         diff::write(out, options, walk).map(drop)
@@ -302,6 +303,7 @@ impl<B: Backend> StorageDriver for Store<B> {
         let options = DiffOptions {
             leave_out: &[],
             max_mtime,
+            is_live: false,
         };
         let walk = |layer: &mut dyn Visitor| self.backend.walk(&self.layout, &container, layer);
         diff::write(out, options, walk)

@@ -1,6 +1,7 @@
 //! `COPY` and `ADD`.
 
 mod archive;
+mod regular;
 mod tree;
 
 use std::path::Path;

@@ -1,20 +1,26 @@
 use std::collections::HashMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use creel_storage::DiskReserve;
-use creel_storage::files::{READ_DIR, copy_content, entry_path, file_xattrs, set_metadata, xattrs};
-use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Timespec, Timestamps, Uid, XattrFlags};
+use creel_storage::files::{READ_DIR, entry_path, set_metadata, xattrs};
+use rustix::fs::{AtFlags, FileType, Mode, Stat};
 use rustix::io::Errno;
 
+use super::regular::{self, times};
 use crate::contents::is_portable;
 use crate::error::{FilesError, Result};
 use crate::mode::ModeChange;
+use crate::parallel::{FILES_PER_THREAD, run_all};
 use crate::root::{Location, is_directory};
 use crate::target::{make_room, not_a_directory};
 use crate::walk::{Entry, Visitor};
+
+/// How much work is queued at most. Its directories stay open until it is done.
+const MAX_FILES: usize = 8192;
+const MAX_DIRECTORIES: usize = 128;
 
 /// What becomes different from the source.
 pub(super) struct Changes {
@@ -40,17 +46,32 @@ impl Changes {
 pub(super) struct Copier<'a> {
     changes: &'a Changes,
     room: &'a mut DiskReserve,
-    top: OwnedFd,
+    top: Arc<OwnedFd>,
     /// For messages.
     path: PathBuf,
     /// The directories that are being copied, without the top one.
     open: Vec<OpenDirectory>,
     /// The first copy of each file with several names.
     links: HashMap<(u64, u64), PathBuf>,
+    /// Small files that are yet to be copied, by directory: threads in the same one would wait for its lock.
+    files: Vec<Vec<Queued>>,
+    file_count: usize,
+    /// Directories that get their attributes after that, because each new entry changes their time.
+    directories: Vec<Queued>,
+}
+
+/// The entry `name` of the directory `from`, with the directory and the attributes of its copy.
+struct Queued {
+    from: Arc<OwnedFd>,
+    to: Arc<OwnedFd>,
+    name: OsString,
+    wanted: Stat,
+    /// For messages.
+    path: PathBuf,
 }
 
 struct OpenDirectory {
-    directory: OwnedFd,
+    directory: Arc<OwnedFd>,
     is_new: bool,
 }
 
@@ -60,10 +81,13 @@ impl<'a> Copier<'a> {
         Self {
             changes,
             room,
-            top,
+            top: Arc::new(top),
             path,
             open: Vec::new(),
             links: HashMap::new(),
+            files: Vec::new(),
+            file_count: 0,
+            directories: Vec::new(),
         }
     }
 
@@ -78,14 +102,76 @@ impl<'a> Copier<'a> {
         )
     }
 
-    /// Gives the top directory the times of its source.
-    pub(super) fn finish(self, source: &Stat) -> Result<()> {
+    /// Completes the copy, and gives the top directory the times of its source.
+    pub(super) fn finish(mut self, source: &Stat) -> Result<()> {
+        self.flush()?;
         rustix::fs::futimens(&self.top, &times(source))
             .map_err(|e| FilesError::path("set the time of", &self.path, e))
     }
 
-    fn parent(&self) -> &OwnedFd {
+    fn parent(&self) -> &Arc<OwnedFd> {
         self.open.last().map_or(&self.top, |open| &open.directory)
+    }
+
+    /// Removes what the new file `name` replaces.
+    fn replace(&self, name: &OsStr, path: &Path) -> Result<()> {
+        match self.open.last() {
+            Some(open) if open.is_new => Ok(()),
+            _ => make_room(self.parent(), name, path),
+        }
+    }
+
+    fn queued(&self, entry: &Entry<'_>) -> Queued {
+        Queued {
+            from: Arc::clone(entry.directory),
+            to: Arc::clone(self.parent()),
+            name: entry.name.to_owned(),
+            wanted: self.changes.apply(entry.stat),
+            path: self.path.join(entry.path),
+        }
+    }
+
+    fn queue_file(&mut self, entry: &Entry<'_>) -> Result<()> {
+        let file = self.queued(entry);
+        self.replace(&file.name, &file.path)?;
+        match self.files.last_mut() {
+            Some(group) if Arc::ptr_eq(&group[0].to, &file.to) => group.push(file),
+            _ => self.files.push(vec![file]),
+        }
+        self.file_count += 1;
+        self.flush_if_full()
+    }
+
+    fn flush_if_full(&mut self) -> Result<()> {
+        if self.file_count >= MAX_FILES || self.files.len() + self.directories.len() >= MAX_DIRECTORIES {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Does the queued work.
+    fn flush(&mut self) -> Result<()> {
+        let room = Mutex::new(&mut *self.room);
+        let copy = |file: &Queued| {
+            let mut room = room.lock().unwrap_or_else(PoisonError::into_inner);
+            room.entry()?;
+            room.take(file.wanted.st_size as u64)?;
+            drop(room);
+            regular::copy_small(&file.from, &file.name, &file.wanted, &file.to)
+        };
+        let threads = self.file_count / FILES_PER_THREAD;
+        run_all(&self.files, threads, |group, _: &mut ()| {
+            for file in group {
+                copy(file).map_err(|e| FilesError::path("copy to", &file.path, e))?;
+            }
+            Ok(())
+        })?;
+        self.files.clear();
+        self.file_count = 0;
+        self.directories.drain(..).try_for_each(|each| {
+            set_attributes(&each.from, &each.name, &each.wanted, &each.to, &each.name)
+                .map_err(|e| FilesError::path("set the attributes of", &each.path, e))
+        })
     }
 
     fn copy(
@@ -97,9 +183,7 @@ impl<'a> Copier<'a> {
         path: &Path,
     ) -> Result<()> {
         let full = self.path.join(path);
-        if !self.open.last().is_some_and(|open| open.is_new) {
-            make_room(self.parent(), new_name, &full)?;
-        }
+        self.replace(new_name, &full)?;
         let failed = |e: std::io::Error| FilesError::path("copy to", &full, e);
         if stat.st_nlink > 1 {
             if let Some(first) = self.links.get(&(stat.st_dev, stat.st_ino)) {
@@ -111,34 +195,11 @@ impl<'a> Copier<'a> {
         self.room.entry().map_err(failed)?;
         let changed = self.changes.apply(stat);
         if FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile {
-            return self.copy_regular(from, name, &changed, new_name).map_err(failed);
+            let parent = Arc::clone(self.parent());
+            return regular::copy(from, name, &changed, &parent, new_name, self.room).map_err(failed);
         }
         self.copy_special(from, name, &changed, new_name)
             .map_err(|e| failed(e.into()))
-    }
-
-    fn copy_regular(
-        &mut self,
-        from: &OwnedFd,
-        name: &OsStr,
-        changed: &Stat,
-        new_name: &OsStr,
-    ) -> std::io::Result<()> {
-        // A file that was replaced by a pipe meanwhile must not block.
-        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let source = rustix::fs::openat(from, name, flags, Mode::empty())?;
-        let parent = self.open.last().map_or(&self.top, |open| &open.directory);
-        let file = copy_content(&source, parent.as_fd(), new_name, self.room)?;
-        let owner = (Uid::from_raw(changed.st_uid), Gid::from_raw(changed.st_gid));
-        rustix::fs::fchown(&file, Some(owner.0), Some(owner.1))?;
-        rustix::fs::fchmod(&file, Mode::from_raw_mode(changed.st_mode & 0o7777))?;
-        for (key, value) in file_xattrs(&source)?.iter().filter(|(key, _)| is_portable(key)) {
-            match rustix::fs::fsetxattr(&file, OsStr::from_bytes(key), value, XattrFlags::empty()) {
-                Ok(()) | Err(Errno::NOTSUP) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(rustix::fs::futimens(&file, &times(changed))?)
     }
 
     fn copy_special(
@@ -165,6 +226,11 @@ impl<'a> Copier<'a> {
 
 impl Visitor for Copier<'_> {
     fn file(&mut self, entry: &Entry<'_>) -> Result<()> {
+        let is_regular = FileType::from_raw_mode(entry.stat.st_mode) == FileType::RegularFile;
+        // A file with several names must exist when the next one is linked to it.
+        if is_regular && entry.stat.st_nlink == 1 && regular::is_small(entry.stat) {
+            return self.queue_file(entry);
+        }
         self.copy(entry.directory, entry.name, entry.stat, entry.name, entry.path)
     }
 
@@ -179,7 +245,7 @@ impl Visitor for Copier<'_> {
             Err(error) => return Err(failed(error.into())),
         };
         let directory = match rustix::fs::openat(parent, entry.name, READ_DIR, Mode::empty()) {
-            Ok(directory) => directory,
+            Ok(directory) => Arc::new(directory),
             Err(Errno::NOTDIR | Errno::LOOP) => return Err(not_a_directory(&path)),
             Err(error) => return Err(failed(error.into())),
         };
@@ -187,16 +253,14 @@ impl Visitor for Copier<'_> {
         Ok(())
     }
 
-    /// The attributes come last, because each new entry changes the directory's time.
     fn leave(&mut self, entry: &Entry<'_>, is_selected: bool) -> Result<()> {
         let is_new = self.open.pop().is_some_and(|open| open.is_new);
         // An existing directory only changes if it was selected itself.
         if !is_new && !is_selected {
             return Ok(());
         }
-        let changed = self.changes.apply(entry.stat);
-        set_attributes(entry.directory, entry.name, &changed, self.parent(), entry.name)
-            .map_err(|e| FilesError::path("set the attributes of", &self.path.join(entry.path), e))
+        self.directories.push(self.queued(entry));
+        self.flush_if_full()
     }
 }
 
@@ -211,17 +275,4 @@ fn set_attributes(
     let mut attributes = xattrs(&entry_path(from, name), false)?;
     attributes.retain(|(key, _)| is_portable(key));
     set_metadata(changed, &attributes, parent.as_fd(), new_name)
-}
-
-fn times(stat: &Stat) -> Timestamps {
-    Timestamps {
-        last_access: Timespec {
-            tv_sec: stat.st_atime as _,
-            tv_nsec: stat.st_atime_nsec as _,
-        },
-        last_modification: Timespec {
-            tv_sec: stat.st_mtime as _,
-            tv_nsec: stat.st_mtime_nsec as _,
-        },
-    }
 }

@@ -403,3 +403,20 @@ fn a_copy_needs_space_on_the_disk() {
         "{error}"
     );
 }
+
+#[test]
+fn many_small_files_keep_their_content_and_the_times_of_their_directories() {
+    let mut files: Vec<_> = (0..900)
+        .map(|i| format!("{}/{}/f{i}={i}", i % 7, i % 30))
+        .collect();
+    let fixture = Fixture::new(&files.iter().map(String::as_str).collect::<Vec<_>>());
+    fixture.copy(&["."], "/").unwrap();
+    let mut copied = fixture.files();
+    copied.sort();
+    files.sort();
+    assert_eq!(copied, files);
+    let time = |path| fs::metadata(path).unwrap().modified().unwrap();
+    for (directory, _) in files.iter().filter_map(|file| file.rsplit_once('/')) {
+        assert_eq!(time(fixture.target(directory)), time(fixture.source(directory)));
+    }
+}
