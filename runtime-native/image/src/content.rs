@@ -2,13 +2,14 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use creel_storage::{Digest, DiskReserve, Hasher, fsync_dir, start_writeback};
 use rustix::fs::{FlockOperation, Mode, OFlags};
 
 use crate::error::{ErrorKind, ImageError, Result};
+use crate::unsynced::UnsyncedBlobs;
 
 /// The content store: blobs by their digest. A blob is visible only when it is complete and verified. It is on disk
 /// before metadata refers to it:
@@ -21,8 +22,7 @@ pub struct ContentStore {
     blobs: PathBuf,
     ingest: PathBuf,
     sequence: AtomicU64,
-    /// Whether there are visible blobs that are not synced to disk.
-    unsynced: AtomicBool,
+    unsynced: UnsyncedBlobs,
 }
 
 /// How many bytes are written before the disk is asked to sync them.
@@ -51,7 +51,7 @@ impl ContentStore {
             blobs,
             ingest,
             sequence: AtomicU64::new(0),
-            unsynced: AtomicBool::new(false),
+            unsynced: UnsyncedBlobs::default(),
         })
     }
 
@@ -161,19 +161,13 @@ impl ContentStore {
 
     /// Whether blobs were made visible without a sync since the last [`Self::sync`].
     pub(crate) fn is_unsynced(&self) -> bool {
-        self.unsynced.load(Ordering::Acquire)
+        !self.unsynced.is_empty()
     }
 
-    /// Syncs such blobs to disk, all with one call.
+    /// Syncs such blobs to disk.
     pub(crate) fn sync(&self) -> Result<()> {
-        if !self.unsynced.swap(false, Ordering::AcqRel) {
-            return Ok(());
-        }
-        let synced = self.directory().and_then(|dir| Ok(rustix::fs::syncfs(&dir)?));
-        synced.map_err(|e| {
-            self.unsynced.store(true, Ordering::Release);
-            ImageError::path("sync", &self.blobs, e)
-        })
+        let synced = self.unsynced.sync(&self.blobs);
+        synced.map_err(|e| ImageError::path("sync", &self.blobs, e))
     }
 
     /// Deletes a damaged blob, unless it has been replaced since `file` was opened.
@@ -385,7 +379,7 @@ impl FinishedBlob<'_> {
             self.writer.keep = true;
             match self.synced {
                 true => fsync_dir(&store.blobs)?,
-                false => store.unsynced.store(true, Ordering::Release),
+                false => store.unsynced.add(target),
             }
         }
         Ok((self.digest.clone(), self.writer.offset))

@@ -27,6 +27,7 @@ mod steps;
 mod store;
 mod stored_manifest;
 mod time;
+mod unsynced;
 mod upgrade;
 mod usage;
 mod verify;
