@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { linkSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Readable } from "node:stream";
@@ -17,16 +17,17 @@ describe("a large build context for a remote daemon", () => {
   const open = () => openContext(dir, undefined, { maySync: true });
 
   /** The times of the listed files by name, and the content of those at these positions. */
-  async function transfer(directory: string, ids: number[] = []) {
+  async function transfer(directory: string, ids: number[] = [], summary?: string) {
     const packets: Fields[] = [];
     await (await open()).sync?.serve({
-      headers: { "dir-name": directory },
+      headers: { "dir-name": directory, "creel-summary": summary },
       requests: messagesOf(Readable.from([framed([...ids.map((id) => ({ 1: 1, 3: id })), { 1: 3 }])])),
       send: async (messages) => messages.forEach((each) => void packets.push(each)),
     });
     const stats = packets.filter((each) => each[2]).map((each) => decode(bytesOf(each[2])));
     return {
       times: new Map(stats.map((stat) => [bytesOf(stat[1]).toString(), stat[6]])),
+      summary: bytesOf(packets.find((each) => each[1000])?.[1000]).toString(),
       data: Buffer.concat(packets.map((each) => bytesOf(each[4]))).toString(),
     };
   }
@@ -58,6 +59,26 @@ describe("a large build context for a remote daemon", () => {
       changed.map(([name]) => name),
       ["a-b", "large"],
     );
+  });
+
+  it("omits the content of directories that the daemon has", async () => {
+    for (const name of ["b/c/file", "b/d/file"]) write(name, "old");
+    const { summary } = await transfer("context");
+    write("b/d/file", "new");
+    const { times, data } = await transfer("context", [6], summary);
+    assert.deepEqual(
+      [...times.keys()],
+      [".dockerignore", "a", "a-b", "b", "b/c", "b/d", "b/d/file", "large"],
+    );
+    assert.equal(data, "new");
+  });
+
+  it("always lists both names of a hard link", async function () {
+    if (process.platform === "win32") this.skip();
+    write("b/other", "");
+    linkSync(join(dir, "a/b/kept"), join(dir, "b/link"));
+    const { summary, times } = await transfer("context");
+    assert.deepEqual((await transfer("context", [], summary)).times, times);
   });
 
   it("has the digest of its archive, so that no task restarts for it", async () => {

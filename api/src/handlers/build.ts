@@ -101,8 +101,8 @@ async function serveBuild(
     // clients open the session at the same time
     if (options.request.session !== "") await sessions.wait(options.request.session, signal);
     const from = await contextOf(options, ids, request.raw);
-    // the output waits for the end of the body, which the builder reads only if it is the context
-    if (options.remote !== "") request.raw.resume();
+    // the output waits for the end of the body, which the builder reads only if it has the context or the Dockerfile
+    if (options.remote !== "" && !options.isDockerfileInBody) request.raw.resume();
     build = await builder.begin((event) => hasFailed || send(output.event(event)), signal);
     // `creel` of any release sends no User-Agent, and gets the same images as BuildKit's clients
     const classic = request.headers["user-agent"] === undefined ? undefined : options.request.classic;
@@ -143,7 +143,7 @@ function isUrl(remote: string): boolean {
 
 /** Where the build reads its files. */
 async function contextOf(
-  { id, remote, request: { session } }: BuildOptions,
+  { id, remote, isDockerfileInBody, request: { session } }: BuildOptions,
   ids: BuildIds,
   body: IncomingMessage,
 ): Promise<Pick<BuildRequest, "context" | "dockerfile">> {
@@ -157,7 +157,9 @@ async function contextOf(
   if (session === "") throw invalid("remote=client-session needs a session");
   return {
     context: { kind: "session", name: "context" },
-    dockerfile: { kind: "session", name: "dockerfile" },
+    dockerfile: isDockerfileInBody
+      ? { kind: "archive", body: closableBody(body) }
+      : { kind: "session", name: "dockerfile" },
   };
 }
 

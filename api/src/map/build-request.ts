@@ -17,6 +17,8 @@ export interface BuildOptions {
   id: string;
   /** Where the context is if it is not the request's body: a URL, `client-session` or `upload-request`. */
   remote: string;
+  /** Creel's addition to `client-session`: the body is an archive with the Dockerfile and its ignore file. */
+  isDockerfileInBody: boolean;
   /** Only the image's id is sent if the build succeeds. */
   quiet: boolean;
   /** The new image's names, with tags. */
@@ -41,6 +43,7 @@ export function toBuildOptions(query: Query): BuildOptions {
     version,
     id: value("buildid"),
     remote: value("remote"),
+    isDockerfileInBody: value("remote") === "client-session" && flag(query, "dockerfileinbody"),
     quiet: flag(query, "q"),
     names: [...new Set(texts(query, "t").filter(Boolean).map(newImageName))],
     target: toTarget(json(query, "outputs") ?? [], value("session")),

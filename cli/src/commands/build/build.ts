@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGzip } from "node:zlib";
@@ -161,17 +162,18 @@ export async function sendBuild(
   exchange: Exchange,
 ): Promise<string> {
   const { attachables } = exchange;
-  const session =
-    source.sync || attachables.secrets.size + attachables.agents.size > 0
-      ? await (await import("./session.ts")).openSession(context.client, {
-          ...attachables,
-          sync: source.sync,
-        })
-      : undefined;
+  if (!source.sync && attachables.secrets.size + attachables.agents.size === 0)
+    return await requestBuild(context, source, o, undefined, exchange);
+  const { openSession } = await import("./session.ts");
+  const id = randomUUID();
+  // The daemon waits for a build's session, so both requests are sent at once.
+  const opening = openSession(context.client, id, { ...attachables, sync: source.sync });
   try {
-    return await requestBuild(context, source, o, session?.id, exchange);
+    const [image] = await Promise.all([requestBuild(context, source, o, id, exchange), opening]);
+    return image;
   } finally {
-    session?.close();
+    // a failure to open it is reported above
+    opening.then((session) => session.close()).catch(() => {});
   }
 }
 
@@ -190,7 +192,7 @@ async function requestBuild(
   const { client, warn } = context;
   const auths = new Credentials().all((error) => warn(`creel: ${error.message}`));
   const header = Buffer.from(JSON.stringify(auths)).toString("base64url");
-  const stopProgress = live && source.body ? showUpload(source, isBrief) : () => {};
+  const stopProgress = live && source.body && !source.sync ? showUpload(source, isBrief) : () => {};
   const response = await client
     .with({ "x-registry-config": header })
     .open("POST /build", { query, body: source.body })
@@ -258,6 +260,7 @@ function buildQuery(o: BuildOptions, source: BuildContext, daemon: string): Quer
     extrahosts: o.addHost,
     remote: source.remote,
     dockerfile: source.dockerfile,
+    dockerfileinbody: source.sync && 1,
     target: o.target,
     buildargs: JSON.stringify({ ...proxyVariables(readConfig(), daemon), ...buildArgs(o.buildArg ?? []) }),
     labels: JSON.stringify(keyValues(o.label)),

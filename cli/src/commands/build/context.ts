@@ -8,6 +8,7 @@ import { decodeText, IgnorePatterns, parseIgnoreFile } from "@creel/shared/text"
 import { ArchiveWriter } from "../container/cp/pack.ts";
 import { writeTar } from "../container/cp/tar.ts";
 import { type DirectoryContext, filesOf, writeContext } from "./directory.ts";
+import { indexFiles } from "./file-index.ts";
 import { FileSync, shouldSync } from "./file-sync.ts";
 
 const URL_PREFIX = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
@@ -18,7 +19,7 @@ export interface BuildContext {
   remote: string;
   /** A tar archive, or a Dockerfile alone. */
   body: Readable | undefined;
-  /** In place of `body`: the daemon requests the files that it lacks. */
+  /** The daemon requests the files that it lacks, and `body` is an archive with only the Dockerfile. */
   sync?: FileSync;
   /** The Dockerfile's path in the context; empty for the default. */
   dockerfile: string;
@@ -109,15 +110,32 @@ async function openDirectory(
   };
   const listed = maySync ? [...filesOf(context)] : undefined;
   if (listed && shouldSync(context, listed)) {
-    const sync = await FileSync.index(context, listed, hash, signal);
-    return { ...common, remote: "client-session", body: undefined, sync, bytes: () => sync.bytes };
+    const sync = new FileSync(context, await indexFiles(context, listed, hash, signal));
+    return {
+      ...common,
+      remote: "client-session",
+      body: definitionArchive(dockerfile, saved),
+      sync,
+      bytes: () => sync.bytes,
+    };
   }
   let writer: ArchiveWriter | undefined;
-  const archive = writeTar((sink) => {
+  const archive = writeTar(async (sink) => {
     writer = new ArchiveWriter(sink, { owners: false, hash });
-    return writeContext(writer, context, listed ?? filesOf(context));
+    await writeContext(writer, context, listed ?? filesOf(context));
   });
   return { ...common, remote: "", body: Readable.from(archive), bytes: () => writer?.bytes ?? 0 };
+}
+
+/** Saves the daemon the round trips for these files. The ignore file is empty, because the client has applied its patterns. */
+function definitionArchive(dockerfile: string, content: Buffer): Readable {
+  return Readable.from(
+    writeTar(async (sink) => {
+      const writer = new ArchiveWriter(sink, { owners: false });
+      await writer.addText(dockerfile, content);
+      await writer.addText(`${dockerfile}.dockerignore`, "");
+    }),
+  );
 }
 
 /** The Dockerfile's path, links resolved. */

@@ -1,7 +1,7 @@
 import { lstatSync, type Stats } from "node:fs";
 import { join } from "node:path";
 import type { IgnorePatterns, IgnoreResult } from "@creel/shared/text";
-import { nameBytes, namesIn } from "../container/cp/file-names.ts";
+import { fsPath, namesIn } from "../container/cp/file-names.ts";
 import type { ArchiveWriter } from "../container/cp/pack.ts";
 
 /** A directory as the context of a build. */
@@ -23,23 +23,25 @@ export interface ContextFile {
 }
 
 /** Lists what is not excluded. A directory comes before its content. */
-export function* filesOf({ root, ignore, needed }: DirectoryContext): Generator<ContextFile> {
-  /** Excluded directories above the current file. They are listed once something in them is. */
-  const skipped: ContextFile[] = [];
-  function* visit(directory: string, above?: IgnoreResult): Generator<ContextFile> {
+export function filesOf({ root, ignore, needed }: DirectoryContext): ContextFile[] {
+  const files: ContextFile[] = [];
+  const hasNeeded = (directory: string): boolean =>
+    [...needed].some((each) => each.startsWith(`${directory}/`));
+  function visit(directory: string, above?: IgnoreResult): void {
     for (const child of namesIn(join(root, directory)).sort()) {
       const name = directory === "" ? child : `${directory}/${child}`;
-      const stat = lstatSync(nameBytes(`${root}/${name}`));
+      const stat = lstatSync(fsPath(`${root}/${name}`));
       const result = ignore.match(name, above);
-      skipped.push({ name, stat });
-      if (!result.excluded || needed.has(name)) yield* skipped.splice(0);
-      const hasNeeded = (): boolean => [...needed].some((each) => each.startsWith(`${name}/`));
-      if (stat.isDirectory() && (!result.excluded || hasNeeded() || ignore.mayContainIncluded(name)))
-        yield* visit(name, result);
-      skipped.pop();
+      const isIncluded = !result.excluded || needed.has(name);
+      const count = files.push({ name, stat });
+      if (stat.isDirectory() && (!result.excluded || hasNeeded(name) || ignore.mayContainIncluded(name)))
+        visit(name, result);
+      // an excluded directory is listed only if something in it is
+      if (!isIncluded && files.length === count) files.pop();
     }
   }
-  yield* visit("");
+  visit("");
+  return files;
 }
 
 /** Passes these files of a context to `writer`, and then those that are not on disk. */

@@ -1,6 +1,5 @@
 // The client's side of a BuildKit session: a gRPC server on a connection to the daemon, from which a build gets files, secrets and ssh agents.
 
-import { randomUUID } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import { connect } from "node:net";
 import { duplexPair } from "node:stream";
@@ -60,8 +59,7 @@ const METHODS: Record<string, Method> = {
 };
 
 /** Opens a session, which a build names by its id. */
-export async function openSession(client: Client, served: Served): Promise<{ id: string; close(): void }> {
-  const id = randomUUID();
+export async function openSession(client: Client, id: string, served: Served): Promise<{ close(): void }> {
   const { socket, head } = await client
     .with({
       upgrade: "h2c",
@@ -78,7 +76,7 @@ export async function openSession(client: Client, served: Served): Promise<{ id:
   createServer()
     .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, served))
     .emit("connection", plain);
-  return { id, close: () => socket.destroy() };
+  return { close: () => socket.destroy() };
 }
 
 async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, served: Served): Promise<void> {

@@ -64,6 +64,8 @@ struct Entry {
     record: DirectoryRecord,
     users: usize,
     sharing: Sharing,
+    /// The client's summary of a context. It is not stored, because files may be lost in a power failure.
+    summary: Option<String>,
 }
 
 /// All directories of one kind.
@@ -96,6 +98,7 @@ impl CacheDirectories {
                         record,
                         users: 0,
                         sharing: Sharing::Shared,
+                        summary: None,
                     };
                     entries.insert(entry.file_name().to_string_lossy().into_owned(), entry_of);
                 }
@@ -183,6 +186,7 @@ impl CacheDirectories {
             record,
             users: 1,
             sharing,
+            summary: None,
         };
         entries.insert(id.clone(), entry);
         Ok(Some(CacheDirectory {
@@ -242,6 +246,11 @@ impl CacheDirectory {
     /// The directory with the files.
     pub(super) fn path(&self) -> PathBuf {
         self.owner.root.join(&self.id).join(DATA)
+    }
+
+    /// Sets the client's summary of the files, and returns the previous one.
+    pub(super) fn replace_summary(&self, summary: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.owner.lock().get_mut(&self.id)?.summary, summary)
     }
 
     /// Deletes the directory, which could not be filled.

@@ -134,6 +134,8 @@ impl Builds {
             include: request.include,
             exclude: request.exclude,
             follow: request.follow,
+            // If this transfer fails, no summary describes the files.
+            summary: kept.0.as_ref().and_then(|kept| kept.replace_summary(None)),
         };
         let progress = |bytes, files| replies.progress(bytes, 0, files);
         let received = client.session.receive(&options, &target, progress).await;
@@ -143,6 +145,9 @@ impl Builds {
                 file,
                 "a build client has sent less of a file than it had announced"
             );
+        }
+        if let Some(kept) = &kept.0 {
+            kept.replace_summary(received.summary);
         }
         Ok(build.add_files(&target, received.size, String::new(), kept.0.take()))
     }

@@ -25,6 +25,8 @@ pub(super) struct Entry {
 
 pub(super) enum Kind {
     Directory,
+    /// Its content is not listed, and stays as it is.
+    UnchangedDirectory,
     File {
         size: u64,
     },
@@ -43,6 +45,7 @@ impl Entry {
         let (kind, mode) = file_mode::to_unix(stat.mode);
         let target = stat.linkname;
         let kind = match kind {
+            Some(FileType::Directory) if stat.unchanged => Kind::UnchangedDirectory,
             Some(FileType::Directory) => Kind::Directory,
             Some(FileType::Symlink) => {
                 if target.is_empty() || target.len() > MAX_PATH || target.contains(&0) {

@@ -47,9 +47,11 @@ pub struct ReceiveOptions {
     pub exclude: Vec<String>,
     /// Paths that are sent together with what they link to.
     pub follow: Vec<String>,
+    /// [`Received::summary`] of the last transfer to the target, if nothing has written there since.
+    pub summary: Option<String>,
 }
 
-/// What a directory holds after it was received.
+/// What a directory holds after it was received. The content of directories that the client did not list is not counted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Received {
     /// Files, directories and links.
@@ -63,6 +65,8 @@ pub struct Received {
     /// The first of the files that turned out shorter than the client had announced, because it could not read them or they
     /// changed meanwhile. BuildKit takes them as they are.
     pub incomplete: Vec<String>,
+    /// Lets Creel's client omit unchanged directories from its next list.
+    pub summary: Option<String>,
 }
 
 impl Session {
@@ -112,10 +116,13 @@ impl Session {
         let stream = transfer.into_stream();
         while threads.join_next().await.is_some() {}
         match &result {
-            Ok(_) => {
+            Ok(received) => {
                 let _ = requests.send(packet(Type::Fin, ""));
                 drop(requests);
-                if let Err(status) = wait_for_end(stream).await {
+                if received.summary.is_some() {
+                    // Creel's client has no error to report any more, so the build need not wait for a round trip.
+                    tokio::spawn(timeout(FAREWELL, wait_for_end(stream)));
+                } else if let Err(status) = wait_for_end(stream).await {
                     return Err(self.failure(what, status).await);
                 }
                 cancel.complete();
@@ -163,6 +170,7 @@ fn metadata_of(options: &ReceiveOptions) -> Result<MetadataMap> {
     metadata::append(&mut map, "include-patterns", &options.include)?;
     metadata::append(&mut map, "exclude-patterns", &options.exclude)?;
     metadata::append(&mut map, "followpaths", &options.follow)?;
+    metadata::append(&mut map, "creel-summary", &options.summary)?;
     Ok(map)
 }
 

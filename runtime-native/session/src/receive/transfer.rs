@@ -24,6 +24,8 @@ use crate::proto::filesync::{Packet, Stat};
 const PROGRESS: Duration = Duration::from_millis(100);
 /// Packets that are taken before progress and threads are looked at.
 const ROUND: usize = 256;
+/// A summary has to fit into the headers of a call.
+const MAX_SUMMARY: usize = 16 << 10;
 
 /// What the threads of a transfer return.
 pub(super) enum Done {
@@ -39,6 +41,7 @@ pub(super) struct Transfer<'a, P> {
     /// Until the list is complete.
     listing: Option<mpsc::Sender<Listing>>,
     stats: Vec<Stat>,
+    summary: Option<String>,
     lanes: Lanes,
     wanted: Arc<Wanted>,
     progress: P,
@@ -64,6 +67,7 @@ impl<'a, P: Fn(u64, u64) + Send> Transfer<'a, P> {
             stream,
             listing: Some(listing),
             stats: Vec::new(),
+            summary: None,
             lanes,
             wanted,
             progress,
@@ -89,6 +93,7 @@ impl<'a, P: Fn(u64, u64) + Send> Transfer<'a, P> {
             transferred: self.bytes,
             files: self.files,
             incomplete: Vec::new(),
+            summary: None,
         };
         while let Some(done) = threads.join_next().await {
             if let Done::Written(written) = done.map_err(|e| thread_failed(&e))?? {
@@ -96,6 +101,7 @@ impl<'a, P: Fn(u64, u64) + Send> Transfer<'a, P> {
                 received.incomplete.extend(written.incomplete);
             }
         }
+        received.summary = self.summary.take().filter(|_| received.incomplete.is_empty());
         let root = Arc::clone(root);
         tokio::task::spawn_blocking(move || finish(&root, &plan))
             .await
@@ -172,7 +178,11 @@ impl<'a, P: Fn(u64, u64) + Send> Transfer<'a, P> {
                     }
                     self.stats.push(stat);
                 }
-                None => self.list(true).await,
+                None => {
+                    self.summary =
+                        Some(packet.summary).filter(|text| (1..=MAX_SUMMARY).contains(&text.len()));
+                    self.list(true).await;
+                }
             },
             Type::Data => {
                 if self.lanes.take(packet.id, packet.data, &self.wanted).await? {

@@ -187,6 +187,8 @@ impl Tree {
         let failed = |what: &str, e| SessionError::file(what, as_path(&path), e);
         let keeps = match &kind {
             Kind::Directory => old == Some(FileType::Directory),
+            Kind::UnchangedDirectory if old == Some(FileType::Directory) => true,
+            Kind::UnchangedDirectory => return Err(failed("keep", rustix::io::Errno::NOENT)),
             Kind::File { size } if old == Some(FileType::RegularFile) => {
                 let stat = rustix::fs::statat(&directory.fd, name, AtFlags::SYMLINK_NOFOLLOW)
                     .map_err(|e| failed("read the attributes of", e))?;
@@ -232,6 +234,7 @@ impl Tree {
                 }
                 self.descend(path, attributes, make)?;
             }
+            Kind::UnchangedDirectory => attributes.update(&directory.fd, name).map_err(create)?,
             Kind::File { size } => {
                 self.remember(&path, &attributes)?;
                 let file = WantedFile {

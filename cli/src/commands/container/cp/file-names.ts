@@ -25,7 +25,15 @@ export function nameBytes(name: string): Buffer {
   );
 }
 
+/** A path for node:fs, which is faster with strings. */
+export function fsPath(name: string): string | Buffer {
+  return name.isWellFormed() ? name : nameBytes(name);
+}
+
 /** The names in a directory. */
 export function namesIn(directory: string): string[] {
-  return readdirSync(nameBytes(directory), "buffer").map(decodeName);
+  const names = readdirSync(fsPath(directory));
+  // Node replaces bytes that are not UTF-8 by this character.
+  if (!names.some((name) => name.includes("\uFFFD"))) return names;
+  return readdirSync(fsPath(directory), "buffer").map(decodeName);
 }

@@ -8,7 +8,7 @@ import { type EntrySink, writeTar } from "./tar.ts";
 import type { Header } from "./tar-header.ts";
 
 /** Larger files are streamed. */
-const MAX_SMALL_FILE = 1 << 20;
+export const MAX_SMALL_FILE = 1 << 20;
 
 const ON_WINDOWS = process.platform === "win32";
 
@@ -62,6 +62,11 @@ export function packPath(path: string, o: PackOptions): PackedPath {
 
 /** `hash` receives the names, modes and contents of the files. */
 type WriterOptions = Pick<PackOptions, "owners"> & { hash?: Hash };
+
+/** What a hash receives before the content of an entry that is not streamed. */
+export function hashedHeader({ name, mode, size, type, linkname }: Partial<Header>): string {
+  return JSON.stringify([name, mode, size, type, linkname]);
+}
 
 /** Reads local files as the entries of an archive. */
 export class ArchiveWriter {
@@ -139,9 +144,7 @@ export class ArchiveWriter {
   }
 
   #entry(header: Header, content: Buffer = Buffer.alloc(0)): Promise<void> {
-    this.#o.hash
-      ?.update(JSON.stringify([header.name, header.mode, header.size, header.type, header.linkname]))
-      .update(content);
+    this.#o.hash?.update(hashedHeader(header)).update(content);
     return this.#sink(header, content);
   }
 }
