@@ -182,8 +182,20 @@ export class ImageLookups {
 
   /** The VOLUME paths of an image that was built. */
   async volumesOfBuilt(id: string): Promise<string[]> {
-    const { Config } = await this.#context.client.call("GET /images/*name/json", { params: { name: id } });
-    return Object.keys(Config.Volumes ?? {});
+    return this.#volumes.get(id) ?? (await this.#inspectVolumes(id));
+  }
+
+  /** Looks up the previous build of a tag. If the next one is cached, `volumesOfBuilt` then needs no round trip. */
+  prefetchBuilt(tag: string): void {
+    // There may be no previous build.
+    if (this.#context.client.host.socketPath === undefined) this.#inspectVolumes(tag).catch(() => {});
+  }
+
+  async #inspectVolumes(name: string): Promise<string[]> {
+    const { Id, Config } = await this.#context.client.call("GET /images/*name/json", { params: { name } });
+    const volumes = Object.keys(Config.Volumes ?? {});
+    this.#volumes.set(Id, volumes);
+    return volumes;
   }
 
   /** Says where an image is from, once. */

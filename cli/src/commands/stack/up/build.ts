@@ -71,6 +71,7 @@ export async function resolveImages(
       const tag = withDefaultTag(imageOf(key));
       if (!needed.includes(key))
         return ofServices.set(key, { image: tag, volumes: takeover?.images.get(key) });
+      if (services[key]?.build && !o.promotion) lookups.prefetchBuilt(tag);
       // Registries answer while the images are built. Only a name that a build may take waits for it.
       const own =
         o.promotion || buildable.includes(repositoryOf(imageOf(key))) ? (await building).get(key) : undefined;

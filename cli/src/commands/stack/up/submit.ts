@@ -75,7 +75,11 @@ async function deploy(
 ): Promise<void> {
   const { client, print, warn } = context;
   const told = await askAboutDocker(context, name, prepared, body, o);
-  const response = await client.call("POST /creel/stacks/:name/deploy", { params: { name }, body });
+  const [response, earlyState] = await Promise.all([
+    client.call("POST /creel/stacks/:name/deploy", { params: { name }, body }),
+    // Saves a round trip if nothing changes. After an error, the state is read again below.
+    client.host.socketPath === undefined ? readStackState(client, name).catch(() => undefined) : undefined,
+  ]);
   const { Deployment, New, Warnings, Ineffective } = response;
   const changes = New ? Deployment.Changes : [];
   for (const warning of Warnings) if (!told.includes(warning)) warn(warning);
@@ -90,7 +94,7 @@ async function deploy(
   Object.assign(outcome, { deployment: Deployment, isUnchanged, ineffective: Ineffective });
   if (!isUnchanged) await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
   const checkServices = async (): Promise<void> => {
-    const state = await readStackState(client, name);
+    const state = earlyState ?? (await readStackState(client, name));
     const ids = unready(context, state.services, prepared);
     // the report takes the URLs from it, which saves a round trip
     if (ids.length === 0) outcome.state = state;
