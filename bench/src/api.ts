@@ -2,7 +2,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
-import { docker26 } from "../../e2e/src/docker26.ts";
+import { docker26 } from "../../e2e/src/servers/docker26.ts";
 import type { Rest } from "../../tools/src/rest.ts";
 import type { Bench } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";

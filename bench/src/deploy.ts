@@ -3,7 +3,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import { docker26 } from "../../e2e/src/docker26.ts";
+import { docker26 } from "../../e2e/src/servers/docker26.ts";
 import { root } from "../../tools/src/root.ts";
 import type { Bench } from "./bench.ts";
 import { BASE, baseImage } from "./build/bench.ts";

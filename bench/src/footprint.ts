@@ -1,10 +1,10 @@
 import { get } from "node:https";
 import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { copyDjango, djangoImages } from "../../e2e/src/django.ts";
-import { NodeDockerd } from "../../e2e/src/dockerd.ts";
-import { takeOffline } from "../../e2e/src/offline.ts";
-import { Project } from "../../e2e/src/project.ts";
+import { Project } from "../../e2e/src/clients/project.ts";
+import { copyDjango, djangoImages } from "../../e2e/src/images/django.ts";
+import { takeOffline } from "../../e2e/src/lab/offline.ts";
+import { NodeDockerd } from "../../e2e/src/servers/dockerd.ts";
 import { until } from "../../e2e/src/wait.ts";
 import type { Bench } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";

@@ -1,6 +1,6 @@
 import { join } from "node:path";
-import { ComposeServer, PROJECTS } from "../../e2e/src/compose-server.ts";
-import { takeOffline } from "../../e2e/src/offline.ts";
+import { ComposeServer, PROJECTS } from "../../e2e/src/apps/compose-server.ts";
+import { takeOffline } from "../../e2e/src/lab/offline.ts";
 import { until } from "../../e2e/src/wait.ts";
 import type { Rest } from "../../tools/src/rest.ts";
 import type { Bench } from "./bench.ts";

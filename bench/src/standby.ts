@@ -3,7 +3,7 @@ import { appendFileSync, closeSync, globSync, openSync, rmSync, writeSync } from
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { append } from "@creel/shared";
-import { creel } from "../../e2e/src/cli.ts";
+import { creel } from "../../e2e/src/clients/cli.ts";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import type { FileSystem } from "../../tools/src/lab/node-disk.ts";
 import type { Bench, Run } from "./bench.ts";

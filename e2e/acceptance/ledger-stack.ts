@@ -1,6 +1,6 @@
 // A stack that stores each request on its volume, and a client that notes which ones it has acknowledged.
 
-import { Project } from "../src/project.ts";
+import { Project } from "../src/clients/project.ts";
 import { until } from "../src/wait.ts";
 import type { World } from "./world.ts";
 

@@ -8,10 +8,10 @@ import { dirname, join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { isUp, startTimeOf } from "../../tools/src/lab/state.ts";
 import { root } from "../../tools/src/root.ts";
-import { cliOf } from "../src/cli.ts";
-import { pidOf } from "../src/faults.ts";
-import type { Repair } from "../src/partial-faults.ts";
-import { hostProcesses } from "../src/processes.ts";
+import { cliOf } from "../src/clients/cli.ts";
+import { pidOf } from "../src/faults/faults.ts";
+import type { Repair } from "../src/faults/partial-faults.ts";
+import { hostProcesses } from "../src/inspect/processes.ts";
 import { until } from "../src/wait.ts";
 import type { Usage } from "./invariants.ts";
 

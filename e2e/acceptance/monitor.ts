@@ -1,6 +1,6 @@
 import { statfsSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Webhooks } from "../src/webhooks.ts";
+import type { Webhooks } from "../src/servers/webhooks.ts";
 import type { Alert, Problem, StatusSample } from "./invariants.ts";
 import type { World } from "./world.ts";
 

@@ -17,7 +17,7 @@ import { packDebian } from "../../tools/src/package/debian.ts";
 import { ARCHITECTURES, type NativeBuild } from "../../tools/src/package/native-build.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
 import { buildIn, crossCompile, missingFor } from "../../tools/src/release/builds.ts";
-import { CACHE } from "../src/go.ts";
+import { CACHE } from "../src/conformance/go.ts";
 import { must } from "../vm/must.ts";
 
 const BOOT_MS = 3_000_000;

@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
 import { VmCluster } from "../../tools/src/vm/machines.ts";
-import { program } from "../src/cli.ts";
-import { SshClient } from "../src/ssh-client.ts";
-import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/storefront.ts";
+import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/apps/storefront.ts";
+import { program } from "../src/clients/cli.ts";
+import { SshClient } from "../src/clients/ssh-client.ts";
 import { until } from "../src/wait.ts";
 
 /** Enough for emulated machines. */

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { type Cli, cliAt, docker } from "../src/cli.ts";
-import { busyboxImage, loadEverywhere } from "../src/images.ts";
-import type { TestUser } from "../src/users.ts";
+import { type Cli, cliAt, docker } from "../src/clients/cli.ts";
+import type { TestUser } from "../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../src/images/images.ts";
 import { until } from "../src/wait.ts";
 import { QUICK, useWorld, WAIT_MS } from "../test/users/world.ts";
 import { install, RELEASES, useRelease } from "./releases.ts";

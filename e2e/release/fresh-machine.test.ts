@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { suggestedCommands } from "../src/tutorial.ts";
+import { suggestedCommands } from "../src/clients/tutorial.ts";
 import { until } from "../src/wait.ts";
 import { FreshMachine } from "./fresh-machine.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { root } from "../../tools/src/root.ts";
-import { useLab } from "../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../src/images.ts";
-import { takeOffline } from "../src/offline.ts";
-import { Project } from "../src/project.ts";
+import { Project } from "../src/clients/project.ts";
+import { busyboxImage, loadEverywhere } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { takeOffline } from "../src/lab/offline.ts";
 import { until } from "../src/wait.ts";
 import { install, RELEASES, useRelease } from "./releases.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { creel } from "../src/cli.ts";
+import { creel } from "../src/clients/cli.ts";
 import { TreeFixture } from "../src/trees/fixture.ts";
 import { assertSameTree, createTextTree, readTree, run } from "../src/trees/trees.ts";
 import { until } from "../src/wait.ts";

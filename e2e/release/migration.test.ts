@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { NodeDockerd } from "../src/dockerd.ts";
-import { useLab } from "../src/fixture.ts";
-import { busyboxImage } from "../src/images.ts";
-import { takeOffline } from "../src/offline.ts";
-import { Project } from "../src/project.ts";
+import { Project } from "../src/clients/project.ts";
+import { busyboxImage } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { takeOffline } from "../src/lab/offline.ts";
+import { NodeDockerd } from "../src/servers/dockerd.ts";
 import { until } from "../src/wait.ts";
 import { install, useRelease } from "./releases.ts";
 

@@ -1,6 +1,6 @@
 import { root } from "../../tools/src/root.ts";
-import { useLab } from "../src/fixture.ts";
-import { type Move, startCargo } from "../src/moving-volume.ts";
+import { type Move, startCargo } from "../src/apps/moving-volume.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { install, RELEASES, useRelease } from "./releases.ts";
 
 describe("a volume moves from a node of 0.4.0 to a newer one, to another, and back", function () {

@@ -1,7 +1,7 @@
 // The major versions of npm that Creel supports.
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { installed } from "../src/clients.ts";
+import { installed } from "../src/clients/clients.ts";
 
 export const NPM_VERSIONS = ["10.9.11", "11.19.1", "12.2.3"];
 

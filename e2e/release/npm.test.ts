@@ -10,7 +10,7 @@ import { packClient } from "../../tools/src/package/client.ts";
 import { packNpm } from "../../tools/src/package/npm.ts";
 import { version, writeTree } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
-import { ReleaseServer } from "../src/release-server.ts";
+import { ReleaseServer } from "../src/servers/release-server.ts";
 import { NPM_VERSIONS, npmDirectory } from "./npm-versions.ts";
 
 const NOBODY = 65534;

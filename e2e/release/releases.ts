@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
-import { nodeState, type Program, pidOf } from "../src/faults.ts";
+import { nodeState, type Program, pidOf } from "../src/faults/faults.ts";
 import { until } from "../src/wait.ts";
 
 /** The commits of the releases that tests run. */

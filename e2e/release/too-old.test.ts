@@ -4,10 +4,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { root } from "../../tools/src/root.ts";
-import { creel, docker } from "../src/cli.ts";
-import { ids, pidOf, runningTasks } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { ids, pidOf, runningTasks } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 import { install, RELEASES, useRelease } from "./releases.ts";
 

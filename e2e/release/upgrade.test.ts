@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
-import { creel, docker } from "../src/cli.ts";
-import { ids, note, runningTasks } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
-import { steadyTraffic } from "../src/steady-traffic.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { steadyTraffic } from "../src/clients/steady-traffic.ts";
+import { ids, note, runningTasks } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { recordWire } from "../src/inspect/wire.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
-import { recordWire } from "../src/wire.ts";
 import { install, RELEASES, useRelease } from "./releases.ts";
 
 /** The worker first, the leader last. */

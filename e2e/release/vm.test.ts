@@ -6,7 +6,7 @@ import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../tools/src/image.ts";
 import { root } from "../../tools/src/root.ts";
 import { VmCluster } from "../../tools/src/vm/machines.ts";
-import { busyboxImage } from "../src/images.ts";
+import { busyboxImage } from "../src/images/images.ts";
 import { until } from "../src/wait.ts";
 
 /** Enough for emulated machines. */

@@ -3,12 +3,12 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
-import { removeContainers } from "../src/cleanup.ts";
-import { creel, docker } from "../src/cli.ts";
-import { createCluster, joinCluster, leaveCluster } from "../src/cluster-setup.ts";
-import { killProgram } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { killProgram } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { removeContainers } from "../src/lab/cleanup.ts";
+import { createCluster, joinCluster, leaveCluster } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 
 describe("subnets and addresses", () => {

@@ -3,11 +3,11 @@ import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
-import { docker } from "../src/cli.ts";
-import { joinCluster, nodesReady } from "../src/cluster-setup.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
-import { openConnection, raw, sendRaw } from "../src/raw.ts";
+import { docker } from "../src/clients/cli.ts";
+import { openConnection, raw, sendRaw } from "../src/clients/raw.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { joinCluster, nodesReady } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { recordTime } from "../src/timings.ts";
 
 const MEBIBYTE = 1 << 20;
@@ -330,7 +330,7 @@ describe("invalid requests", () => {
   function hello(node: string, protocol: number): string {
     const { lab } = fixture;
     const identity = (of: string) => join(lab.dir, of, "data/swarm/identity.json");
-    const program = join(import.meta.dirname, "../src/hello.ts");
+    const program = join(import.meta.dirname, "../src/clients/hello.ts");
     const words = [`${lab.node("node1").address}:2377`, identity("node1"), identity(node), String(protocol)];
     return lab.exec(node, [process.execPath, program, ...words]).stdout;
   }

@@ -5,13 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "nats";
 import { root } from "../../tools/src/root.ts";
-import { TestAuthority } from "../src/certificates.ts";
-import { cliFor, creel, docker } from "../src/cli.ts";
-import { killProgram, leader } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
-import { NatsServer } from "../src/nats.ts";
-import { Project } from "../src/project.ts";
+import { cliFor, creel, docker } from "../src/clients/cli.ts";
+import { Project } from "../src/clients/project.ts";
+import { killProgram, leader } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { TestAuthority } from "../src/servers/certificates.ts";
+import { NatsServer } from "../src/servers/nats.ts";
 import { until } from "../src/wait.ts";
 
 /** Prints a number about ten times a second. */

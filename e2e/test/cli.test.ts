@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { version } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
-import { removeContainers, removeServices } from "../src/cleanup.ts";
-import { type Cli, completions, creel, docker, program } from "../src/cli.ts";
-import { loadTestImages } from "../src/images.ts";
-import { useSharedCluster } from "../src/shared-lab.ts";
-import { Terminal } from "../src/terminal.ts";
+import { type Cli, completions, creel, docker, program } from "../src/clients/cli.ts";
+import { Terminal } from "../src/clients/terminal.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { removeContainers, removeServices } from "../src/lab/cleanup.ts";
+import { useSharedCluster } from "../src/lab/shared-lab.ts";
 import { eventually, until } from "../src/wait.ts";
 
 const bin = join(root, "bin/creel");

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { docker } from "../src/cli.ts";
-import { PROGRAMS, runClient, useClient } from "../src/clients.ts";
-import { useLab } from "../src/fixture.ts";
-import { bashImage, loadTestImages } from "../src/images.ts";
+import { docker } from "../src/clients/cli.ts";
+import { PROGRAMS, runClient, useClient } from "../src/clients/clients.ts";
+import { bashImage, loadTestImages } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
 
 /** The output that all programs in e2e/clients have in common. */
 const USED = { status: 200, byName: 0, failed: [3, "wrong"] };

@@ -3,10 +3,10 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { joinCluster, nodesReady } from "../src/cluster-setup.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
-import { SshHosts } from "../src/ssh-hosts.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { joinCluster, nodesReady } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { SshHosts } from "../src/lab/ssh-hosts.ts";
 import { eventually, until } from "../src/wait.ts";
 
 /** Hides restic and offers a package of it. Another program has each of apt's locks until it sees somebody wait for it. */

@@ -3,12 +3,12 @@ import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
-import { removeContainers } from "../src/cleanup.ts";
-import { creel, docker } from "../src/cli.ts";
-import { nodesReady, replicasAnswer } from "../src/cluster-setup.ts";
-import { type Program, pidOf } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { type Program, pidOf } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { removeContainers } from "../src/lab/cleanup.ts";
+import { nodesReady, replicasAnswer } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { requireStatus, until } from "../src/wait.ts";
 
 function shellOn(lab: Lab, node: string, script: string): string {

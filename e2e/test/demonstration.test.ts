@@ -4,9 +4,9 @@ import { mkdtempSync, rmdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { program } from "../src/cli.ts";
-import { assertNothingLeft } from "../src/lab-leaks.ts";
-import { Reader, stepsOf, suggestedCommands } from "../src/tutorial.ts";
+import { program } from "../src/clients/cli.ts";
+import { Reader, stepsOf, suggestedCommands } from "../src/clients/tutorial.ts";
+import { assertNothingLeft } from "../src/inspect/lab-leaks.ts";
 import { until } from "../src/wait.ts";
 
 const node = join(root, "node_modules/.bin/node");

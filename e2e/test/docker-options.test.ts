@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Cli, cliWith, creel, docker } from "../src/cli.ts";
-import { loadTestImages } from "../src/images.ts";
-import { useSharedCluster } from "../src/shared-lab.ts";
+import { type Cli, cliWith, creel, docker } from "../src/clients/cli.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { useSharedCluster } from "../src/lab/shared-lab.ts";
 
 describe("docker's rarer options in creel", () => {
   const fixture = useSharedCluster();

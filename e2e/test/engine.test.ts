@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { buildImage, tar } from "../../tools/src/image.ts";
-import { removeContainers } from "../src/cleanup.ts";
-import { type Cli, docker } from "../src/cli.ts";
-import { busyboxImage, loadTestImages } from "../src/images.ts";
-import { useSharedEngine } from "../src/shared-lab.ts";
+import { type Cli, docker } from "../src/clients/cli.ts";
+import { busyboxImage, loadTestImages } from "../src/images/images.ts";
+import { removeContainers } from "../src/lab/cleanup.ts";
+import { useSharedEngine } from "../src/lab/shared-lab.ts";
 import { until } from "../src/wait.ts";
 
 describe("one node as a container engine", () => {

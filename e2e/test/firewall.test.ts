@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../tools/src/image.ts";
 import { native, root } from "../../tools/src/root.ts";
-import { cliFor, docker } from "../src/cli.ts";
-import { Firewalld } from "../src/firewalld.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { cliFor, docker } from "../src/clients/cli.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { Firewalld } from "../src/lab/firewalld.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { setUpUfw } from "../src/lab/ufw.ts";
 import { withGoal } from "../src/timings.ts";
-import { setUpUfw } from "../src/ufw.ts";
 import { eventually, requireStatus, until } from "../src/wait.ts";
 
 const CONTAINER = 8081;

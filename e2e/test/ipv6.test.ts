@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { creel, docker } from "../src/cli.ts";
-import { killProgram } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { killProgram } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { requireStatus, until } from "../src/wait.ts";
 
 const ASK_UDP = `const [address, port] = process.argv.slice(1);

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { creel, docker } from "../src/cli.ts";
-import { nodesReady, restartLostNodes } from "../src/cluster-setup.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
-import { raw } from "../src/raw.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { raw } from "../src/clients/raw.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { nodesReady, restartLostNodes } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 
 describe("one fault", () => {

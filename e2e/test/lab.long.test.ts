@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
-import { program } from "../src/cli.ts";
-import { assertNothingLeft, tracesOf } from "../src/lab-leaks.ts";
+import { program } from "../src/clients/cli.ts";
+import { assertNothingLeft, tracesOf } from "../src/inspect/lab-leaks.ts";
 import { requireStatus, until } from "../src/wait.ts";
 
 const tool = join(root, "tools/lab");

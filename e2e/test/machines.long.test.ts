@@ -10,15 +10,15 @@ import { packNpm } from "../../tools/src/package/npm.ts";
 import { version, writeTree } from "../../tools/src/package/tree.ts";
 import { publicKeyOf, sign, writeInstaller } from "../../tools/src/release/signing.ts";
 import { root } from "../../tools/src/root.ts";
-import { makeBare } from "../src/bare-hosts.ts";
-import { cliWith, program } from "../src/cli.ts";
-import { useLab } from "../src/fixture.ts";
-import { busyboxImage } from "../src/images.ts";
-import { ReleaseServer } from "../src/release-server.ts";
+import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/apps/storefront.ts";
+import { cliWith, program } from "../src/clients/cli.ts";
+import { Terminal } from "../src/clients/terminal.ts";
+import { busyboxImage } from "../src/images/images.ts";
+import { makeBare } from "../src/lab/bare-hosts.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { SshHosts } from "../src/lab/ssh-hosts.ts";
+import { ReleaseServer } from "../src/servers/release-server.ts";
 import { ask } from "../src/sites/sites.ts";
-import { SshHosts } from "../src/ssh-hosts.ts";
-import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/storefront.ts";
-import { Terminal } from "../src/terminal.ts";
 import { eventually, requireStatus, until } from "../src/wait.ts";
 
 /** As on minimal RHEL. Debian's dnf has no repository, so a script stands in for it. */

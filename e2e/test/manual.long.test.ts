@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildImage } from "../../tools/src/image.ts";
 import { native, root } from "../../tools/src/root.ts";
-import { program } from "../src/cli.ts";
-import { createCluster, leaveCluster } from "../src/cluster-setup.ts";
-import { useLab } from "../src/fixture.ts";
-import { busyboxImage } from "../src/images.ts";
-import { type Block, commandsOf } from "../src/manual.ts";
-import { TestRegistry } from "../src/registry.ts";
-import { writeSystemctl } from "../src/systemctl.ts";
+import { program } from "../src/clients/cli.ts";
+import { type Block, commandsOf } from "../src/clients/manual.ts";
+import { busyboxImage } from "../src/images/images.ts";
+import { createCluster, leaveCluster } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { writeSystemctl } from "../src/lab/systemctl.ts";
+import { TestRegistry } from "../src/servers/registry.ts";
 import { until } from "../src/wait.ts";
 
 /** Pages whose commands start on nodes that are not in a cluster. */

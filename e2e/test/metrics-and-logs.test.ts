@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { converged } from "../../tools/src/demo/service.ts";
 import { native } from "../../tools/src/root.ts";
-import { removeContainers, removeServices } from "../src/cleanup.ts";
-import { docker } from "../src/cli.ts";
-import { nodesReady, replicasAnswer } from "../src/cluster-setup.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { docker } from "../src/clients/cli.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { removeContainers, removeServices } from "../src/lab/cleanup.ts";
+import { nodesReady, replicasAnswer } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 
 interface Line {

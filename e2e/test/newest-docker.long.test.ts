@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { buildkitImage } from "../src/buildkit-suite.ts";
-import { TestBuilds } from "../src/builds.ts";
-import type { Cli } from "../src/cli.ts";
-import { newestDocker } from "../src/clients.ts";
-import { useLab } from "../src/fixture.ts";
-import { TestRegistry } from "../src/registry.ts";
+import type { Cli } from "../src/clients/cli.ts";
+import { newestDocker } from "../src/clients/clients.ts";
+import { buildkitImage } from "../src/conformance/buildkit-suite.ts";
+import { TestBuilds } from "../src/images/builds.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { TestRegistry } from "../src/servers/registry.ts";
 import { until } from "../src/wait.ts";
 
 const COMPOSE_FILE = `

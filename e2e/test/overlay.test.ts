@@ -4,13 +4,13 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
-import { docker } from "../src/cli.ts";
-import { killNow, killProgram, nodeState } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
-import { hostProcesses } from "../src/processes.ts";
+import { docker } from "../src/clients/cli.ts";
+import { killNow, killProgram, nodeState } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { hostProcesses } from "../src/inspect/processes.ts";
+import { recordWire } from "../src/inspect/wire.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
-import { recordWire } from "../src/wire.ts";
 
 describe("overlay networks between nodes", () => {
   const fixture = useLab({ nodes: 2, managers: 1 });

@@ -15,8 +15,8 @@ import { ownBuild } from "../../tools/src/package/native-build.ts";
 import { packNpm } from "../../tools/src/package/npm.ts";
 import { version } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
-import { cliOf, program, type Result } from "../src/cli.ts";
-import { ReleaseServer } from "../src/release-server.ts";
+import { cliOf, program, type Result } from "../src/clients/cli.ts";
+import { ReleaseServer } from "../src/servers/release-server.ts";
 
 // e2e/test/vm.long.test.ts installs the Debian package, and machines.long.test.ts installs machines from a release.
 type Advisory = { id: string; analysis: { state: string }; affects: unknown };

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { requestWhoami, sendRequests } from "../../tools/src/demo/requests.ts";
 import { converged, wantedTasks } from "../../tools/src/demo/service.ts";
-import { audit } from "../src/audit.ts";
-import { removeServices } from "../src/cleanup.ts";
-import { creel, docker } from "../src/cli.ts";
-import { nodesReady, replicasAnswer, restartLostNodes } from "../src/cluster-setup.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { audit } from "../src/inspect/audit.ts";
+import { removeServices } from "../src/lab/cleanup.ts";
+import { nodesReady, replicasAnswer, restartLostNodes } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];

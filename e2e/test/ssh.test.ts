@@ -17,11 +17,11 @@ import {
 import { join } from "node:path";
 import { packClient } from "../../tools/src/package/client.ts";
 import { root } from "../../tools/src/root.ts";
-import { program } from "../src/cli.ts";
-import { oldestNode } from "../src/clients.ts";
-import { useLab } from "../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../src/images.ts";
-import { SshHosts } from "../src/ssh-hosts.ts";
+import { program } from "../src/clients/cli.ts";
+import { oldestNode } from "../src/clients/clients.ts";
+import { busyboxImage, loadEverywhere } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { SshHosts } from "../src/lab/ssh-hosts.ts";
 import { until } from "../src/wait.ts";
 
 describe("ssh:// as the daemon's address", () => {

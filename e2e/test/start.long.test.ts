@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { docker, program } from "../src/cli.ts";
-import { useLab } from "../src/fixture.ts";
+import { docker, program } from "../src/clients/cli.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 
 describe("a daemon that cannot start", () => {

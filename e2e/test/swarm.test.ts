@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { creel, docker } from "../src/cli.ts";
-import { createCluster, joinCluster, leaveCluster } from "../src/cluster-setup.ts";
-import { nodeState, removeLeft } from "../src/faults.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { nodeState, removeLeft } from "../src/faults/faults.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { createCluster, joinCluster, leaveCluster } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 
 interface NodeLine {

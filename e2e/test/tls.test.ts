@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { TestAuthority } from "../src/certificates.ts";
-import { program } from "../src/cli.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
+import { program } from "../src/clients/cli.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { TestAuthority } from "../src/servers/certificates.ts";
 
 const creeld = join(root, "bin/creeld");
 

@@ -6,14 +6,14 @@ import { Lab } from "../../tools/src/lab/lab.ts";
 import { packDebian } from "../../tools/src/package/debian.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
-import { makeBare } from "../src/bare-hosts.ts";
-import { setResolvConf, startDnsServer } from "../src/dns.ts";
-import { useLab } from "../src/fixture.ts";
-import { takeOffline } from "../src/offline.ts";
+import { Reader, stepsOf, tutorialImages } from "../src/clients/tutorial.ts";
+import { makeBare } from "../src/lab/bare-hosts.ts";
+import { setResolvConf, startDnsServer } from "../src/lab/dns.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { takeOffline } from "../src/lab/offline.ts";
+import { SshHosts } from "../src/lab/ssh-hosts.ts";
+import { Webhooks } from "../src/servers/webhooks.ts";
 import { startPebble } from "../src/sites/pebble.ts";
-import { SshHosts } from "../src/ssh-hosts.ts";
-import { Reader, stepsOf, tutorialImages } from "../src/tutorial.ts";
-import { Webhooks } from "../src/webhooks.ts";
 
 /** A command that loads the tutorial's images, in place of Docker Hub. */
 async function loading(dir: string): Promise<string> {

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { zstdDecompressSync } from "node:zlib";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { root } from "../../tools/src/root.ts";
-import { creel, docker } from "../src/cli.ts";
-import { useLab } from "../src/fixture.ts";
+import { creel, docker } from "../src/clients/cli.ts";
+import { useLab } from "../src/lab/fixture.ts";
 import { until } from "../src/wait.ts";
 
 describe("data of format 1, written by commit 9cc26e4", () => {

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { docker } from "../src/cli.ts";
-import { createCluster } from "../src/cluster-setup.ts";
-import { useLab } from "../src/fixture.ts";
-import { loadTestImages } from "../src/images.ts";
-import { takeOffline } from "../src/offline.ts";
+import { docker } from "../src/clients/cli.ts";
+import { raw } from "../src/clients/raw.ts";
+import { type WrongRequest, wrongRequests } from "../src/clients/wrong-requests.ts";
+import { loadTestImages } from "../src/images/images.ts";
+import { createCluster } from "../src/lab/cluster-setup.ts";
+import { useLab } from "../src/lab/fixture.ts";
+import { takeOffline } from "../src/lab/offline.ts";
 import { randomFrom } from "../src/random.ts";
-import { raw } from "../src/raw.ts";
-import { type WrongRequest, wrongRequests } from "../src/wrong-requests.ts";
 
 const seed = Number(process.env.CREEL_TEST_SEED);
 /** Of the wrong numbers and of the other wrong values, one in so many is sent. */

@@ -1,4 +1,4 @@
-import { program } from "../src/cli.ts";
+import { program } from "../src/clients/cli.ts";
 
 /** Runs a program on the host, and throws an error with its output if it fails. */
 export function must(command: string, ...args: string[]): void {

@@ -1,30 +1,30 @@
-import { alerts } from "./alerts/feature.ts";
-import { backups } from "./backups/feature.ts";
-import { dns } from "./dns/feature.ts";
-import { docker } from "./docker/feature.ts";
-import { drains } from "./drains/feature.ts";
-import { environments } from "./environments/feature.ts";
-import { failover } from "./failover/feature.ts";
+import type { ManagerDependencies } from "./cluster/startup/dependencies.ts";
 import type { ManagerFeature, ManagerParts } from "./feature.ts";
-import { jobs } from "./jobs/feature.ts";
-import { members } from "./members/feature.ts";
-import { paths } from "./paths/feature.ts";
-import { plugins } from "./plugins/feature.ts";
-import { policy } from "./policy/feature.ts";
-import { previews } from "./previews/feature.ts";
-import { procedures } from "./procedures/feature.ts";
-import { removals } from "./removals/feature.ts";
-import { scaling } from "./scaling/feature.ts";
-import { sites } from "./sites/feature.ts";
-import { sleep } from "./sleep/feature.ts";
-import { stacks } from "./stacks/feature.ts";
-import { standby } from "./standby/feature.ts";
-import type { ManagerDependencies } from "./startup/dependencies.ts";
-import { users } from "./users/feature.ts";
-import { volumes } from "./volumes/feature.ts";
-import { whatIf } from "./what-if/feature.ts";
+import { alerts } from "./features/alerts/feature.ts";
+import { backups } from "./features/backups/feature.ts";
+import { paths } from "./features/connectivity/feature.ts";
+import { dns } from "./features/dns/feature.ts";
+import { docker } from "./features/docker/feature.ts";
+import { drains } from "./features/drains/feature.ts";
+import { environments } from "./features/environments/feature.ts";
+import { failover } from "./features/failover/feature.ts";
+import { jobs } from "./features/jobs/feature.ts";
+import { members } from "./features/members/feature.ts";
+import { plugins } from "./features/plugins/feature.ts";
+import { policy } from "./features/policy/feature.ts";
+import { previews } from "./features/previews/feature.ts";
+import { procedures } from "./features/procedures/feature.ts";
+import { removals } from "./features/removals/feature.ts";
+import { scaling } from "./features/scaling/feature.ts";
+import { sites } from "./features/sites/feature.ts";
+import { sleep } from "./features/sleep/feature.ts";
+import { stacks } from "./features/stacks/feature.ts";
+import { standby } from "./features/standby/feature.ts";
+import { users } from "./features/users/feature.ts";
+import { volumes } from "./features/volumes/feature.ts";
+import { whatIf } from "./features/what-if/feature.ts";
 
-export { RoutingTable } from "./sites/table.ts";
+export { RoutingTable } from "./features/sites/table.ts";
 
 /** Their loops, problems and warnings come in this order. */
 const BY_NAME = {

@@ -6,12 +6,12 @@ import type { IdentitySource, NodeConnector, NodeServer } from "@creel/shared/tl
 import type { RaftServer } from "node-raft-server";
 import type { Handlers, RequestChecks } from "./control/proposal.ts";
 import type { WriteCheck } from "./control/writes.ts";
-import type { Controller } from "./controllers/controller.ts";
-import type { NamedLoop } from "./loops/mod.ts";
-import type { Replica } from "./replica/replica.ts";
-import type { Monitor } from "./status/monitor.ts";
-import type { StatusSource } from "./status/services.ts";
-import type { Store, StoreView } from "./store/mod.ts";
+import type { Monitor } from "./diagnostics/status/monitor.ts";
+import type { StatusSource } from "./diagnostics/status/services.ts";
+import type { Controller } from "./orchestration/controllers/controller.ts";
+import type { NamedLoop } from "./orchestration/loops/mod.ts";
+import type { Replica } from "./state/replica/replica.ts";
+import type { Store, StoreView } from "./state/store/mod.ts";
 
 /** All that the core knows of a feature. `Needs` is what it uses of `ManagerDependencies`. */
 export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {

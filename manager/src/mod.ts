@@ -1,7 +1,6 @@
 export type { Served } from "./all-features.ts";
-export { announce, serveAnnouncements } from "./announcements.ts";
-export { backupStatus, describeVolumes } from "./backups/describe.ts";
-export { isValidAt } from "./ca/expired.ts";
+export { announce, serveAnnouncements } from "./cluster/announcements.ts";
+export { isValidAt } from "./cluster/ca/expired.ts";
 export {
   type JoinOptions,
   type JoinResult,
@@ -9,21 +8,22 @@ export {
   recertify,
   renewalDelay,
   renewIdentity,
-} from "./ca/join.ts";
-export { parseUnlockKey } from "./ca/unlock-key.ts";
-export type { PlannedMigration } from "./docker/admin.ts";
-export type { Draft as MigrationDraft } from "./docker/plan/draft.ts";
-export type { ClusterEvent } from "./events.ts";
-export { nodeAddress } from "./grpc/addresses.ts";
+} from "./cluster/ca/join.ts";
+export { parseUnlockKey } from "./cluster/ca/unlock-key.ts";
+export { nodeAddress } from "./cluster/grpc/addresses.ts";
+export type { ManagerDependencies } from "./cluster/startup/dependencies.ts";
+export { type NewCluster, type NewClusterOptions, newCluster } from "./cluster/startup/new-cluster.ts";
+export type { ManagerOptions } from "./cluster/startup/options.ts";
+export { checkState, type RestoredCluster, restoreCluster } from "./cluster/startup/restored-cluster.ts";
+export type { Monitor } from "./diagnostics/status/monitor.ts";
+export { summariesOf } from "./diagnostics/status/summaries.ts";
+export { backupStatus, describeVolumes } from "./features/backups/describe.ts";
+export type { PlannedMigration } from "./features/docker/admin.ts";
+export type { Draft as MigrationDraft } from "./features/docker/plan/draft.ts";
+export { listRoutes } from "./features/sites/list.ts";
+export { usersAddress } from "./features/users/admin.ts";
+export { apiCertificate } from "./features/users/certificates.ts";
+export { withoutUser, withUser } from "./features/users/directory.ts";
 export { Manager, type ManagerStatus, startManager } from "./manager.ts";
-export { listRoutes } from "./sites/list.ts";
-export type { ManagerDependencies } from "./startup/dependencies.ts";
-export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/new-cluster.ts";
-export type { ManagerOptions } from "./startup/options.ts";
-export { checkState, type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
-export type { Monitor } from "./status/monitor.ts";
-export { summariesOf } from "./status/summaries.ts";
-export { type ChangeSet, changesOf, isReady, type StoreView } from "./store/mod.ts";
-export { usersAddress } from "./users/admin.ts";
-export { apiCertificate } from "./users/certificates.ts";
-export { withoutUser, withUser } from "./users/directory.ts";
+export type { ClusterEvent } from "./state/events.ts";
+export { type ChangeSet, changesOf, isReady, type StoreView } from "./state/store/mod.ts";

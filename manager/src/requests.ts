@@ -21,15 +21,15 @@ import { type Node, NodeRole, type Service } from "@creel/shared/gen/cluster/v1/
 import { policyOf } from "@creel/shared/policy";
 import { leaderOf, type NodeConnector } from "@creel/shared/tls";
 import { FEATURES } from "./all-features.ts";
+import { unaryMethod } from "./cluster/grpc/unary-method.ts";
 import { updateCluster } from "./control/cluster.ts";
 import { coreProposalFor } from "./control/core-requests.ts";
 import { checkFeatures, checkOldNodes } from "./control/features.ts";
 import type { Handler, Proposal, RequestContext } from "./control/proposal.ts";
 import { SpecVersions } from "./control/spec-versions.ts";
 import { checkWrites } from "./control/writes.ts";
-import { unaryMethod } from "./grpc/unary-method.ts";
-import type { Replica } from "./replica/replica.ts";
-import { isSameServiceSpec } from "./secrets-and-configs.ts";
+import type { Replica } from "./state/replica/replica.ts";
+import { isSameServiceSpec } from "./state/secrets-and-configs.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
 /** How long a request waits for a leader before it fails. */

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { JobStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Schedule } from "@creel/shared/policy";
-import { rewound } from "../src/clock/rewind.ts";
-import { withSchedule } from "../src/jobs/schedules.ts";
+import { withSchedule } from "../src/features/jobs/schedules.ts";
+import { rewound } from "../src/state/clock/rewind.ts";
 
 describe("after a clock was set back", () => {
   it("stored times keep their distances, and those of the past stay", () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { withTimeout } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { Orchestrator, type OrchestratorOptions } from "../src/orchestrator.ts";
+import { Orchestrator, type OrchestratorOptions } from "../src/orchestration/orchestrator.ts";
 import { HandClock } from "./support/hand-clock.ts";
 import { Sim } from "./support/sim.ts";
 import { aServiceSpec } from "./support/specs.ts";

@@ -3,9 +3,9 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { webhookCaller } from "../src/alerts/webhook.ts";
-import { proxyFor } from "../src/outbound.ts";
-import { systemWeb } from "../src/sites/web.ts";
+import { proxyFor } from "../src/cluster/outbound.ts";
+import { webhookCaller } from "../src/features/alerts/webhook.ts";
+import { systemWeb } from "../src/features/sites/web.ts";
 
 describe("a manager's connections to the Internet", () => {
   it("leave out the proxy as Docker does", () => {

@@ -1,6 +1,6 @@
 import { strict as assert } from "node:assert";
 import { mock } from "node:test";
-import { systemClock } from "../src/clock.ts";
+import { systemClock } from "../src/time/clock.ts";
 
 describe("the system clock", () => {
   beforeEach(() => mock.timers.enable({ apis: ["setTimeout"] }));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { durationInMillis, durationInNanos, humanDuration } from "../src/duration.ts";
+import { durationInMillis, durationInNanos, humanDuration } from "../src/time/duration.ts";
 
 describe("durations", () => {
   it("are read in Go's units, and in days", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { iptablesAccess } from "../src/firewall/iptables.ts";
-import type { Access } from "../src/firewall/rules.ts";
+import { iptablesAccess } from "../src/host/firewall/iptables.ts";
+import type { Access } from "../src/host/firewall/rules.ts";
 
 const CASES: [string, Access, ...string[]][] = [
   ["a range", "open", "INPUT -p tcp -m multiport --dports 22,400:500 -j ACCEPT"],

@@ -1,8 +1,8 @@
-import { durationInNanos } from "../src/duration.ts";
-import { formatReference, parseReference } from "../src/image-reference.ts";
+import { formatReference, parseReference } from "../src/services/image-reference.ts";
 import { template } from "../src/template/mod.ts";
 import { IgnorePatterns, parseIgnoreFile } from "../src/text/ignore-file.ts";
 import { sizeInBytes } from "../src/text/size.ts";
+import { durationInNanos } from "../src/time/duration.ts";
 import { compareWithReference, oneOf, sequence, some } from "./support/formats.ts";
 
 const number = oneOf("0", "1", "15", "007", "1.5", ".25", "2.", "0.1", "100");

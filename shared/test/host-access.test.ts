@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ContainerSpec } from "../src/gen/creel/cluster/v1/objects.ts";
-import { hostAccessOf, removeHostAccess } from "../src/host-access.ts";
+import { hostAccessOf, removeHostAccess } from "../src/services/host-access.ts";
 
 describe("the options that give root on a node", () => {
   it("are named with their values in a stored container", () => {

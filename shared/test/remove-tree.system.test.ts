@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removeTree, removeTreeSync } from "../src/remove-tree.ts";
+import { removeTree, removeTreeSync } from "../src/host/remove-tree.ts";
 
 describe("the removal of a tree", () => {
   it("never reaches the files of a folder that is mounted in it", async () => {

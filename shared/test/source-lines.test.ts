@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { sourceLines } from "../src/source-lines.ts";
+import { sourceLines } from "../src/text/source-lines.ts";
 
 describe("the lines that an error is about", () => {
   const text = Array.from({ length: 60 }, (_, i) => `line ${i + 1}`).join("\n");

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { JobThread } from "../src/thread.ts";
+import { JobThread } from "../src/async/thread.ts";
 import type { jobs } from "./support/thread-jobs.ts";
 
 describe("a job in a worker thread", () => {

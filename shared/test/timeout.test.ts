@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { systemClock } from "../src/clock.ts";
-import { replyTimeout } from "../src/timeout.ts";
+import { replyTimeout } from "../src/async/timeout.ts";
+import { systemClock } from "../src/time/clock.ts";
 
 describe("the timeout for a peer's reply", () => {
   beforeEach(() => mock.timers.enable({ apis: ["setTimeout"] }));

@@ -10,7 +10,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { removeTreeSync } from "../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../shared/src/host/remove-tree.ts";
 import { asRoot } from "./setup/sudo.mjs";
 
 const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";

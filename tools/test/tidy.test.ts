@@ -13,18 +13,18 @@ describe("tidy", () => {
   it("keeps a closed feature's code and records in its folder", () => {
     const count = (path: string, from: string): number =>
       checkClosedFeatures([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;
-    assert.equal(count("sites/list.ts", "@creel/shared/kinds/sleep"), 1);
-    assert.equal(count("stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
-    assert.equal(count("sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
-    assert.equal(count("feature-state/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
+    assert.equal(count("features/sites/list.ts", "@creel/shared/kinds/sleep"), 1);
+    assert.equal(count("features/stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
+    assert.equal(count("features/sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
+    assert.equal(count("state/feature-state/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
   });
 
   it("keeps the records of features out of the store", () => {
     const count = (path: string, from: string): number =>
       checkStoreKinds([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;
-    assert.equal(count("store/view.ts", "@creel/shared/kinds/failover"), 1);
-    assert.equal(count("store/view.ts", "@creel/shared/kind"), 0);
-    assert.equal(count("locations/leases.ts", "@creel/shared/kinds/failover"), 0);
+    assert.equal(count("state/store/view.ts", "@creel/shared/kinds/failover"), 1);
+    assert.equal(count("state/store/view.ts", "@creel/shared/kind"), 0);
+    assert.equal(count("state/locations/leases.ts", "@creel/shared/kinds/failover"), 0);
   });
 
   it("finds links to headings that are not there, and pages that the manual does not list", () => {

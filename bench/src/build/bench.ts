@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { docker26 } from "../../../e2e/src/docker26.ts";
+import { docker26 } from "../../../e2e/src/servers/docker26.ts";
 import { buildImage } from "../../../tools/src/image.ts";
 import type { Bench } from "../bench.ts";
 import { folder, startCreel } from "../creel.ts";

@@ -13,7 +13,7 @@ import { Readable, Transform } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { type Pack, pack } from "tar-stream";
-import { type Random, seededRandom } from "../../../shared/src/random.ts";
+import { type Random, seededRandom } from "../../../shared/src/util/random.ts";
 import { CACHE } from "../peers.ts";
 import { Content } from "./content.ts";
 import { filesOf, type LayerSpec } from "./layers.ts";

@@ -1,4 +1,4 @@
-import type { Random } from "../../../shared/src/random.ts";
+import type { Random } from "../../../shared/src/util/random.ts";
 
 /** The kind of a file's content: text, machine code, or compressed data. */
 export type Kind = "text" | "binary" | "packed";

@@ -1,4 +1,4 @@
-import type { Random } from "../../../shared/src/random.ts";
+import type { Random } from "../../../shared/src/util/random.ts";
 import type { Kind } from "./content.ts";
 
 /** The content of a layer. */

@@ -1,7 +1,7 @@
 // What ordinary events cost the leader and the workers of one cluster.
 import { setTimeout as delay } from "node:timers/promises";
-import { leader } from "../../../e2e/src/faults.ts";
-import { takeOffline } from "../../../e2e/src/offline.ts";
+import { leader } from "../../../e2e/src/faults/faults.ts";
+import { takeOffline } from "../../../e2e/src/lab/offline.ts";
 import { until } from "../../../e2e/src/wait.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
 import type { Lab } from "../../../tools/src/lab/lab.ts";

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { docker26 } from "../../../e2e/src/docker26.ts";
+import { docker26 } from "../../../e2e/src/servers/docker26.ts";
 import type { Bench } from "../bench.ts";
 import type { Cleanup } from "../cleanup.ts";
 import { folder, startCreel } from "../creel.ts";

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { installed } from "../../src/clients.ts";
+import { installed } from "../../src/clients/clients.ts";
 
 const SSH =
   "ssh -F none -oBatchMode=yes -oIdentitiesOnly=yes -oConnectTimeout=20 -oStrictHostKeyChecking=no -oUserKnownHostsFile=/dev/null -oLogLevel=error";

@@ -1,6 +1,6 @@
 // Django with PostgreSQL, Redis and a worker: deploy/examples/notes.
 import assert from "node:assert/strict";
-import { djangoImages } from "../../src/django.ts";
+import { djangoImages } from "../../src/images/django.ts";
 import { until } from "../../src/wait.ts";
 import type { Application, BadRelease, Site } from "../application.ts";
 

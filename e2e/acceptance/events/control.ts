@@ -1,11 +1,11 @@
 // One fault hits two equal stacks on one node. The one with failover must not fare worse than the control.
 
 import { setTimeout as delay } from "node:timers/promises";
-import { onNode, standbyRefreshed } from "../../src/disk-faults.ts";
-import { nodeState, type Program, pidOf } from "../../src/faults.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { suspend } from "../../src/partial-faults.ts";
+import { onNode, standbyRefreshed } from "../../src/faults/disk-faults.ts";
+import { nodeState, type Program, pidOf } from "../../src/faults/faults.ts";
+import { suspend } from "../../src/faults/partial-faults.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 import { LedgerStack, WRITE_EVERY_MS } from "../ledger-stack.ts";
 import { shutDown } from "../machines.ts";

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import * as faults from "../../src/disk-faults.ts";
-import { nodeState } from "../../src/faults.ts";
-import { busyboxImage } from "../../src/images.ts";
+import * as faults from "../../src/faults/disk-faults.ts";
+import { nodeState } from "../../src/faults/faults.ts";
+import { busyboxImage } from "../../src/images/images.ts";
 import { until } from "../../src/wait.ts";
 import { shutDown } from "../machines.ts";
 import type { World } from "../world.ts";

@@ -1,5 +1,5 @@
 // Staging and previews, which come and go beside production.
-import { processIds } from "../../src/faults.ts";
+import { processIds } from "../../src/faults/faults.ts";
 import type { Site } from "../application.ts";
 import { changes } from "../invariants.ts";
 import { Violation, type World } from "../world.ts";

@@ -1,7 +1,7 @@
 // Nodes die at night, and nobody types a command.
 
 import { setTimeout as delay } from "node:timers/promises";
-import { nodeState } from "../../src/faults.ts";
+import { nodeState } from "../../src/faults/faults.ts";
 import { until } from "../../src/wait.ts";
 import { setFrozen } from "../machines.ts";
 import type { World } from "../world.ts";

@@ -1,5 +1,5 @@
-import { hungryDockerfile, limitMemory, usedMemory } from "../../src/confine.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { hungryDockerfile, limitMemory, usedMemory } from "../../src/lab/confine.ts";
 import type { World } from "../world.ts";
 
 const FREE_BYTES = 500 << 20;

@@ -8,7 +8,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { root } from "../../../tools/src/root.ts";
 import { install } from "../../release/releases.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
-import { leader, nodeState } from "../../src/faults.ts";
+import { leader, nodeState } from "../../src/faults/faults.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 import { shutDown, slowDisk } from "../machines.ts";

@@ -1,7 +1,7 @@
 // Releases by the workflows that `creel init` writes.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Ci, CiRunner } from "../../src/ci-runner.ts";
+import { type Ci, CiRunner } from "../../src/clients/ci-runner.ts";
 import { PRODUCTION, Violation, type World } from "../world.ts";
 
 /** Pushes two commits through staging to production. Each must be served, and be the last one in the history. */

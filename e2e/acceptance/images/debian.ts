@@ -4,8 +4,8 @@ import { lstatSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../../tools/src/debian-packages.ts";
 import type { ImageFile } from "../../../tools/src/image.ts";
-import { program } from "../../src/cli.ts";
-import { CACHE } from "../../src/go.ts";
+import { program } from "../../src/clients/cli.ts";
+import { CACHE } from "../../src/conformance/go.ts";
 
 const UNNEEDED = /^usr\/share\/(doc|man|locale|info|lintian|perl5?)$|\/(gconv|systemd)$/;
 const MERGED = ["bin", "sbin", "lib", "lib64"];

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildImage } from "../../../tools/src/image.ts";
-import { installed } from "../../src/clients.ts";
+import { installed } from "../../src/clients/clients.ts";
 import { distinct } from "../../src/database/programs.ts";
 import { debianFiles, script } from "./debian.ts";
 

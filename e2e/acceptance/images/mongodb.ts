@@ -1,9 +1,9 @@
 import { execFileSync } from "node:child_process";
 import { join, normalize } from "node:path";
 import { buildImage } from "../../../tools/src/image.ts";
-import { installed } from "../../src/clients.ts";
+import { installed } from "../../src/clients/clients.ts";
 import { distinct } from "../../src/database/programs.ts";
-import { busyboxFiles, withLibraries } from "../../src/images.ts";
+import { busyboxFiles, withLibraries } from "../../src/images/images.ts";
 
 /** Later packages have no shell, which health checks need. */
 const VERSION = "5.3.2";

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel, docker } from "../cli.ts";
+import { creel, docker } from "../clients/cli.ts";
 import { eventually, until } from "../wait.ts";
 import type { Ledger } from "./ledger.ts";
 

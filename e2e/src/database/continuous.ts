@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel, docker } from "../cli.ts";
+import { creel, docker } from "../clients/cli.ts";
 import { eventually, requireStatus, until } from "../wait.ts";
 import { installedPostgres } from "./official-image.ts";
 

@@ -3,10 +3,10 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel, docker } from "../cli.ts";
-import { nodesReady } from "../cluster-setup.ts";
-import { nodeState, nodesBy, type Program, programFile } from "../faults.ts";
-import { takeOffline } from "../offline.ts";
+import { creel, docker } from "../clients/cli.ts";
+import { nodeState, nodesBy, type Program, programFile } from "../faults/faults.ts";
+import { nodesReady } from "../lab/cluster-setup.ts";
+import { takeOffline } from "../lab/offline.ts";
 import { until } from "../wait.ts";
 import { insist, type Ledger } from "./ledger.ts";
 

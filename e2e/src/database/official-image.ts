@@ -2,9 +2,9 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
 import { asInstalled, unpacked } from "../../../tools/src/servers.ts";
-import { program } from "../cli.ts";
-import { busyboxFiles, withLibraries } from "../images.ts";
-import { condaPackages } from "../storage-servers.ts";
+import { program } from "../clients/cli.ts";
+import { busyboxFiles, withLibraries } from "../images/images.ts";
+import { condaPackages } from "../servers/storage-servers.ts";
 
 const PROGRAMS =
   "postgres initdb psql pg_isready pgbench pg_basebackup pg_receivewal pg_controldata pg_ctl pg_dump pg_dumpall pg_restore".split(

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { unpackPackages } from "../../../tools/src/debian-packages.ts";
 import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
 import { root } from "../../../tools/src/root.ts";
-import { CACHE } from "../go.ts";
-import { busyboxFiles, withLibraries } from "../images.ts";
+import { CACHE } from "../conformance/go.ts";
+import { busyboxFiles, withLibraries } from "../images/images.ts";
 import { distinct, postgresFiles } from "./programs.ts";
 
 const EXAMPLE = join(root, "deploy/examples/patroni");

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
 import { asInstalled, unpacked } from "../../../tools/src/servers.ts";
-import { busyboxFiles, withLibraries } from "../images.ts";
+import { busyboxFiles, withLibraries } from "../images/images.ts";
 import { filesBelow, installedPostgres } from "./official-image.ts";
 
 /** Debian's PostgreSQL with these further programs and modules, and the folder of its programs in an image. */

@@ -5,9 +5,9 @@ import { cpSync, readdirSync, readFileSync, realpathSync, statSync } from "node:
 import { dirname, join } from "node:path";
 import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
 import { root } from "../../../tools/src/root.ts";
-import { installed } from "../clients.ts";
+import { installed } from "../clients/clients.ts";
 import { distinct } from "../database/programs.ts";
-import { busyboxFiles, withLibraries } from "../images.ts";
+import { busyboxFiles, withLibraries } from "../images/images.ts";
 
 export const CHAT = join(root, "deploy/examples/chat");
 

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../../tools/src/debian-packages.ts";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { CACHE } from "../go.ts";
+import { CACHE } from "../conformance/go.ts";
 
 const PACKAGES = [
   "knot",

@@ -4,9 +4,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { root } from "../../../tools/src/root.ts";
-import { program } from "../cli.ts";
-import { buildQuickly, compiled } from "../go.ts";
-import { hostProcesses } from "../processes.ts";
+import { program } from "../clients/cli.ts";
+import { buildQuickly, compiled } from "../conformance/go.ts";
+import { hostProcesses } from "../inspect/processes.ts";
 import { requireStatus, until } from "../wait.ts";
 
 /** Let's Encrypt's ACME server for tests. It ends with its lab. */

@@ -14,11 +14,11 @@ import { WebSocket } from "ws";
 import { buildImage } from "../../../tools/src/image.ts";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { root } from "../../../tools/src/root.ts";
-import { creel, docker } from "../cli.ts";
-import { setResolvConf, startDnsServer } from "../dns.ts";
-import { loadEverywhere, withLibraries } from "../images.ts";
-import { takeOffline } from "../offline.ts";
-import { type HostProcess, hostProcesses } from "../processes.ts";
+import { creel, docker } from "../clients/cli.ts";
+import { loadEverywhere, withLibraries } from "../images/images.ts";
+import { type HostProcess, hostProcesses } from "../inspect/processes.ts";
+import { setResolvConf, startDnsServer } from "../lab/dns.ts";
+import { takeOffline } from "../lab/offline.ts";
 import { eventually, requireStatus, until } from "../wait.ts";
 
 /** In the order into which `docker service update` brings them; another one would make it replace the tasks. */

@@ -1,13 +1,13 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { removeServices } from "../cleanup.ts";
-import { type Cli, creel, docker } from "../cli.ts";
-import { type Fixture, type FixtureOptions, useLab } from "../fixture.ts";
-import { busyboxImage, loadEverywhere } from "../images.ts";
-import { takeOffline } from "../offline.ts";
-import { rootOf } from "../tree.ts";
+import { type Cli, creel, docker } from "../clients/cli.ts";
+import { busyboxImage, loadEverywhere } from "../images/images.ts";
+import { removeServices } from "../lab/cleanup.ts";
+import { type Fixture, type FixtureOptions, useLab } from "../lab/fixture.ts";
+import { takeOffline } from "../lab/offline.ts";
 import { requireStatus } from "../wait.ts";
+import { rootOf } from "./tree.ts";
 import { readTree, run, type Tree } from "./trees.ts";
 
 /** Large trees take long on a busy machine. */

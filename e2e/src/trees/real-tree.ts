@@ -1,8 +1,8 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { debianArchive } from "../debian.ts";
-import { PYTHON } from "../python.ts";
+import { debianArchive } from "../images/debian.ts";
+import { PYTHON } from "../images/python.ts";
 import { run, unpackWithGnuTar } from "./trees.ts";
 
 /** Debian's root file system with a Python environment and this checkout's node_modules, without its larger files. */

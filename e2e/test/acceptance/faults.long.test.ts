@@ -10,7 +10,7 @@ import type { Monitor } from "../../acceptance/monitor.ts";
 import { createWorld, FIRST_DEPLOYMENT } from "../../acceptance/run.ts";
 import { Timeline } from "../../acceptance/timeline.ts";
 import type { World } from "../../acceptance/world.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { busyboxImage } from "../../src/images/images.ts";
 import { until } from "../../src/wait.ts";
 
 describe("the acceptance suite, with a fault for each invariant", function () {

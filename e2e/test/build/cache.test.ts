@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { utimesSync } from "node:fs";
 import { join } from "node:path";
-import { TestBuilds } from "../../src/builds.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { TestBuilds } from "../../src/images/builds.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const cachedSteps = (output: string) => output.split("Using cache").length - 1;

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Cli, cliFor, creel, docker } from "../../src/cli.ts";
-import { useClient } from "../../src/clients.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { useSharedCluster } from "../../src/shared-lab.ts";
+import { type Cli, cliFor, creel, docker } from "../../src/clients/cli.ts";
+import { useClient } from "../../src/clients/clients.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useSharedCluster } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const DOCKERFILE = `FROM busybox

@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { BuildRecorder, type RecordedBuild } from "../../src/build-recorder.ts";
-import { cliFor, type Result } from "../../src/cli.ts";
+import { cliFor, type Result } from "../../src/clients/cli.ts";
+import { Terminal } from "../../src/clients/terminal.ts";
+import { BuildRecorder, type RecordedBuild } from "../../src/images/build-recorder.ts";
 import { randomFrom } from "../../src/random.ts";
-import { Terminal } from "../../src/terminal.ts";
 
 const ID = `sha256:${"c".repeat(64)}`;
 const LINES = [

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Cli, cliFor } from "../../src/cli.ts";
-import { newestDocker } from "../../src/clients.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, cliFor } from "../../src/clients/cli.ts";
+import { newestDocker } from "../../src/clients/clients.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
 
 const FILES = {
   Dockerfile: `

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Cli, cliFor } from "../../src/cli.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { type Cli, cliFor } from "../../src/clients/cli.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { until } from "../../src/wait.ts";
 
 const PORT = 8080;

@@ -4,11 +4,11 @@ import fs from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
-import { TestBuilds } from "../../src/builds.ts";
-import { cliWith } from "../../src/cli.ts";
+import { cliWith } from "../../src/clients/cli.ts";
+import { TestBuilds } from "../../src/images/builds.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { randomFrom } from "../../src/random.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
-import { rootOf } from "../../src/tree.ts";
+import { rootOf } from "../../src/trees/tree.ts";
 import { assertSameTree, readTree, SEED, type Tree } from "../../src/trees/trees.ts";
 
 const ROUNDS = process.env.CREEL_TEST_LONG ? 44 : 11;

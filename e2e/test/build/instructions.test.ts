@@ -1,5 +1,5 @@
-import { TestBuilds } from "../../src/builds.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { TestBuilds } from "../../src/images/builds.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { COMMANDS } from "./rows/commands.ts";
 import { CONFIG } from "./rows/config.ts";
 import { FILES } from "./rows/files.ts";

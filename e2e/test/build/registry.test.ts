@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { TestBuilds } from "../../src/builds.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { TestRegistry } from "../../src/registry.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { TestBuilds } from "../../src/images/builds.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { until } from "../../src/wait.ts";
 
 const RANDOM = "cat /proc/sys/kernel/random/uuid";

@@ -12,12 +12,12 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { TestBuilds } from "../../src/builds.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { pidOf } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { pidOf } from "../../src/faults/faults.ts";
+import { TestBuilds } from "../../src/images/builds.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { until } from "../../src/wait.ts";
 import { testRows } from "./rows/row.ts";
 import { SESSION } from "./rows/session.ts";

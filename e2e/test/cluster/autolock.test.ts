@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { creel, docker } from "../../src/cli.ts";
-import { createCluster, leaveCluster } from "../../src/cluster-setup.ts";
-import { killProgram, nodesBy, processIds, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { killProgram, nodesBy, processIds, runningTasks } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { createCluster, leaveCluster } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const KEY = /SWMKEY-1-[A-Za-z0-9+/]{43}/;

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { createCluster, leaveCluster } from "../../src/cluster-setup.ts";
-import { nodesBy, processIds, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { nodesBy, processIds, runningTasks } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { createCluster, leaveCluster } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("backup, and the loss of all managers", () => {

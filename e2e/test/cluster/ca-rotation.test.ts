@@ -3,12 +3,12 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { TestAuthority } from "../../src/certificates.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { nodesReady, replicasAnswer, restartLostNodes } from "../../src/cluster-setup.ts";
-import { nodeState, processIds, removeLeft, Traffic } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { nodeState, processIds, removeLeft, Traffic } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { nodesReady, replicasAnswer, restartLostNodes } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { TestAuthority } from "../../src/servers/certificates.ts";
 import { until } from "../../src/wait.ts";
 
 const ALL = ["node1", "node2", "node3", "node4"];

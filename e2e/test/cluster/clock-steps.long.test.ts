@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { root } from "../../../tools/src/root.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { bootWithClock } from "../../src/clock.ts";
-import { killNow, processIds } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { bootWithClock } from "../../src/faults/clock.ts";
+import { killNow, processIds } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 describe("a node that boots two hours ahead", function () {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { root } from "../../../tools/src/root.ts";
-import { docker } from "../../src/cli.ts";
-import { setClock } from "../../src/clock.ts";
-import { nodeState } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { setClock } from "../../src/faults/clock.ts";
+import { nodeState } from "../../src/faults/faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("a machine whose clock is off by a day", () => {

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { removeServices } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { createCluster, leaveCluster, nodesReady } from "../../src/cluster-setup.ts";
-import { leader, nodeState, nodesBy, pidOf } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { leader, nodeState, nodesBy, pidOf } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { removeServices } from "../../src/lab/cleanup.ts";
+import { createCluster, leaveCluster, nodesReady } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { withGoal } from "../../src/timings.ts";
 import { until } from "../../src/wait.ts";
 

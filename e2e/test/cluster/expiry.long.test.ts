@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { setClock } from "../../src/clock.ts";
-import { nodesReady } from "../../src/cluster-setup.ts";
-import { useLab } from "../../src/fixture.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { setClock } from "../../src/faults/clock.ts";
+import { nodesReady } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 describe("a cluster whose certificates have expired", () => {

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../../tools/src/image.ts";
 import { shareProcessors, shrinkConntrack } from "../../../tools/src/lab/shares.ts";
-import { creel } from "../../src/cli.ts";
-import { ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { steadyTraffic } from "../../src/steady-traffic.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { steadyTraffic } from "../../src/clients/steady-traffic.ts";
+import { ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults/faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const NODES = Number(process.env.CREEL_TEST_NODES ?? 50);

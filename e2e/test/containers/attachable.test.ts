@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { audit } from "../../src/audit.ts";
-import { docker } from "../../src/cli.ts";
-import { killProgram, nodeState } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { killProgram, nodeState } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("single containers on cluster networks", () => {

@@ -4,10 +4,10 @@ import { mkdirSync, readdirSync, rmSync, statfsSync, statSync, writeFileSync } f
 import { dirname, join } from "node:path";
 import { buildImage } from "../../../tools/src/image.ts";
 import type { Rest } from "../../../tools/src/rest.ts";
-import { TestBuilds } from "../../src/builds.ts";
-import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { TestBuilds } from "../../src/images/builds.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("a new node with a small disk", () => {

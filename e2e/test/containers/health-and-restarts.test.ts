@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { request } from "node:http";
 import { json } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Cli, docker } from "../../src/cli.ts";
-import { killProgram } from "../../src/faults.ts";
-import { findLeaks } from "../../src/host-leaks.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { killProgram } from "../../src/faults/faults.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { findLeaks } from "../../src/inspect/host-leaks.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 interface Health {

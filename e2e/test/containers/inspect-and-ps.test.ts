@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { type Cli, docker } from "../../src/cli.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { raw } from "../../src/raw.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { raw } from "../../src/clients/raw.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 import type { Json } from "../services/flags/row.ts";
 

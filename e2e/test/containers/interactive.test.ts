@@ -6,11 +6,11 @@ import type { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { type Cli, docker } from "../../src/cli.ts";
-import { bashImage, loadEverywhere, loadTestImages } from "../../src/images.ts";
-import { openConnection } from "../../src/raw.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
-import { Terminal } from "../../src/terminal.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { openConnection } from "../../src/clients/raw.ts";
+import { Terminal } from "../../src/clients/terminal.ts";
+import { bashImage, loadEverywhere, loadTestImages } from "../../src/images/images.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const MIB = 1 << 20;

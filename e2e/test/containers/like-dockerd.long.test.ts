@@ -5,12 +5,12 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { type ImageFile, tar } from "../../../tools/src/image.ts";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { killProgram } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxFiles, busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { openConnection, type RawAnswer, raw } from "../../src/raw.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { openConnection, type RawAnswer, raw } from "../../src/clients/raw.ts";
+import { killProgram } from "../../src/faults/faults.ts";
+import { busyboxFiles, busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 describe("less usual requests of Docker's client", () => {

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Cli, cliFor, docker } from "../../src/cli.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, cliFor, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
 import { until } from "../../src/wait.ts";
 import type { Json } from "../services/flags/row.ts";
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { journal, type LogReceiver, receiver, rsyslog } from "../../src/log-receivers.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { journal, type LogReceiver, receiver, rsyslog } from "../../src/servers/log-receivers.ts";
 import { until } from "../../src/wait.ts";
 
 const REFUSED = /failed to initialize logging driver: cannot connect to .*: connection refused/;

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { findLeaks } from "../../src/host-leaks.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { findLeaks } from "../../src/inspect/host-leaks.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("logs", () => {

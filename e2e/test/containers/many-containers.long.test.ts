@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import type { Rest } from "../../../tools/src/rest.ts";
-import { docker } from "../../src/cli.ts";
-import { inventory } from "../../src/crash/inventory.ts";
-import { note, seconds, timed } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { findLeaks } from "../../src/host-leaks.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { inventory } from "../../src/faults/crash/inventory.ts";
+import { note, seconds, timed } from "../../src/faults/faults.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { findLeaks } from "../../src/inspect/host-leaks.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const AT_ONCE = 200;

@@ -3,11 +3,11 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { CAPABILITY, CREATE_FILES } from "../../src/sample-files.ts";
-import { rootOf, treeOf } from "../../src/tree.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { CAPABILITY, CREATE_FILES } from "../../src/trees/sample-files.ts";
+import { rootOf, treeOf } from "../../src/trees/tree.ts";
 import { until } from "../../src/wait.ts";
 
 describe("moving a container's files to a node with another storage driver", () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { type Cli, docker } from "../../src/cli.ts";
-import { setResolvConf, startDnsServer } from "../../src/dns.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { setResolvConf, startDnsServer } from "../../src/lab/dns.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 
 const RESOLV_CONF = "nameserver 127.0.0.53\noptions edns0 trust-ad\nsearch lan\n";
 

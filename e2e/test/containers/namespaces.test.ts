@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { chownSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Cli, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { findLeaks } from "../../src/host-leaks.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { findLeaks } from "../../src/inspect/host-leaks.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const FIRST = 100_000;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { setResolvConf } from "../../src/dns.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { setResolvConf } from "../../src/lab/dns.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 /** A server for IPv4 and IPv6. */

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
-import { type Cli, docker } from "../../src/cli.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 describe("resource limits and statistics", () => {

@@ -4,9 +4,9 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { removeCgroups } from "../../../tools/src/lab/cgroups.ts";
-import { type Cli, cliFor, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
+import { type Cli, cliFor, docker } from "../../src/clients/cli.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "creel-users-"));

@@ -11,10 +11,10 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Cli, docker } from "../../src/cli.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
-import { rootOf, treeOf } from "../../src/tree.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
+import { rootOf, treeOf } from "../../src/trees/tree.ts";
 
 describe("volumes", () => {
   const fixture = useSharedEngine();

@@ -3,15 +3,15 @@ import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { removeServices } from "../../src/cleanup.ts";
-import { creel } from "../../src/cli.ts";
+import { creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { StorageServer } from "../../src/storage-servers.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { StorageServer } from "../../src/servers/storage-servers.ts";
+import { Webhooks } from "../../src/servers/webhooks.ts";
 import { requireStatus, until } from "../../src/wait.ts";
-import { Webhooks } from "../../src/webhooks.ts";
 
 describe("backups that succeed can be relied on", function () {
   this.timeout(900_000);

@@ -3,17 +3,17 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import { BALANCED, FolderRepository } from "../../src/database/backups.ts";
 import { instant, Shop } from "../../src/database/continuous.ts";
 import { condaPostgres, officialImage } from "../../src/database/official-image.ts";
-import { killProgram, leader, nodeState, note } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { killProgram, leader, nodeState, note } from "../../src/faults/faults.ts";
+import { loadEverywhere } from "../../src/images/images.ts";
+import { nodesReady, restartLostNodes } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { randomFrom } from "../../src/random.ts";
-import { StorageServer } from "../../src/storage-servers.ts";
+import { StorageServer } from "../../src/servers/storage-servers.ts";
 import { until } from "../../src/wait.ts";
 
 /** `CREEL_TEST_SEED=n CREEL_TEST_ROUNDS=20` repeats a run, or makes it longer. */

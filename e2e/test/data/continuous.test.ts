@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { creel } from "../../src/cli.ts";
+import { creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { instant, Shop } from "../../src/database/continuous.ts";
 import { officialImage } from "../../src/database/official-image.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const WAIT_MS = 240_000;

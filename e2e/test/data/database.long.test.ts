@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { joinCluster } from "../../src/cluster-setup.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { commandsOf } from "../../src/clients/manual.ts";
 import {
   assertDatabase,
   BALANCED,
@@ -16,9 +16,9 @@ import {
   startPgbench,
 } from "../../src/database/backups.ts";
 import { Ledger } from "../../src/database/ledger.ts";
-import { useLab } from "../../src/fixture.ts";
-import { commandsOf } from "../../src/manual.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { joinCluster } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
 const SLOW = { timeout: 400_000 };

@@ -3,7 +3,8 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { NodeDisk } from "../../../tools/src/lab/node-disk.ts";
 import { root } from "../../../tools/src/root.ts";
-import { creel, docker } from "../../src/cli.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
 import {
   bootWithLateDataRoot,
   lateDataDisk,
@@ -12,12 +13,11 @@ import {
   problemOf,
   SLEEPER,
   standbyRefreshed,
-} from "../../src/disk-faults.ts";
-import { nodeState, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+} from "../../src/faults/disk-faults.ts";
+import { nodeState, runningTasks } from "../../src/faults/faults.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 describe("a node's disks", function () {

@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { creel, docker } from "../../src/cli.ts";
-import { nodesReady } from "../../src/cluster-setup.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import {
   assertDatabase,
   BALANCED,
@@ -15,10 +14,11 @@ import {
 } from "../../src/database/backups.ts";
 import { FAULTS } from "../../src/database/events.ts";
 import { insist, Ledger } from "../../src/database/ledger.ts";
-import { leader, note } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+import { leader, note } from "../../src/faults/faults.ts";
+import { nodesReady } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { randomFrom } from "../../src/random.ts";
-import { StorageServer } from "../../src/storage-servers.ts";
+import { StorageServer } from "../../src/servers/storage-servers.ts";
 import { until } from "../../src/wait.ts";
 
 /** `CREEL_TEST_SEED=n CREEL_TEST_ROUNDS=20` repeats a run, or makes it longer. */

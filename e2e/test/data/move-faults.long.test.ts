@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { killNow, killProgram } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { type Move, startCargo } from "../../src/moving-volume.ts";
+import { type Move, startCargo } from "../../src/apps/moving-volume.ts";
+import { killNow, killProgram } from "../../src/faults/faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 /** At this rate the copy takes over four minutes. */

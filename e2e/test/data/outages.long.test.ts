@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
-import { restartLostNodes } from "../../src/cluster-setup.ts";
+import { creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { Shop } from "../../src/database/continuous.ts";
 import { officialImage } from "../../src/database/official-image.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { loadEverywhere } from "../../src/images/images.ts";
+import { restartLostNodes } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const WAIT_MS = 600_000;

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { docker } from "../../src/cli.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
 import { insist } from "../../src/database/ledger.ts";
 import { contactsIn, exampleFiles, patroniImage } from "../../src/database/patroni.ts";
-import { ids, nodeState, nodesBy, note, runningTasks, seconds } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { ids, nodeState, nodesBy, note, runningTasks, seconds } from "../../src/faults/faults.ts";
+import { loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { recordTime } from "../../src/timings.ts";
 import { until } from "../../src/wait.ts";
 

@@ -4,12 +4,12 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { root } from "../../../tools/src/root.ts";
+import { commandsOf } from "../../src/clients/manual.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { condaPostgres, officialImage } from "../../src/database/official-image.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadEverywhere } from "../../src/images.ts";
-import { commandsOf } from "../../src/manual.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const PAGE = "data/postgres-upgrade.md";

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { type Cli, creel } from "../../src/cli.ts";
+import { type Cli, creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { programsImage } from "../../src/database/programs.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { SshHosts } from "../../src/ssh-hosts.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { SshHosts } from "../../src/lab/ssh-hosts.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
 describe("a stack that keeps data in every way is backed up under writes, and all machines are lost", function () {

@@ -3,12 +3,12 @@ import { kafkaImage } from "../../acceptance/images/kafka.ts";
 import { mongodbImage } from "../../acceptance/images/mongodb.ts";
 import { rabbitmqImage } from "../../acceptance/images/rabbitmq.ts";
 import { shutDown } from "../../acceptance/machines.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { nodeState } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { nodeState } from "../../src/faults/faults.ts";
+import { loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const WAIT_MS = 240_000;

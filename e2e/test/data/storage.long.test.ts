@@ -14,12 +14,12 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { creel, docker } from "../../src/cli.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import { FolderRepository, operationsEnded } from "../../src/database/backups.ts";
-import { type Fixture, useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { newerPrograms, StorageServer, useNewestRestic } from "../../src/storage-servers.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { type Fixture, useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { newerPrograms, StorageServer, useNewestRestic } from "../../src/servers/storage-servers.ts";
 import { until } from "../../src/wait.ts";
 
 const NEVER = ["--schedule", "off", "--verify-schedule", "off"];

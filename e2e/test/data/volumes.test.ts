@@ -11,15 +11,15 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { removeServices } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import { FolderRepository, operationsEnded, volumesOnDisk } from "../../src/database/backups.ts";
-import { killProgram } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { CREATE_FILES } from "../../src/sample-files.ts";
-import { treeOf } from "../../src/tree.ts";
+import { killProgram } from "../../src/faults/faults.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { CREATE_FILES } from "../../src/trees/sample-files.ts";
+import { treeOf } from "../../src/trees/tree.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
 describe("jobs by schedule, and moves and backups of volumes", () => {

@@ -13,10 +13,10 @@ import { lostWrites } from "../../acceptance/invariants.ts";
 import { Timeline } from "../../acceptance/timeline.ts";
 import { Visitor } from "../../acceptance/visitor.ts";
 import { PRODUCTION, World } from "../../acceptance/world.ts";
-import { program } from "../../src/cli.ts";
-import { NodeDockerd } from "../../src/dockerd.ts";
-import { note } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+import { program } from "../../src/clients/cli.ts";
+import { note } from "../../src/faults/faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { NodeDockerd } from "../../src/servers/dockerd.ts";
 import { until } from "../../src/wait.ts";
 
 /** Writes the configuration and certificate of an nginx in front of the application, and returns its service. */

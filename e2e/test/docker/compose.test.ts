@@ -3,12 +3,12 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { NodeDockerd } from "../../src/dockerd.ts";
-import { killProgram, note } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { Project } from "../../src/clients/project.ts";
+import { killProgram, note } from "../../src/faults/faults.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { NodeDockerd } from "../../src/servers/dockerd.ts";
 import { DEADLINE_MS, until } from "../../src/wait.ts";
 
 /** Appends the query to a named volume, an anonymous one, a bind mount and the writable layer, and returns all four. */

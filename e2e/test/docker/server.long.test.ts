@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { ComposeServer, PROJECTS, SITES, siteFile } from "../../src/compose-server.ts";
-import { killProgram, note } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { ComposeServer, PROJECTS, SITES, siteFile } from "../../src/apps/compose-server.ts";
+import { killProgram, note } from "../../src/faults/faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const UP = ["up", "--from-docker", "--with-connected"];

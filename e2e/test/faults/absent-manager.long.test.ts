@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { creel } from "../../src/cli.ts";
-import { nodeState, nodesBy } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { nodeState, nodesBy } from "../../src/faults/faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("a manager that was down while the others were replaced", () => {

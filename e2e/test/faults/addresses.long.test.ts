@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel } from "../../src/cli.ts";
-import { leaveCluster, nodesReady, replicasAnswer } from "../../src/cluster-setup.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { leaveCluster, nodesReady, replicasAnswer } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 const STATE_FILE = "swarm/state.json";

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import { inventory } from "../../src/crash/inventory.ts";
-import { Killer } from "../../src/crash/killer.ts";
-import type { ProgramKind } from "../../src/crash/programs.ts";
-import { SECOND_NETWORK } from "../../src/crash/side-operations.ts";
-import { User } from "../../src/crash/user.ts";
-import { note, seconds } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { findLeaks } from "../../src/host-leaks.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { inventory } from "../../src/faults/crash/inventory.ts";
+import { Killer } from "../../src/faults/crash/killer.ts";
+import type { ProgramKind } from "../../src/faults/crash/programs.ts";
+import { SECOND_NETWORK } from "../../src/faults/crash/side-operations.ts";
+import { User } from "../../src/faults/crash/user.ts";
+import { note, seconds } from "../../src/faults/faults.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { findLeaks } from "../../src/inspect/host-leaks.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { randomFrom } from "../../src/random.ts";
 import { until } from "../../src/wait.ts";
 

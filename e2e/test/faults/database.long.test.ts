@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { creel, docker } from "../../src/cli.ts";
-import { nodesReady } from "../../src/cluster-setup.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import { COMMANDS, type EventContext, FAULTS, PROCEDURES } from "../../src/database/events.ts";
 import { Ledger } from "../../src/database/ledger.ts";
-import { ids, note, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+import { ids, note, runningTasks } from "../../src/faults/faults.ts";
+import { nodesReady } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { randomFrom } from "../../src/random.ts";
 import { until } from "../../src/wait.ts";
 

@@ -3,11 +3,11 @@ import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { dataRoot, failingDisk, shutDown, slowDisk } from "../../acceptance/machines.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { leader, nodesBy, note, pidOf, seconds, timed } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { dropPackets, suspend } from "../../src/partial-faults.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { leader, nodesBy, note, pidOf, seconds, timed } from "../../src/faults/faults.ts";
+import { dropPackets, suspend } from "../../src/faults/partial-faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 describe("three managers on cheap VMs", function () {

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { appendFileSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { mountDisk } from "../../../tools/src/lab/disk.ts";
-import { creel } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { eventually } from "../../src/wait.ts";
 
 describe("a cluster of one node with a full disk", () => {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { creel } from "../../src/cli.ts";
-import { anotherLeader, killProgram, leader, Traffic } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { suspend } from "../../src/partial-faults.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { anotherLeader, killProgram, leader, Traffic } from "../../src/faults/faults.ts";
+import { suspend } from "../../src/faults/partial-faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const PORT = 8080;

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { creel } from "../../src/cli.ts";
-import { ids, nodeState, runningTasks, Traffic } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { dropPackets, type Repair, suspend } from "../../src/partial-faults.ts";
-import { Project } from "../../src/project.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { ids, nodeState, runningTasks, Traffic } from "../../src/faults/faults.ts";
+import { dropPackets, type Repair, suspend } from "../../src/faults/partial-faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const WAIT_MS = 120_000;

@@ -2,9 +2,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { appendFileSync, renameSync, rmSync, statSync, truncateSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { audit } from "../../src/audit.ts";
-import { docker, type Result } from "../../src/cli.ts";
-import { restartLostNodes } from "../../src/cluster-setup.ts";
+import { docker, type Result } from "../../src/clients/cli.ts";
 import {
   ids,
   killProgram,
@@ -16,9 +14,11 @@ import {
   runningTasks,
   seconds,
   timed,
-} from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+} from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { restartLostNodes } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 const ALL = ["node1", "node2", "node3"];

@@ -2,9 +2,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { setTimeout as delay } from "node:timers/promises";
 import { sendRequests } from "../../../tools/src/demo/requests.ts";
-import { audit } from "../../src/audit.ts";
-import { docker } from "../../src/cli.ts";
-import { nodesReady, replicasAnswer, restartLostNodes } from "../../src/cluster-setup.ts";
+import { docker } from "../../src/clients/cli.ts";
 import {
   anotherLeader,
   type ClusterTask,
@@ -20,8 +18,10 @@ import {
   seconds,
   Traffic,
   timed,
-} from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+} from "../../src/faults/faults.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { nodesReady, replicasAnswer, restartLostNodes } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { recordTime } from "../../src/timings.ts";
 import { until } from "../../src/wait.ts";
 

@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel } from "../../src/cli.ts";
-import { nodesReady } from "../../src/cluster-setup.ts";
+import { creel } from "../../src/clients/cli.ts";
 import { Ledger } from "../../src/database/ledger.ts";
-import { leader, nodeState, nodesBy, note, processIds, seconds } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+import { leader, nodeState, nodesBy, note, processIds, seconds } from "../../src/faults/faults.ts";
 import {
   changeAddress,
   cutOff,
@@ -15,10 +13,12 @@ import {
   giveOwnDisk,
   type Repair,
   suspend,
-} from "../../src/partial-faults.ts";
+} from "../../src/faults/partial-faults.ts";
+import { nodesReady } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { Webhooks } from "../../src/servers/webhooks.ts";
 import { recordTime, withGoal } from "../../src/timings.ts";
 import { DEADLINE_MS, eventually, until } from "../../src/wait.ts";
-import { Webhooks } from "../../src/webhooks.ts";
 
 /** Within this time a fault has to be known. */
 const PROMISED_MS = 60_000;

@@ -1,10 +1,7 @@
 import assert from "node:assert/strict";
 import { request } from "node:http";
 import { json } from "node:stream/consumers";
-import { audit } from "../../src/audit.ts";
-import { removeServices } from "../../src/cleanup.ts";
-import { docker } from "../../src/cli.ts";
-import { nodesReady, replicasAnswer } from "../../src/cluster-setup.ts";
+import { docker } from "../../src/clients/cli.ts";
 import {
   ids,
   killNow,
@@ -17,9 +14,12 @@ import {
   seconds,
   Traffic,
   timed,
-} from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+} from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { removeServices } from "../../src/lab/cleanup.ts";
+import { nodesReady, replicasAnswer } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const PORT = 8080;

@@ -3,8 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { sendRequests } from "../../../tools/src/demo/requests.ts";
 import { isUp } from "../../../tools/src/lab/state.ts";
-import { audit } from "../../src/audit.ts";
-import { docker } from "../../src/cli.ts";
+import { docker } from "../../src/clients/cli.ts";
 import {
   ids,
   nodesBy,
@@ -14,8 +13,9 @@ import {
   programFile,
   runningTasks,
   serveWeb,
-} from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
+} from "../../src/faults/faults.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { randomFrom } from "../../src/random.ts";
 import { until } from "../../src/wait.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { creel } from "../../src/cli.ts";
-import { replicasAnswer } from "../../src/cluster-setup.ts";
-import { leader, nodesBy, processIds, Traffic } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { leader, nodesBy, processIds, Traffic } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { replicasAnswer } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const ROUNDS = process.env.CREEL_TEST_LONG === undefined ? 1 : 20;

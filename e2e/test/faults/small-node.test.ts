@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { appendFileSync, existsSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { confine, holdMemory, hungryDockerfile, usedMemory, usedPids } from "../../src/confine.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { confine, holdMemory, hungryDockerfile, usedMemory, usedPids } from "../../src/lab/confine.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { Webhooks } from "../../src/servers/webhooks.ts";
 import { eventually, until } from "../../src/wait.ts";
-import { Webhooks } from "../../src/webhooks.ts";
 
 const PIDS = 1_000;
 const LOGS = ["engine.log", "proxy.log"];

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { creel } from "../../src/cli.ts";
-import { timed } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { suspend } from "../../src/partial-faults.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { timed } from "../../src/faults/faults.ts";
+import { suspend } from "../../src/faults/partial-faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const [LEADER, WORKER] = ["node1", "node2"];

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { nodeState } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { Project } from "../../src/clients/project.ts";
+import { nodeState } from "../../src/faults/faults.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 
 describe("creel up while the leader has lost most nodes", () => {
   const fixture = useLab({ nodes: 3, managers: 1 });

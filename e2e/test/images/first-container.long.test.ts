@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { type Cli, docker } from "../../src/cli.ts";
-import { debianArchive } from "../../src/debian.ts";
-import { useLab } from "../../src/fixture.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { TestRegistry } from "../../src/registry.ts";
-import { Terminal } from "../../src/terminal.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { Terminal } from "../../src/clients/terminal.ts";
+import { debianArchive } from "../../src/images/debian.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 
 const PROMPT = /root@[0-9a-f]{12}:\/# *$/;
 

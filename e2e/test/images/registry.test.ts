@@ -4,12 +4,12 @@ import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { TestRegistry } from "../../src/registry.ts";
-import { Terminal } from "../../src/terminal.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { Terminal } from "../../src/clients/terminal.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { recordTime } from "../../src/timings.ts";
 import { until } from "../../src/wait.ts";
 

@@ -5,10 +5,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildImage, tar } from "../../../tools/src/image.ts";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 /** Compresses the input with a program. */

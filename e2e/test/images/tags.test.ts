@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { removeServices } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { ids, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { ids, runningTasks } from "../../src/faults/faults.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { until } from "../../src/wait.ts";
 
 describe("what runs is what the user has named", () => {

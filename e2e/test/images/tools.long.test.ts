@@ -3,12 +3,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { tar } from "../../../tools/src/image.ts";
-import { type Cli, docker } from "../../src/cli.ts";
-import { debianArchive } from "../../src/debian.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxFiles, busyboxImage } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { debianArchive } from "../../src/images/debian.ts";
+import { busyboxFiles, busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 
 const REGISTRY = "127.0.0.1:5000";
 /** Stores of podman and buildah in the test's folder; neither runs a container. */

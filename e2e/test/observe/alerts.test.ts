@@ -6,15 +6,15 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { SMTPServer } from "smtp-server";
-import { removeAll } from "../../src/cleanup.ts";
-import { creel } from "../../src/cli.ts";
-import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
-import { anotherLeader, leader, shortenHeartbeat } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { anotherLeader, leader, shortenHeartbeat } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { removeAll } from "../../src/lab/cleanup.ts";
+import { nodesReady, restartLostNodes } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { Webhooks } from "../../src/servers/webhooks.ts";
 import { eventually, until } from "../../src/wait.ts";
-import { Webhooks } from "../../src/webhooks.ts";
 
 describe("creel status and alerts", () => {
   const fixture = useLab({ nodes: 3, disk: { kind: "ext4", megabytes: 1000 } });

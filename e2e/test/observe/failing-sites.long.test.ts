@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { creel } from "../../src/cli.ts";
-import { useDashboard } from "../../src/dashboard.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { useDashboard } from "../../src/clients/dashboard.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { Webhooks } from "../../src/servers/webhooks.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
-import { Webhooks } from "../../src/webhooks.ts";
 
 /** A server that answers 500 once /errors exists, and stops listening, but goes on running, once /deaf does. */
 const SERVER = `mkdir -p /www/cgi-bin

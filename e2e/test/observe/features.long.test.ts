@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
-import { useDashboard } from "../../src/dashboard.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { assertValidMetrics } from "../../src/prometheus.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { useDashboard } from "../../src/clients/dashboard.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { assertValidMetrics } from "../../src/servers/prometheus.ts";
+import { Webhooks } from "../../src/servers/webhooks.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
-import { Webhooks } from "../../src/webhooks.ts";
 
 describe("alerts, metrics and the dashboard", () => {
   const { fixture, view, shows, press, confirm, assertAccessible } = useDashboard();

@@ -3,11 +3,11 @@ import { spawn } from "node:child_process";
 import { readdirSync, statSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { addUser } from "../../src/users.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { addUser } from "../../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 import { QUICK, useWorld, WAIT_MS } from "../users/world.ts";
 

@@ -14,8 +14,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { removeCgroups } from "../../../tools/src/lab/cgroups.ts";
 import { Rest } from "../../../tools/src/rest.ts";
-import { ociRuntime } from "../../src/bundle.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { ociRuntime } from "../../src/conformance/bundle.ts";
+import { busyboxImage } from "../../src/images/images.ts";
 import { until } from "../../src/wait.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "creel-engines-"));

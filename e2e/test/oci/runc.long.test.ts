@@ -3,8 +3,8 @@ import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ociRuntime } from "../../src/bundle.ts";
-import { Runtime } from "../../src/oci-runtime.ts";
+import { ociRuntime } from "../../src/conformance/bundle.ts";
+import { Runtime } from "../../src/conformance/oci-runtime.ts";
 import { until } from "../../src/wait.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "creel-runc-"));

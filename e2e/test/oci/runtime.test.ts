@@ -12,8 +12,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { busyboxBundle, type OciSpec, ociRuntime } from "../../src/bundle.ts";
-import { Terminal } from "../../src/terminal.ts";
+import { Terminal } from "../../src/clients/terminal.ts";
+import { busyboxBundle, type OciSpec, ociRuntime } from "../../src/conformance/bundle.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "creel-oci-"));

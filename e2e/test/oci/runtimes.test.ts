@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ociRuntime } from "../../src/bundle.ts";
-import { type Cli, docker } from "../../src/cli.ts";
-import { killProgram } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { ociRuntime } from "../../src/conformance/bundle.ts";
+import { killProgram } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "creel-runtimes-"));

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { busyboxBundle, type OciSpec, ociRuntime } from "../../src/bundle.ts";
-import { Runtime } from "../../src/oci-runtime.ts";
+import { busyboxBundle, type OciSpec, ociRuntime } from "../../src/conformance/bundle.ts";
+import { Runtime } from "../../src/conformance/oci-runtime.ts";
 
 const ID = `creel-e2e-specs-${process.pid}`;
 

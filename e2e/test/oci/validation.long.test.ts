@@ -3,8 +3,8 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { ociRuntime } from "../../src/bundle.ts";
-import { validationSuite } from "../../src/validation.ts";
+import { ociRuntime } from "../../src/conformance/bundle.ts";
+import { validationSuite } from "../../src/conformance/validation.ts";
 import { reserved } from "../../vm/guest/cgroup.ts";
 
 /** Their tests, as README.md explains them; the count of assertions that do not hold. */

@@ -3,12 +3,12 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removeContainers, removeServices } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { LegacyPlugin } from "../../src/plugins.ts";
-import { addUser } from "../../src/users.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { addUser } from "../../src/clients/users.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { removeContainers, removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { LegacyPlugin } from "../../src/servers/plugins.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 const WAIT_MS = 120_000;

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { activateNodes, removeServices } from "../../src/cleanup.ts";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { createCluster, joinCluster, leaveCluster } from "../../src/cluster-setup.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { packRclone, packTestPlugin } from "../../src/plugins.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { activateNodes, removeServices } from "../../src/lab/cleanup.ts";
+import { createCluster, joinCluster, leaveCluster } from "../../src/lab/cluster-setup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { packRclone, packTestPlugin } from "../../src/servers/plugins.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 describe("plugins in a cluster", () => {

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../../tools/src/debian-packages.ts";
-import { type Cli, cliFor, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { CACHE } from "../../src/go.ts";
-import { busyboxImage } from "../../src/images.ts";
-import { LegacyPlugin, ownPluginDirectories, packTestPlugin } from "../../src/plugins.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { type Cli, cliFor, docker } from "../../src/clients/cli.ts";
+import { CACHE } from "../../src/conformance/go.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { LegacyPlugin, ownPluginDirectories, packTestPlugin } from "../../src/servers/plugins.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { until } from "../../src/wait.ts";
 
 describe("plugins with Creel and with dockerd 26.1", function () {

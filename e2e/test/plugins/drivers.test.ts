@@ -1,7 +1,7 @@
-import { removeContainers } from "../../src/cleanup.ts";
-import { docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { removeContainers } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { logCases } from "./drivers/logs.ts";
 import { networkCases } from "./drivers/networks.ts";
 import { volumeCases } from "./drivers/volumes.ts";

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { killProgram } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { findLeaks } from "../../src/host-leaks.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { callsIn, packTestPlugin } from "../../src/plugins.ts";
-import { raw } from "../../src/raw.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { raw } from "../../src/clients/raw.ts";
+import { killProgram } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { findLeaks } from "../../src/inspect/host-leaks.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { callsIn, packTestPlugin } from "../../src/servers/plugins.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 describe("managed plugins", () => {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
-import { type Cloud, DATABASE, publicAddress, useCloud } from "../../src/cloud.ts";
-import { Firewalld } from "../../src/firewalld.ts";
-import { setUpUfw } from "../../src/ufw.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { type Cloud, DATABASE, publicAddress, useCloud } from "../../src/lab/cloud.ts";
+import { Firewalld } from "../../src/lab/firewalld.ts";
+import { setUpUfw } from "../../src/lab/ufw.ts";
 import { eventually, requireStatus } from "../../src/wait.ts";
 
 const COMPOSE = `services:

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
-import { type Cloud, publicAddress, useCloud } from "../../src/cloud.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { type Cloud, publicAddress, useCloud } from "../../src/lab/cloud.ts";
 import { eventually, requireStatus } from "../../src/wait.ts";
 
 const SECRET = "card-4111-1111";

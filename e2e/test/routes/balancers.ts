@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 import { startDashboard } from "../../../tools/src/dashboard.ts";
-import { creel, docker } from "../../src/cli.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import { ask, createSite, everywhere, seen, settled } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 import { curl, type Edge } from "./edge.ts";

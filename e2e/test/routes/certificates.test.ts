@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { creel, program } from "../../src/cli.ts";
-import { setResolvConf } from "../../src/dns.ts";
-import { useLab } from "../../src/fixture.ts";
+import { creel, program } from "../../src/clients/cli.ts";
+import { setResolvConf } from "../../src/lab/dns.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 
-import { takeOffline } from "../../src/offline.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { type Pebble, startPebble } from "../../src/sites/pebble.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";

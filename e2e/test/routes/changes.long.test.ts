@@ -5,11 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { native } from "../../../tools/src/root.ts";
-import { activateNodes, removeServices } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { killNow, killProgram, leader, note, pidOf } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { hostProcesses } from "../../src/processes.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { killNow, killProgram, leader, note, pidOf } from "../../src/faults/faults.ts";
+import { hostProcesses } from "../../src/inspect/processes.ts";
+import { activateNodes, removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { type Pebble, startPebble } from "../../src/sites/pebble.ts";
 import {
   ask,

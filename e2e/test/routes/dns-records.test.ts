@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { useLab } from "../../src/fixture.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { Project } from "../../src/clients/project.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { LabDns } from "../../src/sites/lab-dns.ts";
 import { ask } from "../../src/sites/sites.ts";
 import { eventually, until } from "../../src/wait.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { setResolvConf } from "../../src/dns.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { setResolvConf } from "../../src/lab/dns.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { startKnot } from "../../src/sites/knot.ts";
 import { type Pebble, startPebble } from "../../src/sites/pebble.ts";
 import { ask } from "../../src/sites/sites.ts";

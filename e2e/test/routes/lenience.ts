@@ -9,7 +9,7 @@ import { Duplex } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
-import { program } from "../../src/cli.ts";
+import { program } from "../../src/clients/cli.ts";
 import { ask, seen } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 import { curl, type Edge } from "./edge.ts";

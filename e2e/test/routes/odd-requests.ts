@@ -8,9 +8,9 @@ import { connect as connectHttp2, constants } from "node:http2";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { docker } from "../../src/cli.ts";
-import type { Fixture } from "../../src/fixture.ts";
-import { gatewayAddress } from "../../src/gateway-address.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { gatewayAddress } from "../../src/inspect/gateway-address.ts";
+import type { Fixture } from "../../src/lab/fixture.ts";
 import { ask, everywhere, proxiesOf, type Seen, seen } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { Client, credentials, status } from "@grpc/grpc-js";
 import { buildImage } from "../../../tools/src/image.ts";
 import { unpacked } from "../../../tools/src/servers.ts";
-import { removeAll, removeServices } from "../../src/cleanup.ts";
-import { creel, docker, program } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxFiles, loadEverywhere, loadTestImages, withLibraries } from "../../src/images.ts";
+import { creel, docker, program } from "../../src/clients/cli.ts";
+import { busyboxFiles, loadEverywhere, loadTestImages, withLibraries } from "../../src/images/images.ts";
+import { removeAll, removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import {
   ask,
   createSite,

@@ -6,8 +6,9 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { connect } from "node:tls";
 import { createGunzip, gunzipSync, zstdDecompressSync } from "node:zlib";
-import { creel, program } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
+import { creel, program } from "../../src/clients/cli.ts";
+import { addUser } from "../../src/clients/users.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import {
   ask,
   createSite,
@@ -17,7 +18,6 @@ import {
   siteArguments,
   siteAuthority,
 } from "../../src/sites/sites.ts";
-import { addUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 import { balancers } from "./balancers.ts";
 import { curl, type Edge } from "./edge.ts";

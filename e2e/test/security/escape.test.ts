@@ -4,10 +4,10 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { native } from "../../../tools/src/root.ts";
-import { answers, attackFiles, attackImage } from "../../src/attacks.ts";
-import { busyboxBundle, ociRuntime } from "../../src/bundle.ts";
-import { type Cli, docker, program } from "../../src/cli.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, docker, program } from "../../src/clients/cli.ts";
+import { busyboxBundle, ociRuntime } from "../../src/conformance/bundle.ts";
+import { answers, attackFiles, attackImage } from "../../src/faults/attacks.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const HIDDEN = [

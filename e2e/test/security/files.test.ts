@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Header, pack } from "tar-stream";
-import { attackImage } from "../../src/attacks.ts";
-import { type Cli, docker } from "../../src/cli.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { attackImage } from "../../src/faults/attacks.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 describe("a container that replaces files by links", () => {

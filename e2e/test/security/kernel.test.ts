@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { answers, attackImage } from "../../src/attacks.ts";
-import { type Cli, docker } from "../../src/cli.ts";
-import { hostProcesses, memoryHolds } from "../../src/processes.ts";
-import { useSharedEngine } from "../../src/shared-lab.ts";
+import { type Cli, docker } from "../../src/clients/cli.ts";
+import { answers, attackImage } from "../../src/faults/attacks.ts";
+import { hostProcesses, memoryHolds } from "../../src/inspect/processes.ts";
+import { useSharedEngine } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const UNWRITABLE = [

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { busyboxImage } from "../../src/images.ts";
+import { busyboxImage } from "../../src/images/images.ts";
 import { until } from "../../src/wait.ts";
 import { type Server, WAIT_MS } from "./server.ts";
 

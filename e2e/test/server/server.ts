@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { packDebian } from "../../../tools/src/package/debian.ts";
 import { writeTree } from "../../../tools/src/package/tree.ts";
 import { VmCluster } from "../../../tools/src/vm/machines.ts";
-import { cliOf, cliWith } from "../../src/cli.ts";
-import { SshClient } from "../../src/ssh-client.ts";
+import { cliOf, cliWith } from "../../src/clients/cli.ts";
+import { SshClient } from "../../src/clients/ssh-client.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
 /** Enough for an emulated machine on a busy host. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { audit, differences } from "../../src/audit.ts";
-import { docker } from "../../src/cli.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { useSharedCluster } from "../../src/shared-lab.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit, differences } from "../../src/inspect/audit.ts";
+import { useSharedCluster } from "../../src/lab/shared-lab.ts";
 
 describe("the audit", () => {
   const fixture = useSharedCluster();

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { docker } from "../../src/cli.ts";
-import { runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { runningTasks } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 import type { Json } from "./flags/row.ts";
 

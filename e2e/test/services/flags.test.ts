@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { removeAll, removeServices } from "../../src/cleanup.ts";
-import { type Cli, creel, docker } from "../../src/cli.ts";
-import { ids } from "../../src/faults.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { useSharedCluster } from "../../src/shared-lab.ts";
+import { type Cli, creel, docker } from "../../src/clients/cli.ts";
+import { ids } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { removeAll, removeServices } from "../../src/lab/cleanup.ts";
+import { useSharedCluster } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 import { CREATE, USER } from "./flags/create.ts";
 import { check, flagsOf, lines, type Seen } from "./flags/row.ts";

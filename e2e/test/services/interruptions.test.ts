@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { shutDown } from "../../acceptance/machines.ts";
-import { removeAll } from "../../src/cleanup.ts";
-import { docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { removeAll } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 /** Slow to start and to answer. Like php-fpm, it abandons its requests at the stop signal, and exits with 0. */

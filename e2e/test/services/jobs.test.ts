@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { audit } from "../../src/audit.ts";
-import { removeServices } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("jobs", () => {

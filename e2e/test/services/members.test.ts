@@ -1,13 +1,21 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { creel, docker } from "../../src/cli.ts";
-import { type ClusterTask, ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { addUser } from "../../src/users.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { addUser } from "../../src/clients/users.ts";
+import {
+  type ClusterTask,
+  ids,
+  nodesBy,
+  note,
+  runningTasks,
+  seconds,
+  timed,
+} from "../../src/faults/faults.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const PORT = 8080;

@@ -3,12 +3,12 @@ import { createSocket } from "node:dgram";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { audit } from "../../src/audit.ts";
-import { activateNodes, removeAll } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { killNow, processIds, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { killNow, processIds, runningTasks } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { activateNodes, removeAll } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 describe("services and the resources of their nodes", () => {

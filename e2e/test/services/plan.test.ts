@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TaskView } from "../../../tools/src/demo/service.ts";
-import { audit } from "../../src/audit.ts";
-import { activateNodes, removeServices } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { raw } from "../../src/raw.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { raw } from "../../src/clients/raw.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { activateNodes, removeServices } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { eventually } from "../../src/wait.ts";
 
 interface Plan {

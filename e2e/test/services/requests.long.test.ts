@@ -1,12 +1,20 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import { audit } from "../../src/audit.ts";
-import { activateNodes } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { killProgram, leader, nodeState, note, processIds, runningTasks, seconds } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { type SteadyReport, steadyTraffic } from "../../src/steady-traffic.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { type SteadyReport, steadyTraffic } from "../../src/clients/steady-traffic.ts";
+import {
+  killProgram,
+  leader,
+  nodeState,
+  note,
+  processIds,
+  runningTasks,
+  seconds,
+} from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { activateNodes } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 const PORT = 8080;

@@ -3,11 +3,11 @@ import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Callers } from "../../../tools/src/callers.ts";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { useDashboard } from "../../src/dashboard.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { useDashboard } from "../../src/clients/dashboard.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { createSite, everywhere, prepareSites, settled } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { audit } from "../../src/audit.ts";
-import { removeAll } from "../../src/cleanup.ts";
-import { creel, docker, program } from "../../src/cli.ts";
-import { killProgram, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { creel, docker, program } from "../../src/clients/cli.ts";
+import { killProgram, runningTasks } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { removeAll } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 
 /** In every secret value of this file, and nowhere outside of memory. */

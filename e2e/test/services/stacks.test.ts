@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { audit } from "../../src/audit.ts";
-import { removeAll } from "../../src/cleanup.ts";
-import { type Cli, completions, creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { type Cli, completions, creel, docker } from "../../src/clients/cli.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { removeAll } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const stack = (name: string) => join(root, "e2e/stacks", name);

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { audit } from "../../src/audit.ts";
-import { activateNodes, removeAll } from "../../src/cleanup.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { nodeState, shortenHeartbeat } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { nodeState, shortenHeartbeat } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { activateNodes, removeAll } from "../../src/lab/cleanup.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 interface Why {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { useLab } from "../../src/fixture.ts";
-import { Project } from "../../src/project.ts";
+import { Project } from "../../src/clients/project.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { ask, everywhere, prepareSites } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 import { program } from "./release-table.ts";

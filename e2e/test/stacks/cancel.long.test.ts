@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { useDashboard } from "../../src/dashboard.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { addUser } from "../../src/users.ts";
+import { useDashboard } from "../../src/clients/dashboard.ts";
+import { Project } from "../../src/clients/project.ts";
+import { addUser } from "../../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 describe("a deployment that hangs", () => {

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { buildImage } from "../../../tools/src/image.ts";
-import { docker } from "../../src/cli.ts";
-import { installed } from "../../src/clients.ts";
+import { redisFiles } from "../../src/apps/storefront.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { installed } from "../../src/clients/clients.ts";
+import { Project } from "../../src/clients/project.ts";
 import { distinct } from "../../src/database/programs.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxFiles } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { filesIn, python, pythonFiles } from "../../src/python.ts";
-import { redisFiles } from "../../src/storefront.ts";
+import { busyboxFiles } from "../../src/images/images.ts";
+import { filesIn, python, pythonFiles } from "../../src/images/python.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const JOBS = `

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join, posix } from "node:path";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { type Random, randomFrom } from "../../src/random.ts";
 
 /** `CREEL_TEST_SEED=n` repeats a run. */

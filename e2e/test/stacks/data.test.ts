@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { creel, docker } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { Terminal } from "../../src/terminal.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { Terminal } from "../../src/clients/terminal.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const IDLE = "image: busybox, command: sleep 1000, stop_signal: SIGKILL";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { addUser } from "../../src/users.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { addUser } from "../../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 
 const QUICK = "stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}}";
 const version = (n: number) => ({ Dockerfile: `FROM busybox\nRUN echo ${n} > /version\nCMD sleep 1000\n` });

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { creel, docker } from "../../src/cli.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { useSharedCluster } from "../../src/shared-lab.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { useSharedCluster } from "../../src/lab/shared-lab.ts";
 
 const QUICK = "stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}}";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { audit } from "../../src/audit.ts";
-import { docker } from "../../src/cli.ts";
-import { killProgram, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { killProgram, runningTasks } from "../../src/faults/faults.ts";
+import { loadTestImages } from "../../src/images/images.ts";
+import { audit } from "../../src/inspect/audit.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { eventually, until } from "../../src/wait.ts";
 
 /** Counts its runs in the container's own files. */

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { type Ci, CiRunner } from "../../src/ci-runner.ts";
-import { creel } from "../../src/cli.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { useSharedCluster } from "../../src/shared-lab.ts";
+import { type Ci, CiRunner } from "../../src/clients/ci-runner.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { USERS_PORT } from "../../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { useSharedCluster } from "../../src/lab/shared-lab.ts";
 import { ask } from "../../src/sites/sites.ts";
-import { USERS_PORT } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 
 const release = (version: number): Record<string, string> => ({

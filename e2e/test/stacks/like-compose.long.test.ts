@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { creel } from "../../src/cli.ts";
-import { pidOf } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { pidOf } from "../../src/faults/faults.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { until } from "../../src/wait.ts";
 
 const quick = (more = "") => `deploy: {update_config: {monitor: 100ms}${more && `, ${more}`}}`;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { useSharedCluster } from "../../src/shared-lab.ts";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { useSharedCluster } from "../../src/lab/shared-lab.ts";
 import { until } from "../../src/wait.ts";
 
 const IDLE =

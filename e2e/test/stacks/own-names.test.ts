@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { Resolver } from "node:dns/promises";
 import { join } from "node:path";
-import { creel, docker, program } from "../../src/cli.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere, withLibraries } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { creel, docker, program } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage, loadEverywhere, withLibraries } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
 import { everywhere } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 

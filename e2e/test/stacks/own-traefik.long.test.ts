@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
-import { traefikImage } from "../../src/traefik-image.ts";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { traefikImage } from "../../src/images/traefik-image.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 
 const compose = (release: string): string => `

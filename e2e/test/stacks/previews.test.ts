@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { imageIds, tracesOfStack, upPreview } from "../../src/previews.ts";
-import { Project } from "../../src/project.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { imageIds, tracesOfStack, upPreview } from "../../src/clients/previews.ts";
+import { Project } from "../../src/clients/project.ts";
+import { addUser } from "../../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { ask } from "../../src/sites/sites.ts";
-import { addUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 
 const FILES = {

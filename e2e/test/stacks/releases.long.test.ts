@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import { creel, docker, type Result } from "../../src/cli.ts";
-import { killProgram, leader } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
-import { Project } from "../../src/project.ts";
+import { creel, docker, type Result } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { killProgram, leader } from "../../src/faults/faults.ts";
+import { useLab } from "../../src/lab/fixture.ts";
 import { ask, prepareSites } from "../../src/sites/sites.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 import { BINDS, FURTHER, program, RELEASES, type Release, WITHOUT_LEADER } from "./release-table.ts";

@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { buildImage } from "../../../tools/src/image.ts";
 import { root } from "../../../tools/src/root.ts";
-import { creel, docker } from "../../src/cli.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
 import { programsImage } from "../../src/database/programs.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxFiles, busyboxImage, loadEverywhere, withLibraries } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { Project } from "../../src/project.ts";
+import { busyboxFiles, busyboxImage, loadEverywhere, withLibraries } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { requireStatus, until } from "../../src/wait.ts";
 
 /** A service that runs until it is stopped, and whose update is not watched for long. */

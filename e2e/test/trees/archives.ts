@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { PYTHON } from "../../src/python.ts";
+import { PYTHON } from "../../src/images/python.ts";
 import type { TreeFixture } from "../../src/trees/fixture.ts";
 import { ALL_METADATA, assertSameTree, readTree, run, unpackWithGnuTar } from "../../src/trees/trees.ts";
 

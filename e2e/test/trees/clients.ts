@@ -4,9 +4,9 @@ import { writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
-import { cliFor, cliWith, creel } from "../../src/cli.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { Project } from "../../src/project.ts";
+import { cliFor, cliWith, creel } from "../../src/clients/cli.ts";
+import { Project } from "../../src/clients/project.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
 import { patient, type TreeFixture } from "../../src/trees/fixture.ts";
 import { assertSameTree, createTextTree, type Property, readTree, run } from "../../src/trees/trees.ts";
 

@@ -1,6 +1,6 @@
 import { join } from "node:path";
-import { NodeDockerd } from "../../src/dockerd.ts";
-import { busyboxImage } from "../../src/images.ts";
+import { busyboxImage } from "../../src/images/images.ts";
+import { NodeDockerd } from "../../src/servers/dockerd.ts";
 import { patient, type TreeFixture } from "../../src/trees/fixture.ts";
 import { assertSameTree, changeTree, readTree, type Tree, unpackWithGnuTar } from "../../src/trees/trees.ts";
 

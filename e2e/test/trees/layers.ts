@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
-import { TestRegistry } from "../../src/registry.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { TestRegistry } from "../../src/servers/registry.ts";
 import { patient, type TreeFixture } from "../../src/trees/fixture.ts";
 import {
   ALL_METADATA,

@@ -1,9 +1,9 @@
 import { join } from "node:path";
-import { creel } from "../../src/cli.ts";
+import { creel } from "../../src/clients/cli.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
-import { nodeState } from "../../src/faults.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { useNewestRestic } from "../../src/storage-servers.ts";
+import { nodeState } from "../../src/faults/faults.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
+import { useNewestRestic } from "../../src/servers/storage-servers.ts";
 import { patient, TIMEOUT_MS, type TreeFixture } from "../../src/trees/fixture.ts";
 import { assertSameTree, changeTree, readTree } from "../../src/trees/trees.ts";
 import { until } from "../../src/wait.ts";

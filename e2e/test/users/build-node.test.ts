@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { creel } from "../../src/cli.ts";
-import { restartLostNodes } from "../../src/cluster-setup.ts";
-import { takeOffline } from "../../src/offline.ts";
+import { creel } from "../../src/clients/cli.ts";
+import { restartLostNodes } from "../../src/lab/cluster-setup.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 import { until } from "../../src/wait.ts";
 import { IDLE, useWorld, WAIT_MS } from "./world.ts";
 

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { type Cli, cliWith } from "../../src/cli.ts";
-import { SshHosts } from "../../src/ssh-hosts.ts";
+import { type Cli, cliWith } from "../../src/clients/cli.ts";
+import { SshHosts } from "../../src/lab/ssh-hosts.ts";
 import { until } from "../../src/wait.ts";
 import { QUICK, WAIT_MS, type World } from "./world.ts";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
+import type { TestUser } from "../../src/clients/users.ts";
 import { type Random, randomFrom } from "../../src/random.ts";
-import type { TestUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 import { ask, knock, QUICK, STACK, serve, WAIT_MS, type World } from "./world.ts";
 

@@ -4,11 +4,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, wr
 import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { cliWithConfig, creel, docker } from "../../src/cli.ts";
-import { dockerPlugins } from "../../src/docker-plugins.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { addUser, callOverTls, type TestUser, USERS_PORT } from "../../src/users.ts";
+import { cliWithConfig, creel, docker } from "../../src/clients/cli.ts";
+import { addUser, callOverTls, type TestUser, USERS_PORT } from "../../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { dockerPlugins } from "../../src/servers/docker-plugins.ts";
 import { until } from "../../src/wait.ts";
 import { REFUSED_IN_SERVICES, refusedInTasks } from "./refused.ts";
 

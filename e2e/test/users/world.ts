@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Lab, LabOptions } from "../../../tools/src/lab/lab.ts";
-import { type Cli, creel } from "../../src/cli.ts";
-import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
-import { takeOffline } from "../../src/offline.ts";
-import { addUser, type TestUser } from "../../src/users.ts";
+import { type Cli, creel } from "../../src/clients/cli.ts";
+import { addUser, type TestUser } from "../../src/clients/users.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
+import { useLab } from "../../src/lab/fixture.ts";
+import { takeOffline } from "../../src/lab/offline.ts";
 
 export const STACK = "com.docker.stack.namespace";
 export const WAIT_MS = 120_000;

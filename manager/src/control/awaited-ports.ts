@@ -1,5 +1,5 @@
 import type { PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { findPortClash, isIngress, type StoreView, stackOf } from "../store/mod.ts";
+import { findPortClash, isIngress, type StoreView, stackOf } from "../state/store/mod.ts";
 
 /**
  * Lets an updated service await ports that another service of its stack publishes: `docker stack deploy` updates the services

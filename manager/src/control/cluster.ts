@@ -2,11 +2,11 @@ import { CreelError, invalid, type Millis } from "@creel/shared";
 import type { UpdateCluster } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Cluster, ClusterSpec, RootCa } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionProbeFailure } from "@creel/shared/network-encryption";
-import { MIN_CERT_LIFE_MS, type RootKeys } from "../ca/certificates.ts";
-import { newRotation } from "../ca/root-rotation.ts";
-import { newToken } from "../ca/tokens.ts";
-import { newUnlockKey } from "../ca/unlock-key.ts";
-import { parseCidr } from "../store/mod.ts";
+import { MIN_CERT_LIFE_MS, type RootKeys } from "../cluster/ca/certificates.ts";
+import { newRotation } from "../cluster/ca/root-rotation.ts";
+import { newToken } from "../cluster/ca/tokens.ts";
+import { newUnlockKey } from "../cluster/ca/unlock-key.ts";
+import { parseCidr } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
 const MIN_TOKEN_TTL_MS = 1_000;

@@ -1,7 +1,7 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
-import { CONFIGS, SECRETS } from "../secrets-and-configs.ts";
+import { CONFIGS, SECRETS } from "../state/secrets-and-configs.ts";
 import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
 import type { Handlers, Proposal, RequestContext } from "./proposal.ts";

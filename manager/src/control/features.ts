@@ -8,7 +8,7 @@ import {
   requireSupported,
 } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { StoreView } from "../store/mod.ts";
+import type { StoreView } from "../state/store/mod.ts";
 
 type RequestName = NonNullable<ControlRequest["kind"]>["$case"];
 

@@ -2,7 +2,14 @@ import { createHash } from "node:crypto";
 import { CreelError, invalid } from "@creel/shared";
 import type { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { formatAddress, ipv4Of, ipv6Of, parseRange, withoutHostBits } from "@creel/shared/overlay-addresses";
-import { formatCidr, freeSubnet, gatewayOf, parseCidr, type StoreView, takenSubnets } from "../store/mod.ts";
+import {
+  formatCidr,
+  freeSubnet,
+  gatewayOf,
+  parseCidr,
+  type StoreView,
+  takenSubnets,
+} from "../state/store/mod.ts";
 
 /** Checks the IPv6 settings of a new network, whose IPv4 settings are valid. Returns its IPv6 subnet; empty if it has none. */
 export function ipv6Subnet(id: string, spec: NetworkSpec, view: StoreView): string {

@@ -13,7 +13,7 @@ import {
   rangesOf,
   type StoreView,
   takenSubnets,
-} from "../store/mod.ts";
+} from "../state/store/mod.ts";
 import { ipv6Subnet } from "./network-ipv6.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkName } from "./validation.ts";

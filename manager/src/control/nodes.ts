@@ -3,8 +3,8 @@ import { levelOf } from "@creel/shared/features";
 import type { RemoveNode, UpdateNode } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { PUBLIC_ADDRESS_LABEL, parsePublicAddresses } from "@creel/shared/public-address";
-import { forgetVolumesOn } from "../locations/mod.ts";
-import { requireLevelOfManager } from "../membership/feature-level.ts";
+import { requireLevelOfManager } from "../cluster/membership/feature-level.ts";
+import { forgetVolumesOn } from "../state/locations/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
 /** Changes a node's labels, availability or role. */

@@ -1,5 +1,5 @@
 import type { PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isIngress, portName } from "../store/mod.ts";
+import { isIngress, portName } from "../state/store/mod.ts";
 
 /**
  * A port cannot be published both in host mode and by the routing mesh. Clients ask for both when they mean to change the

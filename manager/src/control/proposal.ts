@@ -7,7 +7,7 @@ import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import type { RaftStatus } from "node-raft-server";
-import type { StoreView } from "../store/mod.ts";
+import type { StoreView } from "../state/store/mod.ts";
 
 /** What a request is checked against and carried out with. */
 export interface RequestContext {

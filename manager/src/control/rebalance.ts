@@ -1,6 +1,6 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { StartRebalance } from "@creel/shared/gen/cluster/v1/control.ts";
-import { planMoves } from "../scheduler/mod.ts";
+import { planMoves } from "../orchestration/scheduler/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
 const MAX_MOVES = 10_000;

@@ -12,8 +12,8 @@ import {
   SECRETS,
   SECRETS_AND_CONFIGS,
   type SecretOrConfigKind,
-} from "../secrets-and-configs.ts";
-import type { StoreView } from "../store/mod.ts";
+} from "../state/secrets-and-configs.ts";
+import type { StoreView } from "../state/store/mod.ts";
 
 const MAX_MODE = 0o7777;
 /** Limit for the values of one service: nodes keep a task's values in memory, temporarily up to three copies. */

@@ -1,7 +1,7 @@
 import { CreelError, invalid } from "@creel/shared";
 import { UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
-import { isJob, isUpdating, stackOf } from "../store/mod.ts";
+import { isJob, isUpdating, stackOf } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
 /** Replaces a service's tasks with tasks of the same spec. The previous spec stays the one that a rollback restores. */

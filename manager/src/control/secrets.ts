@@ -8,8 +8,8 @@ import type {
   SecretSpec,
   Service,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { keepCompletedTasks, type SecretOrConfigKind, servicesUsing } from "../secrets-and-configs.ts";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { keepCompletedTasks, type SecretOrConfigKind, servicesUsing } from "../state/secrets-and-configs.ts";
+import { type StoreView, stackOf } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkTemplate } from "./templates.ts";
 

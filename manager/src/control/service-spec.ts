@@ -12,8 +12,8 @@ import type {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Healthcheck, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { parseReference } from "@creel/shared/image-reference";
-import { parseConstraint } from "../scheduler/mod.ts";
-import { parseIp } from "../store/mod.ts";
+import { parseConstraint } from "../orchestration/scheduler/mod.ts";
+import { parseIp } from "../state/store/mod.ts";
 import { checkReferences } from "./references.ts";
 import { checkSpecLimits } from "./spec-limits.ts";
 import { checkTemplate } from "./templates.ts";

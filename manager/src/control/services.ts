@@ -8,10 +8,10 @@ import {
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostAccessOf } from "@creel/shared/host-access";
-import { restoredSpec } from "../loops/actions.ts";
-import { withPortTrial } from "../loops/updater/port-trial.ts";
-import { scalingAfter, withRuledReplicas } from "../scaling-rule.ts";
-import { unfitOf } from "../scheduler/mod.ts";
+import { restoredSpec } from "../orchestration/loops/actions.ts";
+import { withPortTrial } from "../orchestration/loops/updater/port-trial.ts";
+import { unfitOf } from "../orchestration/scheduler/mod.ts";
+import { scalingAfter, withRuledReplicas } from "../state/feature-state/scaling-rule.ts";
 import {
   findPortClash,
   isIngress,
@@ -19,7 +19,7 @@ import {
   portName,
   type StoreView,
   withRequestedPorts,
-} from "../store/mod.ts";
+} from "../state/store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { Fitted, Proposal, RequestContext } from "./proposal.ts";

@@ -1,4 +1,4 @@
-import type { ChangeSet } from "../store/mod.ts";
+import type { ChangeSet } from "../state/store/mod.ts";
 
 interface Versioned {
   meta?: { version: number } | undefined;

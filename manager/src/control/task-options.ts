@@ -4,7 +4,7 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isMacAddress, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { joinedServices, MAX_SENT_BYTES, sentParts } from "@creel/shared/stack";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../state/store/mod.ts";
 
 /** Refuses sent files that are not stored for the stack, and namespaces of services that do not exist. */
 export function checkStackReferences(spec: ServiceSpec, view: StoreView): void {

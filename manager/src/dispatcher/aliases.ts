@@ -1,8 +1,8 @@
 import { replicaName } from "@creel/shared/compose-names";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { stackDomain } from "@creel/shared/stack";
-import { isPreview } from "../feature-state/mod.ts";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { isPreview } from "../state/feature-state/mod.ts";
+import { type StoreView, stackOf } from "../state/store/mod.ts";
 
 /**
  * The DNS names that a service's aliases give it on a network. On another's network, a preview has them only in its stack's domain,

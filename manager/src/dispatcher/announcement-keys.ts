@@ -2,8 +2,8 @@
 // runtime-native/net/src/types/announcement.rs uses these keys.
 import { createHmac } from "node:crypto";
 import type { AnnouncementKeys } from "@creel/shared/gen/engine/v1/network.ts";
-import { mayStillServe } from "../loops/lost-tasks.ts";
-import type { ChangeSet, StoreView } from "../store/mod.ts";
+import { mayStillServe } from "../orchestration/loops/lost-tasks.ts";
+import type { ChangeSet, StoreView } from "../state/store/mod.ts";
 
 /** Issues each node's keys for a network. */
 export class AnnouncementKeyIssuer {

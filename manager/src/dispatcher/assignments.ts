@@ -6,11 +6,11 @@ import {
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { dataVolumes, isNeeded, leasesOn } from "../locations/mod.ts";
-import { containerSource } from "../loops/identity/containers.ts";
-import { specWithHostname } from "../loops/identity/host-names.ts";
-import { isComposeService } from "../loops/identity/policy.ts";
-import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { containerSource } from "../orchestration/loops/identity/containers.ts";
+import { specWithHostname } from "../orchestration/loops/identity/host-names.ts";
+import { isComposeService } from "../orchestration/loops/identity/policy.ts";
+import { dataVolumes, isNeeded, leasesOn } from "../state/locations/mod.ts";
+import { isFinished, isLive, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { primariesOf } from "./primaries.ts";
 import { type Routing, RoutingTracker } from "./routing.ts";

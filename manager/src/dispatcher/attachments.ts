@@ -6,7 +6,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { Network, NodeAttachment } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ipv4Of, parseRange } from "@creel/shared/overlay-addresses";
-import type { StoreView } from "../store/mod.ts";
+import type { StoreView } from "../state/store/mod.ts";
 
 /** Limit of attachments per node, as each uses an address and is sent to all nodes on the network. */
 const MAX_ATTACHMENTS = 1_000;

@@ -20,12 +20,12 @@ import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
 import type { AuthenticatedCall, Caller } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
-import { trustedRoots } from "../ca/root-rotation.ts";
-import { peerHost } from "../grpc/addresses.ts";
-import { errorStatus, unaryMethod } from "../grpc/unary-method.ts";
-import { effectiveRole } from "../membership/roles.ts";
-import { Batcher } from "../replica/batcher.ts";
-import type { Replica } from "../replica/replica.ts";
+import { trustedRoots } from "../cluster/ca/root-rotation.ts";
+import { peerHost } from "../cluster/grpc/addresses.ts";
+import { errorStatus, unaryMethod } from "../cluster/grpc/unary-method.ts";
+import { effectiveRole } from "../cluster/membership/roles.ts";
+import { Batcher } from "../state/replica/batcher.ts";
+import type { Replica } from "../state/replica/replica.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -33,7 +33,7 @@ import {
   isFinished,
   type StoreView,
   type TaskRecord,
-} from "../store/mod.ts";
+} from "../state/store/mod.ts";
 import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, isDrained } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";

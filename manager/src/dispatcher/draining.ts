@@ -2,9 +2,9 @@ import { type Clock, elapsed, type Millis, type Timer } from "@creel/shared";
 import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
-import { mayStillServe } from "../loops/lost-tasks.ts";
-import { SlotFinder } from "../loops/slots.ts";
-import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { mayStillServe } from "../orchestration/loops/lost-tasks.ts";
+import { SlotFinder } from "../orchestration/loops/slots.ts";
+import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 

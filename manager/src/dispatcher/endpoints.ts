@@ -12,11 +12,11 @@ import { LEASES } from "@creel/shared/kinds/failover";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { policyOf } from "@creel/shared/policy";
 import { expandName, taskName } from "@creel/shared/task-template";
-import { replannedServices } from "../feature-state/mod.ts";
-import { defaultHostname, specWithHostname } from "../loops/identity/host-names.ts";
-import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../loops/lost-tasks.ts";
-import { heldUntil } from "../loops/replacement.ts";
-import { SlotFinder } from "../loops/slots.ts";
+import { defaultHostname, specWithHostname } from "../orchestration/loops/identity/host-names.ts";
+import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
+import { heldUntil } from "../orchestration/loops/replacement.ts";
+import { SlotFinder } from "../orchestration/loops/slots.ts";
+import { replannedServices } from "../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
   type ChangeSet,
@@ -27,7 +27,7 @@ import {
   preferListening,
   type StoreView,
   type TaskRecord,
-} from "../store/mod.ts";
+} from "../state/store/mod.ts";
 import { aliasNames, replicaNames } from "./aliases.ts";
 import { AnnouncementKeyIssuer } from "./announcement-keys.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";

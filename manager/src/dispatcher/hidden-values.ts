@@ -1,6 +1,6 @@
 import type { StatusReport } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { hiding, valuesInUse } from "@creel/shared/kinds/stack-env";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../state/store/mod.ts";
 
 type Updates = StatusReport["updates"];
 

@@ -1,5 +1,5 @@
 import type { Clock, Millis, Timer } from "@creel/shared";
-import type { StoreView } from "../store/mod.ts";
+import type { StoreView } from "../state/store/mod.ts";
 
 /** A node is down after this many missed heartbeats. */
 export const GRACE_PERIODS = 3;

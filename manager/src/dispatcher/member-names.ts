@@ -1,7 +1,7 @@
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Backend } from "@creel/shared/gen/engine/v1/network.ts";
-import { byAge } from "../loops/slots.ts";
-import { isDown, isFinished, isWanted, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { byAge } from "../orchestration/loops/slots.ts";
+import { isDown, isFinished, isWanted, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import { aliasNames } from "./aliases.ts";
 
 /** The members' lasting names on a network: each name of the service with the slot's number. They do not depend on health. */

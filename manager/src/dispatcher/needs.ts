@@ -7,9 +7,9 @@ import { isTemplate, policyOf } from "@creel/shared/policy";
 import { serviceImages } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
-import { isActive, leavesOriginals, replacesData } from "../locations/mod.ts";
-import { replicasIn } from "../scaling-rule.ts";
-import { type ChangeSet, changesOf, isJob, nextTask, type StoreView } from "../store/mod.ts";
+import { replicasIn } from "../state/feature-state/scaling-rule.ts";
+import { isActive, leavesOriginals, replacesData } from "../state/locations/mod.ts";
+import { type ChangeSet, changesOf, isJob, nextTask, type StoreView } from "../state/store/mod.ts";
 
 /** Of the slots that a template gives a volume each, so many are looked at for each node. */
 const MAX_SLOTS = 100;

@@ -7,9 +7,9 @@ import {
   type NodeStatus,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasExclusiveTask, tasksToHandOver } from "../loops/nodes/shutdown.ts";
-import type { Batcher } from "../replica/batcher.ts";
-import type { Replica } from "../replica/replica.ts";
+import { hasExclusiveTask, tasksToHandOver } from "../orchestration/loops/nodes/shutdown.ts";
+import type { Batcher } from "../state/replica/batcher.ts";
+import type { Replica } from "../state/replica/replica.ts";
 import {
   isAwaited,
   isDown,
@@ -20,7 +20,7 @@ import {
   LEFT,
   type StoreView,
   type TaskRecord,
-} from "../store/mod.ts";
+} from "../state/store/mod.ts";
 import { GRACE_PERIODS, Liveness } from "./liveness.ts";
 
 /** A leader that has lost most nodes at once waits for so many more heartbeat periods before it takes them for down. */

@@ -1,5 +1,5 @@
 import type { Primaries } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import { isWanted, type StoreView } from "../store/mod.ts";
+import { isWanted, type StoreView } from "../state/store/mod.ts";
 
 const known = new WeakMap<StoreView, Primaries>();
 

@@ -1,5 +1,5 @@
 import type { RoutingEntry, RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
-import type { ChangeSet, StoreView } from "../store/mod.ts";
+import type { ChangeSet, StoreView } from "../state/store/mod.ts";
 
 /** The table that all nodes get for their proxies. */
 export interface Routing {

@@ -2,8 +2,8 @@ import type { AssignedData, DataKey } from "@creel/shared/gen/cluster/v1/dispatc
 import type { TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { sentParts } from "@creel/shared/stack";
-import { SECRETS_AND_CONFIGS } from "../secrets-and-configs.ts";
-import type { StoreView } from "../store/mod.ts";
+import { SECRETS_AND_CONFIGS } from "../state/secrets-and-configs.ts";
+import type { StoreView } from "../state/store/mod.ts";
 
 /** A message is full once its values reach this size. */
 const MESSAGE_BYTES = 4 << 20;

@@ -12,7 +12,7 @@ import type {
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
-import type { StoreView } from "../store/mod.ts";
+import type { StoreView } from "../state/store/mod.ts";
 import { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 import type { Routing } from "./routing.ts";

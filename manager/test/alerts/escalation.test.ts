@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { write } from "@creel/shared/kind";
-import { Decider } from "../../src/alerts/decide.ts";
-import type { Finding } from "../../src/causes/finding.ts";
+import type { Finding } from "../../src/diagnostics/causes/finding.ts";
+import { Decider } from "../../src/features/alerts/decide.ts";
 import { Cluster } from "../stacks/cluster.ts";
 
 describe("the alert of a partly reachable node", () => {

@@ -3,14 +3,14 @@ import { LogOffered, LogPiece, LogReceived, LogStream } from "@creel/shared/gen/
 import { BackupRecord, Operation, Phase, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { parseTime, pointFor } from "../../src/backups/continuous/points.ts";
-import { isCurrent, receiverFor } from "../../src/backups/continuous/streams.ts";
-import { breakIn, lateBaseText, unstoredText } from "../../src/backups/continuous/troubles.ts";
-import type { Holding } from "../../src/backups/holding.ts";
-import { holdingsNamed } from "../../src/backups/inventory.ts";
-import { resultOf } from "../../src/backups/results.ts";
-import { defaultConfig } from "../../src/backups/settings.ts";
-import { admit } from "../../src/policy/admission.ts";
+import { parseTime, pointFor } from "../../src/features/backups/continuous/points.ts";
+import { isCurrent, receiverFor } from "../../src/features/backups/continuous/streams.ts";
+import { breakIn, lateBaseText, unstoredText } from "../../src/features/backups/continuous/troubles.ts";
+import type { Holding } from "../../src/features/backups/holding.ts";
+import { holdingsNamed } from "../../src/features/backups/inventory.ts";
+import { resultOf } from "../../src/features/backups/results.ts";
+import { defaultConfig } from "../../src/features/backups/settings.ts";
+import { admit } from "../../src/features/policy/admission.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

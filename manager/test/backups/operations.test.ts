@@ -3,13 +3,13 @@ import type { Operation, RepositorySnapshot } from "@creel/shared/gen/cluster/v1
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { describeVolumes } from "../../src/backups/describe.ts";
-import { backupsOf, moveOf, numbered } from "../../src/backups/requests.ts";
-import { restoreOf } from "../../src/backups/restore.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
-import { createdOn } from "../../src/locations/mod.ts";
+import { describeVolumes } from "../../src/features/backups/describe.ts";
+import { backupsOf, moveOf, numbered } from "../../src/features/backups/requests.ts";
+import { restoreOf } from "../../src/features/backups/restore.ts";
 import { proposalFor } from "../../src/requests.ts";
-import { occupiesNode } from "../../src/store/mod.ts";
+import { createdOn } from "../../src/state/locations/mod.ts";
+import { occupiesNode } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { catalogOf } from "./catalog.ts";

@@ -7,8 +7,8 @@ import {
   issueCertificate,
   newCertificateRequest,
   newRoot,
-} from "../../src/ca/certificates.ts";
-import { newToken, pinnedDigest, rootDigest, sameToken } from "../../src/ca/tokens.ts";
+} from "../../src/cluster/ca/certificates.ts";
+import { newToken, pinnedDigest, rootDigest, sameToken } from "../../src/cluster/ca/tokens.ts";
 
 const NOW = Date.UTC(2026, 10, 24);
 

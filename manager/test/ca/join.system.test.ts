@@ -9,8 +9,8 @@ import {
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { connect, type Identity, LiveIdentity, oneWayTlsCredentials } from "@creel/shared/tls";
-import { issueCertificate, newCertificateRequest } from "../../src/ca/certificates.ts";
-import { signerOf } from "../../src/ca/root-rotation.ts";
+import { issueCertificate, newCertificateRequest } from "../../src/cluster/ca/certificates.ts";
+import { signerOf } from "../../src/cluster/ca/root-rotation.ts";
 import { joinCluster, newCluster, renewalDelay, renewIdentity } from "../../src/mod.ts";
 import { TestAgent } from "../harness/agent.ts";
 import { TestCluster, until } from "../harness/cluster.ts";

@@ -9,10 +9,10 @@ import {
   newRoot,
   ROOT_BACKDATE_MS,
   type RootKeys,
-} from "../../src/ca/certificates.ts";
-import { newRotation, signerOf, trustedRoots } from "../../src/ca/root-rotation.ts";
-import { pinnedDigest, rootDigest } from "../../src/ca/tokens.ts";
-import { newUnlockKey, parseUnlockKey } from "../../src/ca/unlock-key.ts";
+} from "../../src/cluster/ca/certificates.ts";
+import { newRotation, signerOf, trustedRoots } from "../../src/cluster/ca/root-rotation.ts";
+import { pinnedDigest, rootDigest } from "../../src/cluster/ca/tokens.ts";
+import { newUnlockKey, parseUnlockKey } from "../../src/cluster/ca/unlock-key.ts";
 
 const NOW = Date.UTC(2026, 10, 24);
 const LIFE = 3_600_000;

@@ -7,10 +7,10 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
-import { verdictOfTasks } from "../../src/causes/task-verdict.ts";
-import { type Expectation, verdictOf } from "../../src/causes/verdict.ts";
-import { serviceVerdicts } from "../../src/status/verdicts.ts";
-import { errorCodeOf, isLive, type TaskRecord } from "../../src/store/mod.ts";
+import { verdictOfTasks } from "../../src/diagnostics/causes/task-verdict.ts";
+import { type Expectation, verdictOf } from "../../src/diagnostics/causes/verdict.ts";
+import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
+import { errorCodeOf, isLive, type TaskRecord } from "../../src/state/store/mod.ts";
 import { Cluster } from "../status/support.ts";
 
 type Spec = NonNullable<Parameters<typeof ServiceSpec.fromPartial>[0]>;

@@ -13,10 +13,10 @@ import {
 import { write } from "@creel/shared/kind";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { RaftStatus } from "node-raft-server";
-import type { Facts } from "../../src/causes/finding.ts";
-import { featureLevelOf } from "../../src/replica/features.ts";
+import type { Facts } from "../../src/diagnostics/causes/finding.ts";
+import { nodeFindings } from "../../src/diagnostics/status/nodes.ts";
 import { proposalFor } from "../../src/requests.ts";
-import { nodeFindings } from "../../src/status/nodes.ts";
+import { featureLevelOf } from "../../src/state/replica/features.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

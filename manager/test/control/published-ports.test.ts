@@ -5,11 +5,11 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
-import { stuckText, verdictOf } from "../../src/causes/verdict.ts";
 import { createService, updateService } from "../../src/control/services.ts";
-import type { Replica } from "../../src/replica/replica.ts";
+import { stuckText, verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { Control } from "../../src/requests.ts";
-import { Store } from "../../src/store/mod.ts";
+import type { Replica } from "../../src/state/replica/replica.ts";
+import { Store } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aPort, aServiceSpec, putNetwork, putNode } from "../support/specs.ts";
 

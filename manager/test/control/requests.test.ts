@@ -11,13 +11,13 @@ import {
 import { Healthcheck } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
-import { newNode } from "../../src/ca/service.ts";
+import { newNode } from "../../src/cluster/ca/service.ts";
 import { checkClusterSpec } from "../../src/control/cluster.ts";
 import { createNetwork, removeNetwork } from "../../src/control/networks.ts";
 import { removeNode, updateNode } from "../../src/control/nodes.ts";
 import type { Proposal, RequestContext } from "../../src/control/proposal.ts";
 import { createService, removeService, updateService } from "../../src/control/services.ts";
-import { Store } from "../../src/store/mod.ts";
+import { Store } from "../../src/state/store/mod.ts";
 import { replicated } from "../harness/specs.ts";
 
 describe("control", () => {

@@ -11,8 +11,8 @@ import {
   updateSecretOrConfig,
 } from "../../src/control/secrets.ts";
 import { createService, updateService } from "../../src/control/services.ts";
-import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../../src/secrets-and-configs.ts";
-import { Store } from "../../src/store/mod.ts";
+import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../../src/state/secrets-and-configs.ts";
+import { Store } from "../../src/state/store/mod.ts";
 import { aReference, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 const spec = (name: string, change: Partial<SecretSpec> = {}): SecretSpec => ({

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SpecVersions } from "../../src/control/spec-versions.ts";
-import { isSameServiceSpec } from "../../src/secrets-and-configs.ts";
+import { isSameServiceSpec } from "../../src/state/secrets-and-configs.ts";
 
 describe("versions of specs", () => {
   it("allow an update after a change by the cluster itself, but not after another update", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { ControllerContext } from "../../src/controllers/controller.ts";
-import { Performer } from "../../src/runner/performer.ts";
+import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
+import { Performer } from "../../src/orchestration/runner/performer.ts";
 
 function start() {
   const state = { step: "copy" };

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { createLogger } from "@creel/shared";
-import type { Controller, ControllerContext } from "../../src/controllers/controller.ts";
-import { ControllerRunner } from "../../src/controllers/runner.ts";
-import { Failures } from "../../src/loops/isolation.ts";
-import { noChange } from "../../src/store/mod.ts";
+import type { Controller, ControllerContext } from "../../src/orchestration/controllers/controller.ts";
+import { ControllerRunner } from "../../src/orchestration/controllers/runner.ts";
+import { Failures } from "../../src/orchestration/loops/isolation.ts";
+import { noChange } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
 function start(run: Controller["run"]) {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DrainingTasks } from "../../src/dispatcher/draining.ts";
 import type { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import type { StoreView, TaskRecord } from "../../src/store/mod.ts";
+import type { StoreView, TaskRecord } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
 describe("dispatcher/draining", () => {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { fullNetworks } from "../../src/diagnostics/status/full-networks.ts";
 import { AssignmentTracker } from "../../src/dispatcher/assignments.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import { fullNetworks } from "../../src/status/full-networks.ts";
-import { fullChange } from "../../src/store/mod.ts";
+import { fullChange } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aPort, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Availability, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import { isLive } from "../../src/store/mod.ts";
+import { isLive } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 

@@ -13,17 +13,17 @@ import { write } from "@creel/shared/kind";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
+import { withReachability } from "../../src/features/connectivity/reachability.ts";
+import { reportOf } from "../../src/features/connectivity/survey.ts";
+import { RoutingTable } from "../../src/features/sites/table.ts";
+import { adoptVolume } from "../../src/features/volumes/requests.ts";
 import {
   type LostTaskVerdict,
   lostTaskVerdict,
   type NodeCondition,
   nodeCondition,
-} from "../../src/loops/lost-tasks.ts";
-import { withReachability } from "../../src/paths/reachability.ts";
-import { reportOf } from "../../src/paths/survey.ts";
-import { RoutingTable } from "../../src/sites/table.ts";
-import { occupiesNode } from "../../src/store/mod.ts";
-import { adoptVolume } from "../../src/volumes/requests.ts";
+} from "../../src/orchestration/loops/lost-tasks.ts";
+import { occupiesNode } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Hello } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { Presence, type PresenceOptions } from "../../src/dispatcher/presence.ts";
-import { isDown, isReady } from "../../src/store/mod.ts";
+import { isDown, isReady } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec } from "../support/specs.ts";

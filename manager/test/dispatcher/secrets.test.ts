@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SecretTracker } from "../../src/dispatcher/secrets.ts";
-import { isLive, Store } from "../../src/store/mod.ts";
+import { isLive, Store } from "../../src/state/store/mod.ts";
 import {
   aNode,
   aReference,

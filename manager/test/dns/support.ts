@@ -3,11 +3,11 @@ import { setImmediate as turn } from "node:timers/promises";
 import { CreelError, createLogger } from "@creel/shared";
 import { PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
-import type { Finding } from "../../src/causes/finding.ts";
-import type { ControllerContext } from "../../src/controllers/controller.ts";
-import { DnsController } from "../../src/dns/controller.ts";
-import { dnsFindings } from "../../src/dns/describe.ts";
-import type { RecordSnapshot } from "../../src/dns/providers/provider.ts";
+import type { Finding } from "../../src/diagnostics/causes/finding.ts";
+import { DnsController } from "../../src/features/dns/controller.ts";
+import { dnsFindings } from "../../src/features/dns/describe.ts";
+import type { RecordSnapshot } from "../../src/features/dns/providers/provider.ts";
+import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { Cluster } from "../stacks/cluster.ts";
 
 export const [A, B, C] = ["203.0.113.1", "203.0.113.2", "203.0.113.3"];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { CreelError, systemClock } from "@creel/shared";
 import type { NodeConnector } from "@creel/shared/tls";
-import { ImageNodes } from "../../src/grpc/image-nodes.ts";
+import { ImageNodes } from "../../src/cluster/grpc/image-nodes.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

@@ -5,7 +5,7 @@ import type { ClusterSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterServer, type Identity, LiveIdentity } from "@creel/shared/tls";
 import { raftTmpdir } from "../../../shared/test/support/raft-tmpdir.ts";
 import { joinCluster, type Manager, type ManagerOptions, newCluster, startManager } from "../../src/mod.ts";
-import type { StoreView } from "../../src/store/mod.ts";
+import type { StoreView } from "../../src/state/store/mod.ts";
 
 const ports = { clock: systemClock, random: systemRandom };
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Node, NodeDescription, type PortConfig, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { fullNetworks } from "../../src/status/full-networks.ts";
+import { fullNetworks } from "../../src/diagnostics/status/full-networks.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aPort, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { createLogger } from "@creel/shared";
 import { FEATURES } from "../../src/all-features.ts";
-import { allLoops } from "../../src/all-loops.ts";
-import { Failures, isolateLoops } from "../../src/loops/isolation.ts";
-import type { NamedLoop } from "../../src/loops/mod.ts";
-import { why } from "../../src/why/why.ts";
+import { why } from "../../src/diagnostics/why/why.ts";
+import { allLoops } from "../../src/orchestration/all-loops.ts";
+import { Failures, isolateLoops } from "../../src/orchestration/loops/isolation.ts";
+import type { NamedLoop } from "../../src/orchestration/loops/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec } from "../support/specs.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Availability, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isLive, type TaskRecord } from "../../src/store/mod.ts";
+import { isLive, type TaskRecord } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

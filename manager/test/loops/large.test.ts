@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { createTasks, newCause } from "../../src/loops/actions.ts";
+import { createTasks, newCause } from "../../src/orchestration/loops/actions.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

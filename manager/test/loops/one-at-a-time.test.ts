@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Availability, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isFinished } from "../../src/store/mod.ts";
+import { isFinished } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

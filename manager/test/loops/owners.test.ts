@@ -6,8 +6,8 @@ import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { DIRECTORY_ID, directoryOf, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/users/checks.ts";
-import { checkNewStacks, withoutImages } from "../../src/users/names.ts";
+import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/features/users/checks.ts";
+import { checkNewStacks, withoutImages } from "../../src/features/users/names.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aSecret, aServiceSpec, aTaskSpec, putNetwork, putSecret } from "../support/specs.ts";
 

@@ -5,7 +5,7 @@ import {
   TaskState,
   TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { TaskRecord } from "../../src/store/mod.ts";
+import type { TaskRecord } from "../../src/state/store/mod.ts";
 import { service } from "../stacks/cluster.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 import { aNetwork, putNetwork } from "../support/specs.ts";

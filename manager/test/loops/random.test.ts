@@ -5,7 +5,7 @@ import {
   type ServiceSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isFinished, isLive, isWanted, type StoreView } from "../../src/store/mod.ts";
+import { isFinished, isLive, isWanted, type StoreView } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aPort, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 

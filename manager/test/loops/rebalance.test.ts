@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Availability, CauseKind, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { planMoves } from "../../src/scheduler/mod.ts";
-import { isWanted } from "../../src/store/mod.ts";
+import { planMoves } from "../../src/orchestration/scheduler/mod.ts";
+import { isWanted } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { replicasOf } from "../../src/causes/replicas.ts";
+import { replicasOf } from "../../src/diagnostics/causes/replicas.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

@@ -4,10 +4,10 @@ import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
-import { describeJob } from "../../src/jobs/describe.ts";
-import { pauseJob, runJob } from "../../src/jobs/requests.ts";
-import { admit } from "../../src/policy/admission.ts";
-import { isLive, occupiesNode } from "../../src/store/mod.ts";
+import { describeJob } from "../../src/features/jobs/describe.ts";
+import { pauseJob, runJob } from "../../src/features/jobs/requests.ts";
+import { admit } from "../../src/features/policy/admission.ts";
+import { isLive, occupiesNode } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aTaskSpec } from "../support/specs.ts";
 

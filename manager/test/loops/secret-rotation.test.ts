@@ -6,8 +6,8 @@ import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { rotateSecretOrConfig } from "../../src/control/secrets.ts";
 import { proposalFor } from "../../src/requests.ts";
-import { SECRETS } from "../../src/secrets-and-configs.ts";
-import { isFinished } from "../../src/store/mod.ts";
+import { SECRETS } from "../../src/state/secrets-and-configs.ts";
+import { isFinished } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aReference, aSecret, aServiceSpec, aTaskSpec, putSecret } from "../support/specs.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import type { Service, ServiceSpec, TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { serviceHealth } from "../../src/diagnostics/status/services.ts";
+import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
+import { whyService } from "../../src/diagnostics/why/service.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import { backendTasks } from "../../src/loops/lost-tasks.ts";
-import { serviceHealth } from "../../src/status/services.ts";
-import { serviceVerdicts } from "../../src/status/verdicts.ts";
-import { fullChange } from "../../src/store/mod.ts";
-import { whyService } from "../../src/why/service.ts";
+import { backendTasks } from "../../src/orchestration/loops/lost-tasks.ts";
+import { fullChange } from "../../src/state/store/mod.ts";
 import { service } from "../stacks/cluster.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 import { aNetwork, putNetwork } from "../support/specs.ts";

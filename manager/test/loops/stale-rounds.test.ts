@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { loopContext } from "../../src/loops/loop.ts";
-import { updater } from "../../src/loops/updater/updater.ts";
-import type { ChangeSet } from "../../src/store/mod.ts";
+import { loopContext } from "../../src/orchestration/loops/loop.ts";
+import { updater } from "../../src/orchestration/loops/updater/updater.ts";
+import type { ChangeSet } from "../../src/state/store/mod.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 
 describe("a round of the updater that a new spec overtakes", () => {

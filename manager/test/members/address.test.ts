@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { verdictOf } from "../../src/causes/verdict.ts";
+import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import { memberFindings } from "../../src/members/describe.ts";
-import { listRoutes } from "../../src/sites/list.ts";
-import { fullChange, isLive } from "../../src/store/mod.ts";
+import { memberFindings } from "../../src/features/members/describe.ts";
+import { listRoutes } from "../../src/features/sites/list.ts";
+import { fullChange, isLive } from "../../src/state/store/mod.ts";
 import { MemberSim } from "./support.ts";
 
 /** Follows the endpoint table as the dispatcher does; the function gives the tasks' addresses behind a name. */

@@ -1,8 +1,8 @@
 import { type Members, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { FEATURES } from "../../src/all-features.ts";
-import { addressedTasks } from "../../src/feature-state/mod.ts";
-import { acceptsTraffic, type TaskRecord } from "../../src/store/mod.ts";
-import { why } from "../../src/why/why.ts";
+import { why } from "../../src/diagnostics/why/why.ts";
+import { addressedTasks } from "../../src/state/feature-state/mod.ts";
+import { acceptsTraffic, type TaskRecord } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 

@@ -3,12 +3,12 @@ import { Availability, TaskState, UpdateConfig } from "@creel/shared/gen/cluster
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { describeOperation } from "../../src/backups/describe.ts";
-import { moveOf } from "../../src/backups/requests.ts";
-import { withdraw } from "../../src/loops/updater/failures.ts";
-import { memberFindings } from "../../src/members/describe.ts";
-import { serviceVerdicts } from "../../src/status/verdicts.ts";
-import { isLive } from "../../src/store/mod.ts";
+import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
+import { describeOperation } from "../../src/features/backups/describe.ts";
+import { moveOf } from "../../src/features/backups/requests.ts";
+import { memberFindings } from "../../src/features/members/describe.ts";
+import { withdraw } from "../../src/orchestration/loops/updater/failures.ts";
+import { isLive } from "../../src/state/store/mod.ts";
 import { MemberSim } from "./support.ts";
 
 const { AVAILABILITY_ACTIVE: ACTIVE, AVAILABILITY_DRAIN: DRAIN } = Availability;

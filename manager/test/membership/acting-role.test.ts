@@ -4,7 +4,7 @@ import { ControlService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RaftService } from "@creel/shared/gen/cluster/v1/raft.ts";
 import type { RaftStatus } from "node-raft-server";
-import { actingRole } from "../../src/membership/roles.ts";
+import { actingRole } from "../../src/cluster/membership/roles.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, putNode } from "../support/specs.ts";
 

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { CreelError, isCreelError } from "@creel/shared";
 import { NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { renewIdentity } from "../../src/mod.ts";
-import { Replica } from "../../src/replica/replica.ts";
+import { Replica } from "../../src/state/replica/replica.ts";
 import { TestAgent } from "../harness/agent.ts";
 import { TestCluster, TestNode, until } from "../harness/cluster.ts";
 

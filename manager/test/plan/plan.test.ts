@@ -3,7 +3,7 @@ import { type Plan, seededRandom, systemClock } from "@creel/shared";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
-import { ChangePlan } from "../../src/plan/plan.ts";
+import { ChangePlan } from "../../src/orchestration/plan/plan.ts";
 import { proposalFor } from "../../src/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";

@@ -4,17 +4,17 @@ import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { policyOf, type StackContext } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { holdingsNamed } from "../../src/backups/inventory.ts";
-import { dumpOf, ownScheduleOf } from "../../src/backups/labels.ts";
-import { protectedIn } from "../../src/failover/policy.ts";
-import { admit } from "../../src/policy/admission.ts";
+import { holdingsNamed } from "../../src/features/backups/inventory.ts";
+import { dumpOf, ownScheduleOf } from "../../src/features/backups/labels.ts";
+import { protectedIn } from "../../src/features/failover/policy.ts";
+import { admit } from "../../src/features/policy/admission.ts";
 import {
   ineffectiveInDeployment,
   ineffectiveInService,
   ineffectiveRisks,
-} from "../../src/policy/ineffective.ts";
-import { overlapOf } from "../../src/stacks/rollout/overlap.ts";
-import { groupsIn } from "../../src/standby/groups.ts";
+} from "../../src/features/policy/ineffective.ts";
+import { overlapOf } from "../../src/features/stacks/rollout/overlap.ts";
+import { groupsIn } from "../../src/features/standby/groups.ts";
 import { Sim } from "../support/sim.ts";
 
 type Fields = Parameters<typeof ServiceSpec.fromPartial>[0];

@@ -10,11 +10,11 @@ import { deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { PREVIEW_SETTINGS, PREVIEWS, previewOf, reservingPrefix } from "@creel/shared/kinds/previews";
 import { STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { Decider } from "../../src/alerts/decide.ts";
-import { includedHoldings } from "../../src/backups/inventory.ts";
-import type { Finding } from "../../src/causes/finding.ts";
+import type { Finding } from "../../src/diagnostics/causes/finding.ts";
 import { aliasNames } from "../../src/dispatcher/aliases.ts";
-import { PREVIEW_REMOVAL } from "../../src/previews/removal.ts";
+import { Decider } from "../../src/features/alerts/decide.ts";
+import { includedHoldings } from "../../src/features/backups/inventory.ts";
+import { PREVIEW_REMOVAL } from "../../src/features/previews/removal.ts";
 import { removeFromNodes } from "../procedures/support.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 

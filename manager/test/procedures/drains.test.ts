@@ -3,10 +3,10 @@ import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DrainNode } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { RequestChecks } from "../../src/control/proposal.ts";
-import { DRAIN } from "../../src/drains/steps.ts";
-import { loopContext } from "../../src/loops/mod.ts";
-import { procedureLoop } from "../../src/procedures/workflow.ts";
-import { isDrained, noChange } from "../../src/store/mod.ts";
+import { DRAIN } from "../../src/features/drains/steps.ts";
+import { procedureLoop } from "../../src/features/procedures/workflow.ts";
+import { loopContext } from "../../src/orchestration/loops/mod.ts";
+import { isDrained, noChange } from "../../src/state/store/mod.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 import { procedureOf } from "./support.ts";
 

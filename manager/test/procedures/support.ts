@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import type { Clock } from "@creel/shared";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
-import type { ControllerContext } from "../../src/controllers/controller.ts";
-import type { StepIo } from "../../src/procedures/procedure.ts";
-import { procedureController } from "../../src/procedures/workflow.ts";
-import { REMOVAL } from "../../src/removals/steps.ts";
+import type { StepIo } from "../../src/features/procedures/procedure.ts";
+import { procedureController } from "../../src/features/procedures/workflow.ts";
+import { REMOVAL } from "../../src/features/removals/steps.ts";
+import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import type { Cluster } from "../stacks/cluster.ts";
 
 /** The stored procedure. */

@@ -9,7 +9,7 @@ import {
   type Reading,
   type Standing,
   see,
-} from "../../src/scaling/load/decide.ts";
+} from "../../src/features/scaling/load/decide.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
 const MINUTE = 60_000;

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { meets } from "../../src/scheduler/constraints.ts";
-import { type Constraint, type ConstraintError, parseConstraint } from "../../src/scheduler/mod.ts";
+import { meets } from "../../src/orchestration/scheduler/constraints.ts";
+import {
+  type Constraint,
+  type ConstraintError,
+  parseConstraint,
+} from "../../src/orchestration/scheduler/mod.ts";
 import { aNode } from "../support/specs.ts";
 
 const base = aNode("n1");

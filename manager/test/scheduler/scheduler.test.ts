@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Availability, NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { explainTask } from "../../src/scheduler/mod.ts";
+import { explainTask } from "../../src/orchestration/scheduler/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aPort, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
 

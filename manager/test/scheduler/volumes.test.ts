@@ -3,9 +3,9 @@ import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeState, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
+import { why } from "../../src/diagnostics/why/why.ts";
 import { proposalFor } from "../../src/requests.ts";
-import { LEFT } from "../../src/store/mod.ts";
-import { why } from "../../src/why/why.ts";
+import { LEFT } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
 

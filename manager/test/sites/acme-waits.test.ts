@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { AcmeError } from "../../src/sites/acme/client.ts";
-import { failureOf, mayAskAnyway } from "../../src/sites/acme/failure.ts";
-import { checkName } from "../../src/sites/name-check.ts";
-import type { Web } from "../../src/sites/web.ts";
+import { AcmeError } from "../../src/features/sites/acme/client.ts";
+import { failureOf, mayAskAnyway } from "../../src/features/sites/acme/failure.ts";
+import { checkName } from "../../src/features/sites/name-check.ts";
+import type { Web } from "../../src/features/sites/web.ts";
 
 const [MINUTE, HOUR, NOW] = [60_000, 3_600_000, 1_800_000_000_000];
 const directory = "https://ca.internal/dir";

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
+import { RoutingTable } from "../../src/features/sites/table.ts";
 import { proposalFor } from "../../src/requests.ts";
-import { RoutingTable } from "../../src/sites/table.ts";
-import { fullChange } from "../../src/store/mod.ts";
+import { fullChange } from "../../src/state/store/mod.ts";
 import { Cluster } from "../status/support.ts";
 
 class Sites extends Cluster {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import { deploymentFindings } from "../../src/stacks/status.ts";
-import { hasFailed } from "../../src/store/mod.ts";
+import { deploymentFindings } from "../../src/features/stacks/status.ts";
+import { hasFailed } from "../../src/state/store/mod.ts";
 import { Cluster, service } from "./cluster.ts";
 import { ProbedCluster, site } from "./probed-cluster.ts";
 

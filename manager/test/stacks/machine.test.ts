@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
-import { decide, type Failure, type StackConditions } from "../../src/stacks/deployments/decision.ts";
+import {
+  decide,
+  type Failure,
+  type StackConditions,
+} from "../../src/features/stacks/deployments/decision.ts";
 import {
   type Capacity,
   type Conditions,
@@ -7,7 +11,7 @@ import {
   type Phase,
   type State,
   transition,
-} from "../../src/stacks/rollout/machine.ts";
+} from "../../src/features/stacks/rollout/machine.ts";
 
 const fault = (text: string) => ({ code: "exited", text }) as const;
 const [regression, stuck, timedOut, urgent, fatal] = [

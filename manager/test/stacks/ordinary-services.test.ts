@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import { overlapOf } from "../../src/stacks/rollout/overlap.ts";
+import { overlapOf } from "../../src/features/stacks/rollout/overlap.ts";
 import { Cluster, service } from "./cluster.ts";
 
 const MINUTE = 60_000;

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { Availability, TaskError, TaskListeners, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
-import { servingTasks } from "../../src/feature-state/mod.ts";
-import { DryRun } from "../../src/plan/dry-run.ts";
+import { DryRun } from "../../src/orchestration/plan/dry-run.ts";
+import { servingTasks } from "../../src/state/feature-state/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Cluster, service } from "./cluster.ts";
 

@@ -3,11 +3,11 @@ import { setImmediate as turn } from "node:timers/promises";
 import { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Answer, type Check, type Content, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import type { ControllerContext } from "../../src/controllers/controller.ts";
-import { servingTasks } from "../../src/feature-state/mod.ts";
-import { probes } from "../../src/stacks/probes/controller.ts";
-import type { Nodes } from "../../src/stacks/probes/nodes.ts";
-import { isLive, type TaskRecord } from "../../src/store/mod.ts";
+import { probes } from "../../src/features/stacks/probes/controller.ts";
+import type { Nodes } from "../../src/features/stacks/probes/nodes.ts";
+import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
+import { servingTasks } from "../../src/state/feature-state/mod.ts";
+import { isLive, type TaskRecord } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Cluster, service } from "./cluster.ts";
 

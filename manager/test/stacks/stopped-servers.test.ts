@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RestartPolicy, TaskState, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { FEATURES } from "../../src/all-features.ts";
-import { healthOf } from "../../src/status/health.ts";
+import { healthOf } from "../../src/diagnostics/status/health.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 import { Cluster, service } from "./cluster.ts";
 

@@ -4,8 +4,8 @@ import { RootCa } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { write } from "@creel/shared/kind";
 import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
-import { newRoot } from "../../src/ca/certificates.ts";
-import { healthOf, statusOf } from "../../src/status/health.ts";
+import { newRoot } from "../../src/cluster/ca/certificates.ts";
+import { healthOf, statusOf } from "../../src/diagnostics/status/health.ts";
 import { Cluster } from "./support.ts";
 
 const DAY_MS = 86_400_000;

@@ -3,7 +3,7 @@ import { Availability, TaskError, TaskState, UpdateConfig } from "@creel/shared/
 import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
-import { summariesOf } from "../../src/status/summaries.ts";
+import { summariesOf } from "../../src/diagnostics/status/summaries.ts";
 import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
 

@@ -4,9 +4,9 @@ import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
-import { cutOffNodes, type Fault, pathFaults } from "../../src/paths/faults.ts";
-import { reportOf, type Survey } from "../../src/paths/survey.ts";
-import { FaultHistory } from "../../src/paths/troubles.ts";
+import { cutOffNodes, type Fault, pathFaults } from "../../src/features/connectivity/faults.ts";
+import { reportOf, type Survey } from "../../src/features/connectivity/survey.ts";
+import { FaultHistory } from "../../src/features/connectivity/troubles.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
 

@@ -1,5 +1,5 @@
 import { FEATURES } from "../../src/all-features.ts";
-import { healthOf, statusOf } from "../../src/status/health.ts";
+import { healthOf, statusOf } from "../../src/diagnostics/status/health.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, putNode } from "../support/specs.ts";
 

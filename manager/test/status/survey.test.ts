@@ -3,8 +3,8 @@ import type { Logger } from "@creel/shared";
 import { TryPathsReply } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import { Surveyor } from "../../src/paths/survey.ts";
-import type { StoreView } from "../../src/store/mod.ts";
+import { Surveyor } from "../../src/features/connectivity/survey.ts";
+import type { StoreView } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
 /** Runs eight rounds, and returns the reports of a node. n0 is the manager. Nothing from n1 reaches n7. */

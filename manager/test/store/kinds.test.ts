@@ -4,7 +4,7 @@ import { Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ABSENT, defineKind, write } from "@creel/shared/kind";
-import { changesOf, encodeSnapshot, Store } from "../../src/store/mod.ts";
+import { changesOf, encodeSnapshot, Store } from "../../src/state/store/mod.ts";
 
 const APPLES = defineKind("apple", Network);
 const PEARS = defineKind("pear", Network);

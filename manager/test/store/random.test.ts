@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Random, seededRandom } from "@creel/shared";
 import { type Action, Entry, type SetRevision } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Cause, type CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { encodeSnapshot, Store, type StoreView, snapshotSlices } from "../../src/store/mod.ts";
+import { encodeSnapshot, Store, type StoreView, snapshotSlices } from "../../src/state/store/mod.ts";
 import {
   aNetwork,
   aNode,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type ChangeSet, mergeChanges, Store } from "../../src/store/mod.ts";
+import { type ChangeSet, mergeChanges, Store } from "../../src/state/store/mod.ts";
 import {
   aNetwork,
   aNode,

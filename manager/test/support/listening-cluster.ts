@@ -1,5 +1,5 @@
 import { TaskListeners, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { TaskRecord } from "../../src/store/mod.ts";
+import type { TaskRecord } from "../../src/state/store/mod.ts";
 import { Cluster } from "../stacks/cluster.ts";
 
 /** A cluster whose nodes report where tasks listen. */

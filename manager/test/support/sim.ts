@@ -12,9 +12,9 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate } from "@creel/shared/task-template";
-import { allLoops } from "../../src/all-loops.ts";
-import { containerSource } from "../../src/loops/identity/containers.ts";
-import { loopContext, runLoops } from "../../src/loops/mod.ts";
+import { allLoops } from "../../src/orchestration/all-loops.ts";
+import { containerSource } from "../../src/orchestration/loops/identity/containers.ts";
+import { loopContext, runLoops } from "../../src/orchestration/loops/mod.ts";
 import {
   type ChangeSet,
   fullChange,
@@ -26,7 +26,7 @@ import {
   Store,
   type StoreView,
   type TaskRecord,
-} from "../../src/store/mod.ts";
+} from "../../src/state/store/mod.ts";
 import { aNode, aService, putNode, putService } from "./specs.ts";
 
 const S = TaskState;

@@ -7,7 +7,7 @@ import {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { FEATURES } from "../../src/all-features.ts";
-import { why } from "../../src/why/why.ts";
+import { why } from "../../src/diagnostics/why/why.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 

@@ -1,4 +1,4 @@
-import { isObject } from "../objects.ts";
+import { isObject } from "../util/objects.ts";
 
 /** An invalid value. */
 export class Wrong {

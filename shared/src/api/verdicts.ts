@@ -1,4 +1,4 @@
-import type { VerdictCode, VerdictState } from "../verdict.ts";
+import type { VerdictCode, VerdictState } from "../diagnostics/verdict.ts";
 import type { Deployment } from "./stacks.ts";
 
 /** Whether a service has converged to its spec, according to the managers. */

@@ -6,8 +6,8 @@ import {
   AlertSilence,
   QueuedAlertMessage,
 } from "../gen/creel/cluster/v1/alerts.ts";
-import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
-import { maxOf } from "../lists.ts";
+import { maxOf } from "../util/lists.ts";
+import { defineKind, type Kind, type Objects, type Stored } from "./kind.ts";
 
 export const ALERT_RECEIVERS = defineKind("alert-receiver", AlertReceiver);
 export const ALERT_SILENCES = defineKind("alert-silence", AlertSilence);

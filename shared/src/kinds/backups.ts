@@ -1,6 +1,6 @@
 import { LogStream } from "../gen/creel/cluster/v1/continuous.ts";
 import { BackupConfig, BackupRecord, Operation, Recovery } from "../gen/creel/cluster/v1/volumes.ts";
-import { defineKind } from "../kind.ts";
+import { defineKind } from "./kind.ts";
 
 /** Backups, restores and moves: those under way, and the last ones that have ended. */
 export const OPERATIONS = defineKind("volume-operation", Operation);

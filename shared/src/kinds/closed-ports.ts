@@ -1,5 +1,5 @@
 import { ClosedPorts } from "../gen/creel/cluster/v1/site_ports.ts";
-import { defineKind, type Kind } from "../kind.ts";
+import { defineKind, type Kind } from "./kind.ts";
 
 /** The nodes to which visitors cannot connect, by the nodes' ids. */
 export const CLOSED_PORTS: Kind<ClosedPorts> = defineKind("closed-ports", ClosedPorts);

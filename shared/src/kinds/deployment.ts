@@ -8,7 +8,7 @@ import {
   type StackService,
   StackValue,
 } from "../gen/creel/cluster/v1/stacks.ts";
-import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
+import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "./kind.ts";
 
 /** The deployments of stacks: the last ten of each. */
 export const DEPLOYMENTS = defineKind("deployment", Deployment);

@@ -1,6 +1,6 @@
-import type { Feature } from "../features.ts";
 import { DnsHoldDown, PublishedHost } from "../gen/creel/cluster/v1/dns.ts";
-import { defineKind, type Kind } from "../kind.ts";
+import type { Feature } from "../release/features.ts";
+import { defineKind, type Kind } from "./kind.ts";
 
 /** Host names whose records follow the healthy nodes. */
 export const PUBLISHED_HOSTS: Kind<PublishedHost> = defineKind("published-host", PublishedHost);

@@ -1,4 +1,3 @@
-import type { Feature } from "../features.ts";
 import type { DockerContainer, UploadedFile } from "../gen/creel/cluster/v1/docker.ts";
 import {
   DockerOrigin,
@@ -7,8 +6,9 @@ import {
   SecondWriter,
 } from "../gen/creel/cluster/v1/docker.ts";
 import type { ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
-import { defineKind, type Kind } from "../kind.ts";
-import { SENT_SUBPATH } from "../stack.ts";
+import type { Feature } from "../release/features.ts";
+import { SENT_SUBPATH } from "../stacks/stack.ts";
+import { defineKind, type Kind } from "./kind.ts";
 
 /** For each stack that came from Docker, how its containers were. */
 export const DOCKER_ORIGINS: Kind<DockerOrigin> = defineKind("docker-origin", DockerOrigin);

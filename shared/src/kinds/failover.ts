@@ -1,5 +1,5 @@
 import { Failover, Lease } from "../gen/creel/cluster/v1/failover.ts";
-import { defineKind, type Kind } from "../kind.ts";
+import { defineKind, type Kind } from "./kind.ts";
 
 /** The leases that the label `creel.failover` asks for. */
 export const LEASES: Kind<Lease> = defineKind("lease", Lease);

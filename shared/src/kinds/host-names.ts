@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { HostNames } from "../gen/creel/cluster/v1/stack_records.ts";
-import { defineKind } from "../kind.ts";
+import { defineKind } from "./kind.ts";
 
 /** The services whose replicas keep their host names, by service name. */
 export const HOST_NAMES = defineKind("host-names", HostNames);

@@ -1,5 +1,5 @@
 import { NodeTrouble, type Symptom, SymptomKind } from "../gen/creel/cluster/v1/node_troubles.ts";
-import { defineKind } from "../kind.ts";
+import { defineKind } from "./kind.ts";
 
 export const NODE_TROUBLES = defineKind("node-trouble", NodeTrouble);
 

@@ -1,5 +1,5 @@
 import { Ownership, ServiceLimits } from "../gen/creel/cluster/v1/users.ts";
-import { defineKind, type Kind } from "../kind.ts";
+import { defineKind, type Kind } from "./kind.ts";
 
 /** To which stacks volumes, images, container names and objects without a stack's label belong. */
 export const OWNERSHIPS: Kind<Ownership> = defineKind("ownership", Ownership);

@@ -1,6 +1,6 @@
-import type { Millis } from "../clock.ts";
 import { Preview, PreviewSettings } from "../gen/creel/cluster/v1/previews.ts";
-import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
+import type { Millis } from "../time/clock.ts";
+import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "./kind.ts";
 
 /** The stacks that were made as previews, by their names. */
 export const PREVIEWS: Kind<Preview> = defineKind("preview", Preview);

@@ -1,6 +1,6 @@
-import type { Feature } from "../features.ts";
 import { Procedure } from "../gen/creel/cluster/v1/procedures.ts";
-import { defineKind, type Kind } from "../kind.ts";
+import type { Feature } from "../release/features.ts";
+import { defineKind, type Kind } from "./kind.ts";
 
 /** Removals of stacks, drains and retirements: those under way, and the last ones that have ended. */
 export const PROCEDURES: Kind<Procedure> = defineKind("procedure", Procedure);

@@ -1,5 +1,5 @@
 import { Overlap, Probation, SiteWatch, UpdatePlan } from "../gen/creel/cluster/v1/probation.ts";
-import { defineKind, type Kind, type Objects } from "../kind.ts";
+import { defineKind, type Kind, type Objects } from "./kind.ts";
 
 /** How far a deployment has come with one service. The stored message keeps its released name. */
 export type Rollout = Probation;

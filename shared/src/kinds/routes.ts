@@ -7,7 +7,7 @@ import {
   NodePause,
   SiteAuthority,
 } from "../gen/creel/cluster/v1/routes.ts";
-import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
+import { defineKind, type Kind, type Objects, type Stored } from "./kind.ts";
 
 /** The id of the only {@link HTTP_SETTINGS}, and of the only {@link SITE_AUTHORITY}. */
 export const ONLY = "cluster";

@@ -1,6 +1,6 @@
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
 import { Sleep, WakeLease } from "../gen/creel/cluster/v1/sleep.ts";
-import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
+import { defineKind, type Kind, type Objects, type Stored } from "./kind.ts";
 import { isRollingOut } from "./rollout.ts";
 
 /** The services that are not awake, by their ids. */

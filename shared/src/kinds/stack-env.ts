@@ -1,7 +1,7 @@
 import { CreelError, isCreelError } from "../errors/error.ts";
 import { EnvValue } from "../gen/creel/cluster/v1/stack_env.ts";
-import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
 import { contentOf, deploymentsOf } from "./deployment.ts";
+import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "./kind.ts";
 
 /** The values of `creel env`, by STACK/NAME. They outlast their stack, as its volumes do. */
 export const STACK_ENV = defineKind("env-value", EnvValue);

@@ -1,7 +1,7 @@
 import type { Node } from "../gen/creel/cluster/v1/objects.ts";
 import { PathKind, type StackPath, StackRecord } from "../gen/creel/cluster/v1/stack_records.ts";
-import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
 import { deploymentsOf } from "./deployment.ts";
+import { defineKind, type Kind, type Objects, type Stored } from "./kind.ts";
 
 /** What the cluster remembers of each stack that `creel up` has deployed, by its name. */
 export const STACK_RECORDS = defineKind("stack-record", StackRecord);

@@ -1,5 +1,5 @@
 import { UserDirectory } from "../gen/creel/cluster/v1/users.ts";
-import { defineKind, type Kind, type Objects } from "../kind.ts";
+import { defineKind, type Kind, type Objects } from "./kind.ts";
 
 /** The cluster's users. There is one such object, from the first user on. */
 export const USERS: Kind<UserDirectory> = defineKind("users", UserDirectory);

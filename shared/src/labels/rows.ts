@@ -1,5 +1,5 @@
 // The rows of the label table, except those for routes.
-import { parsePublicAddresses } from "../public-address.ts";
+import { parsePublicAddresses } from "../host/public-address.ts";
 import {
   boolean,
   command,

@@ -1,8 +1,8 @@
 // The types of label values.
 import { posix } from "node:path";
-import { checkTimes } from "../cron.ts";
-import { durationInMillis } from "../duration.ts";
 import { messageOf } from "../errors/error.ts";
+import { checkTimes } from "../time/cron.ts";
+import { durationInMillis } from "../time/duration.ts";
 
 /** How a label's text becomes a value. */
 export interface ValueType<T> {

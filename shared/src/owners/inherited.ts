@@ -1,7 +1,8 @@
 // Release 0.3.0 gave a deployer each volume that was named after their stack, also one on NFS or of a plugin.
+
+import { isNamedVolume } from "../data/volume-mounts.ts";
 import type { ContainerSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { isNamedVolume } from "../volume-mounts.ts";
 import type { Owners } from "./owners.ts";
 import { hasDriver } from "./resources.ts";
 import { matchesStack, type OwnersView } from "./stack-names.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { stackDomain } from "../stack.ts";
+import { stackDomain } from "../stacks/stack.ts";
 
 /** Whether a volume with this driver and these options has its data elsewhere than in a folder of its own. */
 export function hasDriver(driver: string, options: Record<string, string>): boolean {

@@ -1,9 +1,9 @@
 import type { Config, Network, Node, Secret, Service } from "../gen/creel/cluster/v1/objects.ts";
-import { hasRegistry } from "../image-reference.ts";
-import type { Kind, Objects, Stored } from "../kind.ts";
+import type { Kind, Objects, Stored } from "../kinds/kind.ts";
 import { isLasting, OWNERSHIPS } from "../kinds/owners.ts";
 import { directoryOf } from "../kinds/users.ts";
-import { STACK_LABEL } from "../stack.ts";
+import { hasRegistry } from "../services/image-reference.ts";
+import { STACK_LABEL } from "../stacks/stack.ts";
 
 /** The longest name of a stack. */
 const MAX_STACK = 63;

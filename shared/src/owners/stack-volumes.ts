@@ -1,11 +1,12 @@
 // Which volumes are removed with a stack.
+
+import { hostnameOf } from "../cluster/node-name.ts";
+import { SCRATCH_PREFIX } from "../data/volume-mounts.ts";
 import type { Node } from "../gen/creel/cluster/v1/objects.ts";
 import type { VolumeSelection } from "../gen/creel/cluster/v1/procedures.ts";
 import { OPERATIONS } from "../kinds/backups.ts";
 import { STACK_RECORDS } from "../kinds/stack-record.ts";
-import { hostnameOf } from "../node-name.ts";
-import { STACK_LABEL } from "../stack.ts";
-import { SCRATCH_PREFIX } from "../volume-mounts.ts";
+import { STACK_LABEL } from "../stacks/stack.ts";
 import type { OwnersView } from "./stack-names.ts";
 import { expandedUsesOf, volumeOwnerOn } from "./uses.ts";
 

@@ -1,8 +1,9 @@
 // What services use outside themselves, and which stacks own and use those things. No name is taken apart here.
+
+import { hostPathOf, isNamedVolume } from "../data/volume-mounts.ts";
 import type { Node, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { STACK_LABEL } from "../stack.ts";
-import { hostPathOf, isNamedVolume } from "../volume-mounts.ts";
+import { STACK_LABEL } from "../stacks/stack.ts";
 import type { OwnersView } from "./stack-names.ts";
 
 /** Something of the cluster that a service uses. */

@@ -1,9 +1,9 @@
 import { posix } from "node:path";
-import { isWithin } from "../data-files.ts";
+import { isWithin } from "../data/data-files.ts";
+import { hostPathOf } from "../data/volume-mounts.ts";
 import { invalid } from "../errors/error.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { labelError, labelErrors, readLabel } from "../labels/table.ts";
-import { hostPathOf } from "../volume-mounts.ts";
 import { type DataPolicy, mountText } from "./data.ts";
 import type { Settings } from "./settings.ts";
 import type { PolicySpec } from "./spec.ts";

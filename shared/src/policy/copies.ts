@@ -1,6 +1,7 @@
 // May two copies of a replica run at once?
-import { joinedServices } from "../stack.ts";
-import { isNamedVolume } from "../volume-mounts.ts";
+
+import { isNamedVolume } from "../data/volume-mounts.ts";
+import { joinedServices } from "../stacks/stack.ts";
 import { type DataPolicy, isTemplate, mountText } from "./data.ts";
 import type { Settings } from "./settings.ts";
 import { hasMacAddress, type PolicySpec, type StackContext } from "./spec.ts";

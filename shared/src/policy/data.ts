@@ -1,7 +1,8 @@
 // A service's data, and its standby copies and failover.
+
+import { hostPathOf, isNamedVolume } from "../data/volume-mounts.ts";
 import type { Mount } from "../gen/creel/engine/v1/container.ts";
-import { STACK_LABEL } from "../stack.ts";
-import { hostPathOf, isNamedVolume } from "../volume-mounts.ts";
+import { STACK_LABEL } from "../stacks/stack.ts";
 import type { Settings } from "./settings.ts";
 import type { PolicySpec } from "./spec.ts";
 

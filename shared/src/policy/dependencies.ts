@@ -1,6 +1,6 @@
 // Which services does a service need at run time?
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
-import { STACK_LABEL } from "../stack.ts";
+import { STACK_LABEL } from "../stacks/stack.ts";
 import type { Settings } from "./settings.ts";
 import { nameCandidates, type PolicySpec, type StackContext } from "./spec.ts";
 

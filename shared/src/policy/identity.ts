@@ -1,5 +1,5 @@
 // What a replica keeps from one task to the next.
-import { dataMounts } from "../volume-mounts.ts";
+import { dataMounts } from "../data/volume-mounts.ts";
 import { type DataPolicy, mountText } from "./data.ts";
 import { hasJobMode, type PolicySpec, type StackContext } from "./spec.ts";
 

@@ -10,7 +10,7 @@ import {
   rowOf,
 } from "../labels/table.ts";
 import type { Label } from "../labels/values.ts";
-import { type Field, fieldName, HSTS, type RouteRules } from "../route-rules.ts";
+import { type Field, fieldName, HSTS, type RouteRules } from "../services/route-rules.ts";
 
 /** How the requests of a route are treated. */
 export interface RouteOptions {

@@ -1,9 +1,9 @@
 // The inputs of a policy.
 import type { ContainerSpec, PortConfig, ServiceSpec, TaskSpec } from "../gen/creel/cluster/v1/objects.ts";
 import type { Dependency, StackService } from "../gen/creel/cluster/v1/stacks.ts";
-import { MAC_ADDRESS } from "../interface-options.ts";
 import type { Labels } from "../labels/table.ts";
-import { joinedServices, STACK_LABEL } from "../stack.ts";
+import { MAC_ADDRESS } from "../services/interface-options.ts";
+import { joinedServices, STACK_LABEL } from "../stacks/stack.ts";
 
 /** A published port. */
 export type Port = Pick<PortConfig, "targetPort"> & Partial<PortConfig>;

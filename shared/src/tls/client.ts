@@ -5,8 +5,8 @@ import {
   connectivityState,
   type ServiceError,
 } from "@grpc/grpc-js";
-import { systemClock } from "../clock.ts";
 import { CreelError } from "../errors/mod.ts";
+import { systemClock } from "../time/clock.ts";
 import { CONNECT_TIMEOUT_MS, type ExpectedPeer, mutualTlsCredentials, SERVER_NAME } from "./credentials.ts";
 import type { IdentitySource } from "./identity.ts";
 import { CHANNEL_OPTIONS } from "./server.ts";

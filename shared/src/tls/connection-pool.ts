@@ -1,5 +1,5 @@
 import { type Client, connectivityState } from "@grpc/grpc-js";
-import { type Clock, elapsed, type Timer } from "../clock.ts";
+import { type Clock, elapsed, type Timer } from "../time/clock.ts";
 
 const IDLE_MS = 30_000;
 /** The kernel repeats a lost SYN ever later, so a new caller does better with a new attempt than with an older one. */

@@ -6,9 +6,9 @@ import {
   type SecureContextOptions,
 } from "node:tls";
 import { ChannelCredentials, type VerifyOptions } from "@grpc/grpc-js";
-import { systemClock } from "../clock.ts";
 import { CreelError } from "../errors/mod.ts";
 import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
+import { systemClock } from "../time/clock.ts";
 import { type Identity, type IdentitySource, identityOfCertificate, roleName } from "./identity.ts";
 
 /** The node or role that a server must have; connections to any other server fail. */

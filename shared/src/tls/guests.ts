@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import type { Clock } from "../clock.ts";
+import type { Clock } from "../time/clock.ts";
 
 /** Connections of callers who have not shown a certificate of the cluster. Their number and their time are limited. */
 export class Guests {

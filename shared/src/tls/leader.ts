@@ -1,5 +1,5 @@
-import { type Clock, elapsed, type Millis, sleep } from "../clock.ts";
 import { CreelError, type ErrorCode } from "../errors/mod.ts";
+import { type Clock, elapsed, type Millis, sleep } from "../time/clock.ts";
 import { leaderOf } from "./client.ts";
 
 const RETRY_MS = 300;

@@ -1,7 +1,7 @@
 import { Client, type ServiceDefinition } from "@grpc/grpc-js";
-import { systemClock } from "../clock.ts";
 import { type CreelError, fromGrpc } from "../errors/mod.ts";
-import { createPromiseClient, type PromiseClient } from "../promise-client.ts";
+import { createPromiseClient, type PromiseClient } from "../grpc/promise-client.ts";
+import { systemClock } from "../time/clock.ts";
 import { connect } from "./client.ts";
 import { ConnectionPool, type Lease } from "./connection-pool.ts";
 import type { ExpectedPeer } from "./credentials.ts";

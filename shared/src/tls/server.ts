@@ -10,9 +10,9 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import type { AuthContext } from "@grpc/grpc-js/build/src/auth-context.js";
-import type { Clock } from "../clock.ts";
 import { CreelError, messageOf, toGrpc } from "../errors/mod.ts";
 import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
+import type { Clock } from "../time/clock.ts";
 import { contextOptions } from "./credentials.ts";
 import { Guests } from "./guests.ts";
 import { type IdentitySource, identityOfCertificate, type PeerIdentity, roleName } from "./identity.ts";

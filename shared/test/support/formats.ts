@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { type Random, seededRandom } from "../../src/random.ts";
+import { type Random, seededRandom } from "../../src/util/random.ts";
 
 const INPUTS = 2_000;
 const VARIABLES = new Map(Object.entries({ SET: "a.b a.c", EMPTY: "" }));

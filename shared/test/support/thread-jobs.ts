@@ -1,5 +1,5 @@
+import { serveJobs } from "../../src/async/thread.ts";
 import { invalid } from "../../src/errors/error.ts";
-import { serveJobs } from "../../src/thread.ts";
 
 const recurse = (): number => recurse() + 1;
 

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync
 import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { Rest } from "../rest.ts";
 import { native, root } from "../root.ts";
 import { makePrivateDirectory, type Owner } from "./caller.ts";

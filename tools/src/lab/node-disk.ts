@@ -2,8 +2,8 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { readMounts } from "../../../shared/src/mounts.ts";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { readMounts } from "../../../shared/src/host/mounts.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 
 /** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Node has no ioctl. */
 const SHUT_DOWN = 'open(D, "<", $ARGV[0]) && ioctl(D, 0x8004587D, $flag = pack("L", 2)) or die "$!\\n"';

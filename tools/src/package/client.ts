@@ -1,8 +1,8 @@
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, buildSync } from "esbuild";
-import { PUBLISHER_FILE, type Publisher } from "../../../shared/src/release.ts";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
+import { PUBLISHER_FILE, type Publisher } from "../../../shared/src/release/release.ts";
 import { root } from "../root.ts";
 import { clientComponents } from "./components.ts";
 import { NOTICES, noticesOf } from "./notices.ts";

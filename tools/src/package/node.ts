@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { root } from "../root.ts";
 import { pinnedNode } from "../setup/pinned-node.mjs";
 import { ARCHITECTURES, type Architecture } from "./native-build.ts";

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { root } from "../root.ts";
 import { nodeComponents } from "./components.ts";
 import { manPage } from "./man.ts";

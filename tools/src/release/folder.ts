@@ -1,7 +1,7 @@
 import { copyFileSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { PUBLISHER_FILE, type Publisher } from "../../../shared/src/release.ts";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
+import { PUBLISHER_FILE, type Publisher } from "../../../shared/src/release/release.ts";
 import { packClient } from "../package/client.ts";
 import { clientComponents, distinct, nodeComponents } from "../package/components.ts";
 import { packDebian } from "../package/debian.ts";

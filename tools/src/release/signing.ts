@@ -2,7 +2,12 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { CHECKSUMS, type Publisher, SIGNATURE, SIGNATURE_NAMESPACE } from "../../../shared/src/release.ts";
+import {
+  CHECKSUMS,
+  type Publisher,
+  SIGNATURE,
+  SIGNATURE_NAMESPACE,
+} from "../../../shared/src/release/release.ts";
 import { root } from "../root.ts";
 
 /** ssh-keygen asks for a passphrase on the terminal. */

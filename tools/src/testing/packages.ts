@@ -98,5 +98,5 @@ export type PackageName =
   | "micromamba"
   | "rust-arm64";
 
-/** What e2e/src/registry.ts and Rust's tests need for a registry. */
+/** What e2e/src/servers/registry.ts and Rust's tests need for a registry. */
 export const REGISTRY: PackageName[] = ["registry", "htpasswd", "skopeo"];

@@ -12,7 +12,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, isAbsolute, join } from "node:path";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { MEMORY_DIR } from "../lab/lab.ts";
 import { root } from "../root.ts";
 import { asRoot, isRoot, rootPath, rustHomes } from "../setup/sudo.mjs";

@@ -5,6 +5,13 @@ import { rustImports } from "./rust-imports.ts";
 const CRATE_ROOT = /^(.*\/src)\/.*\.rs$/;
 const IMPORTS = /^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"|\bimport\("(\.[^"]+)"\)/gm;
 
+/** Folders that only sort modules by topic. They are not layers, so each of their entries is checked as a module of `src`. */
+const TOPICS = [
+  /^manager\/src\/(cluster|diagnostics|features|orchestration|state)\//,
+  /^shared\/src\/(cluster|data|diagnostics|host|release|services|stacks|util)\//,
+  /^e2e\/src\/(apps|clients|conformance|faults|images|inspect|lab|servers|trees)\//,
+];
+
 /** An import between two entries (files or folders) of the same folder. */
 interface Edge {
   from: string;
@@ -36,12 +43,17 @@ function typeScriptImports({ path, text }: Source): [string, string][] {
 
 /** The entries of the deepest common folder in which the two files are. */
 function siblingsOf(importer: string, imported: string): Edge | undefined {
-  const from = importer.split("/");
-  const to = imported.split("/");
+  const from = modulePath(importer);
+  const to = modulePath(imported);
   const depth = from.findIndex((part, i) => part !== to[i]);
   if (depth < 0 || depth === to.length) return undefined;
   const entry = (path: string[]) => path.slice(0, depth + 1).join("/");
   return { from: entry(from), to: entry(to), example: `${importer} imports ${imported}` };
+}
+
+function modulePath(path: string): string[] {
+  const parts = path.split("/");
+  return TOPICS.some((topic) => topic.test(path)) ? parts.toSpliced(2, 2, `${parts[2]}/${parts[3]}`) : parts;
 }
 
 function cyclesAmong(edges: Edge[]): string[] {

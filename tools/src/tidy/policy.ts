@@ -8,8 +8,8 @@ const EDITORS =
   /^cli\/src\/(policy\.ts|init\/|traefik\/|environments\/|commands\/(route\/convert|service\/scale-rule)\.ts|compose\/convert\/jobs\.ts)/;
 /** They use a label's name as a message, and as a stored key. */
 const MENTIONS: Record<string, string> = {
-  "manager/src/backups/labels.ts": "creel.backup.exclude",
-  "manager/src/locations/directories.ts": "creel.run",
+  "manager/src/features/backups/labels.ts": "creel.backup.exclude",
+  "manager/src/state/locations/directories.ts": "creel.run",
 };
 const SERVICE_LABELS = Object.keys(LABELS).filter((name) => rowOf(name, {})?.on?.includes("service") ?? true);
 /** A whole string that is not the key of an object literal, which only writes the label. */

@@ -1,6 +1,10 @@
 import type { Source } from "./files.ts";
 
-const PURE = ["manager/src/store/", "manager/src/loops/", "manager/src/scheduler/"];
+const PURE = [
+  "manager/src/state/store/",
+  "manager/src/orchestration/loops/",
+  "manager/src/orchestration/scheduler/",
+];
 const BANNED: [RegExp, string][] = [
   [/\bDate\b(?!\.UTC)/, "a clock (Date)"],
   [/\bperformance\.now\b/, "a clock (performance.now)"],

@@ -5,7 +5,7 @@ import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
+import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { SERVER_FILES, writeCertificates } from "./certificates.ts";
 import { changeDisk, copyDisk, type DebianDisk, debianDisk, withPackage } from "./debian.ts";
 import {

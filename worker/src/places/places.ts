@@ -28,7 +28,7 @@ export interface PlaceUser {
   hasStandby: boolean;
 }
 
-/** Records the disk of each place when it is first used, and checks it from then on. shared/src/places.ts has the table. */
+/** Records the disk of each place when it is first used, and checks it from then on. shared/src/data/places.ts has the table. */
 export class Places {
   readonly #options: PlacesOptions;
   readonly #records: PlaceRecords;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { TestBuilds } from "../../../src/builds.ts";
+import type { TestBuilds } from "../../../src/images/builds.ts";
 
 /** A Dockerfile, on top of busybox unless it has a FROM, and what is seen of it. */
 export interface Row {

@@ -1,7 +1,7 @@
 import { KNOWN } from "../../../buildah-conformance/known.ts";
-import { runBuildahConformance } from "../../../src/buildah-conformance.ts";
-import { useLab } from "../../../src/fixture.ts";
-import { assertOnlyKnown } from "../../../src/go.ts";
+import { runBuildahConformance } from "../../../src/conformance/buildah-conformance.ts";
+import { assertOnlyKnown } from "../../../src/conformance/go.ts";
+import { useLab } from "../../../src/lab/fixture.ts";
 
 /** Runs only the tests whose names match, such as `copy`. */
 const PATTERN = process.env.CREEL_TEST_PATTERN ?? "";

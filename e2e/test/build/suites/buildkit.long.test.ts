@@ -1,7 +1,7 @@
 import { KNOWN } from "../../../buildkit-suite/known.ts";
-import { runBuildkitSuite, SUITE_FLAGS } from "../../../src/buildkit-suite.ts";
-import { useLab } from "../../../src/fixture.ts";
-import { assertOnlyKnown } from "../../../src/go.ts";
+import { runBuildkitSuite, SUITE_FLAGS } from "../../../src/conformance/buildkit-suite.ts";
+import { assertOnlyKnown } from "../../../src/conformance/go.ts";
+import { useLab } from "../../../src/lab/fixture.ts";
 
 /** Runs only the tests whose names match, such as `TestCopy`. */
 const PATTERN = process.env.CREEL_TEST_PATTERN ?? "";

@@ -4,8 +4,8 @@ import { createHash } from "node:crypto";
 import { statfsSync } from "node:fs";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { tar } from "../../../../tools/src/image.ts";
-import { pidOf } from "../../../src/faults.ts";
-import { busyboxImage } from "../../../src/images.ts";
+import { pidOf } from "../../../src/faults/faults.ts";
+import { busyboxImage } from "../../../src/images/images.ts";
 import { until } from "../../../src/wait.ts";
 import type { Own } from "./own.ts";
 

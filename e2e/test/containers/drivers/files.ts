@@ -3,12 +3,12 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, statSync, utimesSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { creel } from "../../../src/cli.ts";
-import { killProgram, processIds } from "../../../src/faults.ts";
-import { findLeaks } from "../../../src/host-leaks.ts";
-import { busyboxImage, loadEverywhere } from "../../../src/images.ts";
-import { CAPABILITY, CREATE_FILES, CREATE_FILES_UNPRIVILEGED } from "../../../src/sample-files.ts";
-import { rootOf, treeOf } from "../../../src/tree.ts";
+import { creel } from "../../../src/clients/cli.ts";
+import { killProgram, processIds } from "../../../src/faults/faults.ts";
+import { busyboxImage, loadEverywhere } from "../../../src/images/images.ts";
+import { findLeaks } from "../../../src/inspect/host-leaks.ts";
+import { CAPABILITY, CREATE_FILES, CREATE_FILES_UNPRIVILEGED } from "../../../src/trees/sample-files.ts";
+import { rootOf, treeOf } from "../../../src/trees/tree.ts";
 import { until } from "../../../src/wait.ts";
 import type { Own } from "./own.ts";
 

@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { RestError } from "../../../../tools/src/rest.ts";
-import { findLeaks } from "../../../src/host-leaks.ts";
-import { busyboxImage } from "../../../src/images.ts";
+import { busyboxImage } from "../../../src/images/images.ts";
+import { findLeaks } from "../../../src/inspect/host-leaks.ts";
 import { until } from "../../../src/wait.ts";
 import type { Own } from "./own.ts";
 

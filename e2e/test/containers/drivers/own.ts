@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../../tools/src/lab/lab.ts";
-import { type Cli, docker } from "../../../src/cli.ts";
+import { type Cli, docker } from "../../../src/clients/cli.ts";
 
 /** A node with one storage driver on a file system of its own. */
 export class Own {

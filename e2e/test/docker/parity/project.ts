@@ -1,7 +1,7 @@
 // The project that both engines run.
 import { execFileSync } from "node:child_process";
 import { buildImage } from "../../../../tools/src/image.ts";
-import { busyboxFiles } from "../../../src/images.ts";
+import { busyboxFiles } from "../../../src/images/images.ts";
 
 export const IMAGE = "parity:local";
 export const PORT = 8080;

@@ -2,10 +2,10 @@
 import { randomUUID } from "node:crypto";
 import type { Lab } from "../../../../tools/src/lab/lab.ts";
 import { shutDown } from "../../../acceptance/machines.ts";
-import { type Cli, docker, type Result } from "../../../src/cli.ts";
-import type { NodeDockerd } from "../../../src/dockerd.ts";
-import { takeOffline } from "../../../src/offline.ts";
-import { Project } from "../../../src/project.ts";
+import { type Cli, docker, type Result } from "../../../src/clients/cli.ts";
+import { Project } from "../../../src/clients/project.ts";
+import { takeOffline } from "../../../src/lab/offline.ts";
+import type { NodeDockerd } from "../../../src/servers/dockerd.ts";
 import { DEADLINE_MS, requireStatus, until } from "../../../src/wait.ts";
 
 export const CREEL_NODE = "node1";

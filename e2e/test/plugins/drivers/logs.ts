@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { Lab } from "../../../../tools/src/lab/lab.ts";
-import { type Cli, creel } from "../../../src/cli.ts";
-import { killProgram } from "../../../src/faults.ts";
-import { callsIn, LegacyPlugin, packTestPlugin } from "../../../src/plugins.ts";
+import { type Cli, creel } from "../../../src/clients/cli.ts";
+import { killProgram } from "../../../src/faults/faults.ts";
+import { callsIn, LegacyPlugin, packTestPlugin } from "../../../src/servers/plugins.ts";
 import { until } from "../../../src/wait.ts";
 
 /** Log plugins. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { Lab } from "../../../../tools/src/lab/lab.ts";
-import type { Cli } from "../../../src/cli.ts";
-import { killProgram } from "../../../src/faults.ts";
-import { LegacyPlugin } from "../../../src/plugins.ts";
+import type { Cli } from "../../../src/clients/cli.ts";
+import { killProgram } from "../../../src/faults/faults.ts";
+import { LegacyPlugin } from "../../../src/servers/plugins.ts";
 import { until } from "../../../src/wait.ts";
 
 /** Network and IPAM plugins. */

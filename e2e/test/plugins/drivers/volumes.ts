@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import type { Lab } from "../../../../tools/src/lab/lab.ts";
-import type { Cli } from "../../../src/cli.ts";
-import { killProgram } from "../../../src/faults.ts";
-import { LegacyPlugin, ownPluginDirectories } from "../../../src/plugins.ts";
+import type { Cli } from "../../../src/clients/cli.ts";
+import { killProgram } from "../../../src/faults/faults.ts";
+import { LegacyPlugin, ownPluginDirectories } from "../../../src/servers/plugins.ts";
 import { until } from "../../../src/wait.ts";
 
 /** Volume plugins that run by themselves. */

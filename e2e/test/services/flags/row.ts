@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Cli } from "../../../src/cli.ts";
+import type { Cli } from "../../../src/clients/cli.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: what docker prints is read by path
 export type Json = any;

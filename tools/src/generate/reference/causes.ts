@@ -1,4 +1,4 @@
-import type { WhyCode } from "../../../../shared/src/why.ts";
+import type { WhyCode } from "../../../../shared/src/diagnostics/why.ts";
 
 /** What each cause of `creel why` says. The type keeps the table complete. */
 export const CAUSES: Record<WhyCode | "endpoint" | "endpoint-closed", string> = {

@@ -1,0 +1,73 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import type { Browser, Page } from "playwright-core";
+import { type Dashboard, startBrowser, startDashboard } from "../../../tools/src/dashboard.ts";
+import { useLab } from "../lab/fixture.ts";
+
+const AXE = new URL(import.meta.resolve("axe-core/axe.min.js"));
+
+/**
+ * Registers mocha hooks that make a lab of one node, and open its dashboard in Chromium. A test fails by an error in any page, or by a request
+ * to another address.
+ */
+export function useDashboard() {
+  const now = {} as { browser: Browser; served: Dashboard; page: Page };
+  const started: Dashboard[] = [];
+  const complaints: string[] = [];
+  // before the lab's own hook, which looks for processes that are left
+  globalThis.after(async () => {
+    await now.browser?.close();
+    for (const each of started) await each.stop();
+  });
+  const fixture = useLab({ nodes: 1 });
+
+  /** Starts `creel dashboard`; `words` choose another daemon than the node's. */
+  async function start(words?: string[], env?: NodeJS.ProcessEnv): Promise<Dashboard> {
+    const host = words ?? ["-H", `unix://${fixture.lab.socket("node1")}`];
+    started.push(await startDashboard([...host, "dashboard", ...(env?.BROWSER ? [] : ["--no-open"])], env));
+    return started.at(-1)!;
+  }
+
+  async function open({ address, origin }: Dashboard): Promise<Page> {
+    const page = await now.browser.newPage();
+    page.setDefaultTimeout(90_000);
+    page.on("pageerror", (error) => complaints.push(String(error.stack)));
+    page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
+    page.on("request", (sent) => sent.url().startsWith(`${origin}/`) || complaints.push(sent.url()));
+    await page.goto(address);
+    await page.locator("h1").waitFor();
+    return page;
+  }
+
+  globalThis.before(async function () {
+    this.timeout(180_000);
+    now.browser = await startBrowser();
+    now.served = await start();
+    now.page = await open(now.served);
+  });
+  globalThis.afterEach(() => assert.deepEqual(complaints.splice(0), []));
+
+  const press = (name: string) => now.page.getByRole("button", { name, exact: true }).click();
+  return {
+    fixture,
+    now,
+    start,
+    open,
+    press,
+    view: (address: string) => now.page.goto(`${now.served.origin}/#/${address}`),
+    shows: (text: string | RegExp, page = now.page) => page.getByText(text).first().waitFor(),
+    /** Waits for the open dialog to show the plan, and presses its button. */
+    async confirm(name: string, plan: string | RegExp): Promise<void> {
+      await now.page.getByRole("dialog").getByText(plan).first().waitFor();
+      await press(name);
+      await now.page.getByRole("dialog").waitFor({ state: "detached" });
+    },
+    async assertAccessible(): Promise<void> {
+      const { page } = now;
+      if (await page.evaluate("typeof axe === 'undefined'")) await page.evaluate(readFileSync(AXE, "utf8"));
+      const found =
+        "axe.run().then((result) => result.violations.map((each) => [each.id, each.nodes[0].html]))";
+      assert.deepEqual(await page.evaluate(found), [], page.url());
+    },
+  };
+}

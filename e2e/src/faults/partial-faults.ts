@@ -1,0 +1,87 @@
+// Faults that leave a lab's hosts running.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import type { Lab } from "../../../tools/src/lab/lab.ts";
+import { pidOf, programFile } from "./faults.ts";
+
+/** Ends a fault. */
+export type Repair = () => void | Promise<void>;
+
+function shell(lab: Lab, node: string, script: string): void {
+  const { code, stderr } = lab.exec(node, ["sh", "-ec", script]);
+  assert.equal(code, 0, stderr);
+}
+
+/** Has the node's firewall drop the arriving packets that match one of these expressions of nftables. */
+export function dropPackets(lab: Lab, node: string, ...matches: string[]): Repair {
+  const rules = matches.map((match) => `iifname "eth0" ${match} drop;`).join(" ");
+  const chain = `chain in { type filter hook prerouting priority -500; ${rules} }`;
+  shell(lab, node, `echo 'table ip fault { ${chain}; }' | nft -f -`);
+  return () => shell(lab, node, "nft delete table ip fault");
+}
+
+export function cutOff(lab: Lab, node: string): Repair {
+  lab.cut(node);
+  return () => lab.heal(node);
+}
+
+/** A suspended creeld stays so, since its watchdog is suspended too. */
+export function suspend(lab: Lab, node: string, program: Parameters<typeof pidOf>[2]): Repair {
+  // an earlier release has none
+  const hasWatchdog = program === "creeld" && existsSync(programFile(lab, node, "watchdog"));
+  const pid = `${pidOf(lab, node, program)} ${hasWatchdog ? pidOf(lab, node, "watchdog") : ""}`;
+  shell(lab, node, `kill -STOP ${pid}`);
+  // creeld replaces an engine that hangs for long
+  return () => void lab.exec(node, ["sh", "-c", `kill -CONT ${pid}`]);
+}
+
+/** Gives the host another address, as a new lease does. */
+export function changeAddress(lab: Lab, node: string): Repair {
+  const own = lab.node(node).address;
+  const other = own.replace(/\d+$/, (last) => String(Number(last) + 100));
+  const change = (from: string, to: string) =>
+    shell(lab, node, `ip address del ${from}/24 dev eth0; ip address add ${to}/24 dev eth0`);
+  change(own, other);
+  return () => change(other, own);
+}
+
+/** Restarts the node with its data root on a file system of this size. Returns a function that takes that away. */
+export async function giveOwnDisk(lab: Lab, node: string, megabytes: number): Promise<() => void> {
+  const data = join(lab.dir, node, "data");
+  await lab.kill(node);
+  renameSync(data, `${data}.before`);
+  mkdirSync(data);
+  execFileSync("mount", ["-t", "tmpfs", "-o", `size=${megabytes}m`, "creel-lab", data]);
+  execFileSync("cp", ["-a", `${data}.before/.`, data]);
+  rmSync(`${data}.before`, { recursive: true });
+  await lab.restart(node);
+  return () => void execFileSync("umount", ["-l", data]);
+}
+
+/** Fills the disk that {@link giveOwnDisk} has made. */
+export function fillDisk(lab: Lab, node: string): Repair {
+  const filler = join(lab.dir, node, "data/filler");
+  shell(lab, node, `test "$(stat -f -c %T ${join(lab.dir, node, "data")})" = tmpfs`);
+  assert.match(lab.exec(node, ["cp", "/dev/zero", filler]).stderr, /No space left/);
+  return () => rmSync(filler);
+}
+
+/** Begins and repairs a fault in turn, for `ms` each. */
+export function flapping(begin: () => Repair, ms: number): Repair {
+  let isOver = false;
+  const done = (async () => {
+    while (!isOver) {
+      const repair = begin();
+      await delay(ms);
+      await repair();
+      await delay(ms);
+    }
+  })();
+  return () => {
+    isOver = true;
+    return done;
+  };
+}

@@ -1,0 +1,61 @@
+// A worker knows only the addresses that the managers had. They may have moved or been replaced, so the leader
+// calls the workers that it misses.
+import { type Clock, sleep } from "@creel/shared";
+import {
+  type AnnouncementsServer,
+  AnnouncementsService,
+} from "@creel/shared/gen/cluster/v1/announcements.ts";
+import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeConnector, NodeServer } from "@creel/shared/tls";
+import type { Manager } from "../manager.ts";
+import { isReady } from "../state/store/mod.ts";
+import { nodeAddress } from "./grpc/addresses.ts";
+
+const INTERVAL_MS = 3_000;
+const CALL_TIMEOUT_MS = 2_000;
+const MAX_MANAGERS = 20;
+
+/** Lets managers tell this node where they are. */
+export function serveAnnouncements(server: NodeServer, onManagers: (addrs: string[]) => void): void {
+  const service: AnnouncementsServer = {
+    announce({ request }, done) {
+      onManagers(request.managers.slice(0, MAX_MANAGERS));
+      done(null, {});
+    },
+  };
+  server.add(AnnouncementsService, service, { announce: [NodeRole.NODE_ROLE_MANAGER] });
+}
+
+/** Announces the managers' addresses while this node leads, until `signal` aborts. */
+export async function announce(
+  currentManager: () => Manager | undefined,
+  peers: NodeConnector,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  async function tell(node: Node, managers: string[]): Promise<void> {
+    const at = nodeAddress(node);
+    const peer = peers.open<AnnouncementsServer>(
+      AnnouncementsService,
+      at,
+      { nodeId: node.id },
+      CALL_TIMEOUT_MS,
+    );
+    // the node is down or of an older release; the next round tries again
+    await peer.calls.announce({ managers }).catch(() => {});
+    peer.close();
+  }
+  while (!signal.aborted) {
+    const manager = currentManager();
+    if (manager?.leading) {
+      const managers = manager.managers().map(({ addr }) => addr);
+      const workers = manager
+        .view()
+        .nodes()
+        .filter((node) => !node.manager);
+      const missed = workers.filter((node) => !isReady(node) && nodeAddress(node) !== "");
+      await Promise.all(missed.map((node) => tell(node, managers)));
+    }
+    await sleep(clock, INTERVAL_MS, signal);
+  }
+}

@@ -1,0 +1,173 @@
+import { X509Certificate } from "node:crypto";
+import { type Clock, CreelError, invalid, type Logger, type Millis, newId, type Random } from "@creel/shared";
+import type {
+  CaServer,
+  IssueReply,
+  IssueRequest,
+  RecertifyRequest,
+} from "@creel/shared/gen/cluster/v1/ca.ts";
+import {
+  Availability,
+  type Node,
+  NodeRole,
+  NodeState,
+  type RootCa,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type AuthenticatedCall,
+  type Identity,
+  issuerOf,
+  type PeerIdentity,
+  roleName,
+} from "@creel/shared/tls";
+import type { ServerUnaryCall } from "@grpc/grpc-js";
+import type { Replica } from "../../state/replica/replica.ts";
+import { unaryMethod } from "../grpc/unary-method.ts";
+import { effectiveRole } from "../membership/roles.ts";
+import { DEFAULT_CERT_LIFE_MS, type issueCertificate, newCertificateRequest } from "./certificates.ts";
+import { checkLatest, requester } from "./expired.ts";
+import { identityFrom } from "./join.ts";
+import { signerOf, trustedRoots } from "./root-rotation.ts";
+import { sameToken } from "./tokens.ts";
+
+export interface CaOptions {
+  replica: Replica;
+  identityOf: (call: AuthenticatedCall) => PeerIdentity;
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+  issueCertificate: typeof issueCertificate;
+}
+
+/** Serves the root certificate, and issues certificates to new nodes with a join token and to nodes that renew theirs. */
+export class CertificateAuthority {
+  readonly #options: CaOptions;
+
+  constructor(options: CaOptions) {
+    this.#options = options;
+  }
+
+  /** The gRPC service. Its methods accept calls without a client certificate, and check their callers themselves. */
+  service(): CaServer {
+    const leader = () => this.#options.replica.leaderAddr();
+    return {
+      getRoot: unaryMethod(leader, async () => ({
+        certificate: Buffer.from(this.#root().certificate),
+        time: this.#options.clock.now(),
+      })),
+      issue: unaryMethod(leader, (request, call) => this.#issue(request, call)),
+      recertify: unaryMethod(leader, (request) => this.#recertify(request)),
+    };
+  }
+
+  /**
+   * A new identity for this manager, signed with the root in its own store: with expired certificates, the managers cannot
+   * elect a leader. Undefined while the store is behind what this node knew when it got `current`.
+   */
+  async renewOwn(current: Identity): Promise<Identity | undefined> {
+    const { replica } = this.#options;
+    const { applied, commit } = replica.status();
+    const { rootCa } = replica.view().cluster();
+    if (!rootCa || applied < commit) return undefined;
+    if (!issuerOf(new X509Certificate(current.certificate), trustedRoots(rootCa).toString()))
+      return undefined;
+    const { key, csr } = await newCertificateRequest();
+    return identityFrom(await this.#issueFor(current.nodeId, current.role, csr), key);
+  }
+
+  async #recertify(request: RecertifyRequest): Promise<IssueReply> {
+    const { replica, clock, logger } = this.#options;
+    const { nodeId, clusterId, certificate } = requester(request, trustedRoots(this.#root()).toString());
+    const view = await replica.linearizableView();
+    if (clusterId !== view.cluster().id) throw new CreelError("unauthenticated");
+    const node = view.node(nodeId);
+    if (!node) throw new CreelError("node_removed", { id: nodeId });
+    const role = effectiveRole(node);
+    if (request.token === "") checkLatest(certificate, node, clock.now());
+    else if (roleForToken(request.token, this.#root(), clock.now()) !== role)
+      throw invalid(
+        `node ${nodeId} is a ${roleName(role)}: use the token of creel swarm join-token ${roleName(role)}`,
+      );
+    logger.info(
+      { node: nodeId, expired: certificate.validTo },
+      "replacing the expired certificate of a node",
+    );
+    return await this.#issueFor(nodeId, role, request.csr);
+  }
+
+  #root(): RootCa {
+    const root = this.#options.replica.view().cluster().rootCa;
+    if (!root) throw new CreelError("no_leader");
+    return root;
+  }
+
+  async #issue(request: IssueRequest, call: ServerUnaryCall<IssueRequest, IssueReply>): Promise<IssueReply> {
+    if (request.token !== "") return await this.#admitNode(request);
+    const peer = this.#options.identityOf(call);
+    const node = (await this.#options.replica.linearizableView()).node(peer.nodeId);
+    if (!node) throw new CreelError("node_removed", { id: peer.nodeId });
+    return await this.#issueFor(node.id, effectiveRole(node), request.csr);
+  }
+
+  /** Adds a node with the role of its join token. It is in the store before it receives its certificate. */
+  async #admitNode(request: IssueRequest): Promise<IssueReply> {
+    const { replica, random, logger } = this.#options;
+    replica.requireLeader();
+    const role = roleForToken(request.token, this.#root(), this.#options.clock.now());
+    const id = newId(random);
+    const reply = await this.#issueFor(id, role, request.csr);
+    const { refusals } = await replica.propose([
+      { kind: { $case: "putNode", value: { node: newNode(id, role, request.availability), ifVersion: 0 } } },
+    ]);
+    if (refusals[0]) throw new CreelError(refusals[0].code, refusals[0].params);
+    logger.info({ node: id, role: roleName(role) }, "node joined the cluster");
+    return reply;
+  }
+
+  async #issueFor(nodeId: string, role: NodeRole, csr: Uint8Array): Promise<IssueReply> {
+    const { replica, clock, random, issueCertificate } = this.#options;
+    const { id: clusterId, spec, dataPathPort } = replica.view().cluster();
+    const root = this.#root();
+    const signer = signerOf(root);
+    const lifetime = spec?.nodeCertExpiry || DEFAULT_CERT_LIFE_MS;
+    const subject = { nodeId, role, clusterId };
+    const certificate = await issueCertificate(signer.root, csr, subject, lifetime, clock.now(), random);
+    return {
+      nodeId,
+      role,
+      clusterId,
+      certificate: Buffer.from(certificate + signer.intermediate),
+      root: trustedRoots(root),
+      dataPathPort,
+    };
+  }
+}
+
+function roleForToken(token: string, root: RootCa, now: Millis): NodeRole {
+  const manager = sameToken(token, root.managerToken);
+  if (!manager && !sameToken(token, root.workerToken)) throw new CreelError("wrong_token");
+  const expires = manager ? root.managerTokenExpires : root.workerTokenExpires;
+  if (expires !== 0 && now >= expires) {
+    throw new CreelError("expired_token", { at: new Date(expires).toISOString() });
+  }
+  return manager ? NodeRole.NODE_ROLE_MANAGER : NodeRole.NODE_ROLE_WORKER;
+}
+
+/** A node whose agent has not connected yet. */
+export function newNode(id: string, role: NodeRole, availability: Availability): Node {
+  return {
+    id,
+    meta: undefined,
+    spec: { name: "", labels: {}, role, availability: validAvailability(availability) },
+    description: undefined,
+    status: { state: NodeState.NODE_STATE_UNKNOWN, message: "", addr: "", since: 0 },
+    manager: undefined,
+    dataPathAddr: "",
+    addresses: {},
+    attachments: [],
+  };
+}
+
+function validAvailability(availability: Availability): Availability {
+  return Object.values(Availability).includes(availability) ? availability : Availability.AVAILABILITY_ACTIVE;
+}

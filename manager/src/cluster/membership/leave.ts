@@ -1,0 +1,55 @@
+import { type Clock, CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
+import { type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { RaftServer, RaftStatus } from "node-raft-server";
+import type { Replica } from "../../state/replica/replica.ts";
+
+const LEAVE_TIMEOUT_MS = 20_000;
+const RETRY_MS = 200;
+
+/** The voters that could lead instead of this one: those that it reaches, the one with most of the log first. */
+export function successors({ id, voters, progress }: RaftStatus): number[] {
+  return progress
+    .filter((peer) => peer.id !== id && peer.active && voters.includes(peer.id))
+    .sort((a, b) => b.matched - a.matched)
+    .map((peer) => peer.id);
+}
+
+/** Transfers leadership to a voter that is reachable; rejects with `no_leader` if there is none. */
+export async function transferLeadership(raft: RaftServer): Promise<void> {
+  const [successor] = successors(raft.status());
+  if (successor === undefined) throw new CreelError("no_leader");
+  await raft.transferLeader(successor);
+}
+
+/** Asks the leader to remove this manager from the Raft group. The only voter of a group has nobody to ask. */
+export async function leaveRaftGroup(
+  raft: RaftServer,
+  replica: Replica,
+  peers: NodeConnector,
+  clock: Clock,
+): Promise<void> {
+  const end = elapsed(clock) + LEAVE_TIMEOUT_MS;
+  for (let attempt = 0; ; attempt++) {
+    const { id, voters, role, peers: members } = raft.status();
+    if (voters.length === 1 && voters[0] === id) return;
+    try {
+      if (role === "leader") await transferLeadership(raft);
+      // A manager that was removed while it was down never learns of a leader, so it asks the others in turn.
+      const others = members.filter((member) => member.id !== id);
+      return await requestLeave(replica.leaderAddr() || others[attempt % others.length]?.address, peers);
+    } catch (error) {
+      if (raft.status().removed || isCreelError(error, "node_removed")) return;
+      if (elapsed(clock) >= end) throw error;
+      await sleep(clock, RETRY_MS);
+    }
+  }
+}
+
+async function requestLeave(address: string | undefined, peers: NodeConnector): Promise<void> {
+  if (address === undefined) throw new CreelError("no_leader");
+  const expected = { role: NodeRole.NODE_ROLE_MANAGER };
+  using peer = peers.open<MembershipServer>(MembershipService, address, expected, LEAVE_TIMEOUT_MS);
+  await peer.calls.leave({});
+}

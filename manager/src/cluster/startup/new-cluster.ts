@@ -1,0 +1,100 @@
+import { type Clock, invalid, newId, type Random } from "@creel/shared";
+import {
+  Availability,
+  type Cluster,
+  type ClusterSpec,
+  NodeRole,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Identity } from "@creel/shared/tls";
+import { checkClusterSpec, checkPool } from "../../control/cluster.ts";
+import {
+  DEFAULT_CERT_LIFE_MS,
+  issueCertificate,
+  newCertificateRequest,
+  newRoot,
+} from "../ca/certificates.ts";
+import { newToken } from "../ca/tokens.ts";
+import { newUnlockKey } from "../ca/unlock-key.ts";
+
+const DEFAULT_POOL = ["10.0.0.0/8"];
+const DEFAULT_SUBNET_SIZE = 24;
+const DEFAULT_DATA_PATH_PORT = 4789;
+
+/** The settings of a new cluster, with Docker's defaults. */
+export interface NewClusterOptions {
+  spec?: Partial<ClusterSpec>;
+  defaultAddrPool?: string[];
+  subnetSize?: number;
+  dataPathPort?: number;
+  availability?: Availability;
+}
+
+/** A cluster that is not stored yet, and the identity of its first node. */
+export interface NewCluster {
+  identity: Identity;
+  cluster: Cluster;
+  availability: Availability;
+}
+
+/** Creates a cluster's root certificate, join tokens and the certificate of its first node. */
+export async function newCluster(
+  options: NewClusterOptions,
+  { clock, random }: { clock: Clock; random: Random },
+): Promise<NewCluster> {
+  const spec = { ...DEFAULT_SPEC, ...options.spec };
+  checkClusterSpec(spec);
+  const pool = options.defaultAddrPool?.length ? options.defaultAddrPool : DEFAULT_POOL;
+  const subnetSize = options.subnetSize || DEFAULT_SUBNET_SIZE;
+  checkPool(pool, subnetSize);
+  const dataPathPort = options.dataPathPort || DEFAULT_DATA_PATH_PORT;
+  if (dataPathPort < 1024 || dataPathPort > 49_151)
+    throw invalid(`data path port ${dataPathPort} is not between 1024 and 49151`);
+  const clusterId = newId(random);
+  const nodeId = newId(random);
+  const now = clock.now();
+  const root = await newRoot(clusterId, now, random);
+  const { key, csr } = await newCertificateRequest();
+  const role = NodeRole.NODE_ROLE_MANAGER;
+  const lifetime = spec.nodeCertExpiry || DEFAULT_CERT_LIFE_MS;
+  const certificate = await issueCertificate(root, csr, { nodeId, role, clusterId }, lifetime, now, random);
+  const rootPem = Buffer.from(root.certificate);
+  return {
+    identity: { nodeId, role, clusterId, certificate, key, root: root.certificate },
+    availability: options.availability ?? Availability.AVAILABILITY_ACTIVE,
+    cluster: {
+      id: clusterId,
+      meta: undefined,
+      spec,
+      rootCa: {
+        certificate: rootPem,
+        key: Buffer.from(root.key),
+        workerToken: newToken(rootPem, random),
+        managerToken: newToken(rootPem, random),
+        rotation: undefined,
+        workerTokenExpires: 0,
+        managerTokenExpires: 0,
+      },
+      networkKeys: [],
+      unlockKey: spec.autolock ? newUnlockKey(random) : "",
+      defaultAddrPool: pool,
+      subnetSize,
+      dataPathPort,
+      rebalance: undefined,
+      failingLoops: [],
+    },
+  };
+}
+
+const DEFAULT_SPEC: ClusterSpec = {
+  name: "default",
+  labels: {},
+  taskHistoryLimit: 5,
+  snapshotInterval: 10_000,
+  heartbeatPeriod: 5_000,
+  nodeCertExpiry: DEFAULT_CERT_LIFE_MS,
+  autolock: false,
+  allowHostAccess: false,
+  logDriver: undefined,
+  oldSnapshots: 0,
+  forceRotate: 0,
+};

@@ -1,0 +1,159 @@
+import { CreelError, elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import type { RaftServer } from "node-raft-server";
+import type { Dispatcher } from "../../dispatcher/dispatcher.ts";
+import type { Replica } from "../../state/replica/replica.ts";
+import type { Membership } from "../membership/service.ts";
+import { bootstrap } from "./bootstrap.ts";
+import type { ManagerOptions } from "./options.ts";
+import { reportAddress } from "./raft-member.ts";
+
+/** How long a new manager waits for a leader, for the log, and for its vote. */
+const JOIN_TIMEOUT_MS = 60_000;
+/** How long a restarted manager waits for a leader before it serves without one: the others may start later. */
+const RESUME_TIMEOUT_MS = 5_000;
+/** How long the leader waits for nodes after an outage of the managers. */
+const NODES_TIMEOUT_MS = 2_000;
+const ADDRESS_RETRY_MS = 2_000;
+const POLL_MS = 50;
+
+/** Brings a manager to the point where it can serve. */
+export class Startup {
+  readonly #options: ManagerOptions;
+  readonly #raft: RaftServer;
+  readonly #replica: Replica;
+  readonly #membership: Membership;
+  readonly #dispatcher: Dispatcher;
+  #cancelled = false;
+
+  constructor(
+    options: ManagerOptions,
+    parts: { raft: RaftServer; replica: Replica; membership: Membership; dispatcher: Dispatcher },
+  ) {
+    this.#options = options;
+    this.#raft = parts.raft;
+    this.#replica = parts.replica;
+    this.#membership = parts.membership;
+    this.#dispatcher = parts.dispatcher;
+  }
+
+  /** Of a new manager: resolves when there is a leader, the store is up to date and this manager is a voter. */
+  async join(): Promise<void> {
+    await this.#waitForLeader(JOIN_TIMEOUT_MS);
+    await this.#bootstrap();
+    await this.#catchUp();
+    const isVoter = () => {
+      const { voters, id, removed } = this.#raft.status();
+      if (removed) throw new CreelError("node_removed", { id: this.#nodeId });
+      return voters.includes(id);
+    };
+    if (await this.#waitFor(isVoter, JOIN_TIMEOUT_MS)) return;
+    throw CreelError.withText(
+      "timeout",
+      `the leader did not make this manager a voter within ${JOIN_TIMEOUT_MS / 1000} s; check that the managers can reach ${this.#options.addr}`,
+    );
+  }
+
+  /** Receiving and applying the whole log can take longer than one read may. */
+  async #catchUp(): Promise<void> {
+    const { clock } = this.#options;
+    const end = elapsed(clock) + JOIN_TIMEOUT_MS;
+    for (;;) {
+      try {
+        await this.#replica.linearizableView();
+        return;
+      } catch (error) {
+        if (!isCreelError(error, "timeout") || this.#cancelled || elapsed(clock) >= end) throw error;
+      }
+    }
+  }
+
+  /** Of a restarted manager: resolves when the store is up to date, or without a leader after a short wait. */
+  async resume(): Promise<void> {
+    try {
+      await this.#waitForLeader(RESUME_TIMEOUT_MS);
+      if (this.#replica.leading) await this.#bootstrap();
+      await this.#replica.linearizableView();
+      await this.#updateAddress();
+    } catch (error) {
+      if (!(error instanceof CreelError) || error.code === "stopped") throw error;
+      this.#options.logger.warn(
+        { error: error.message },
+        "no majority of managers is reachable; starting without a leader",
+      );
+      void this.#updateAddressLater();
+    }
+  }
+
+  async #updateAddressLater(): Promise<void> {
+    const { clock, logger } = this.#options;
+    while (!this.#cancelled && !this.#isAddressKnown()) {
+      await sleep(clock, ADDRESS_RETRY_MS);
+      if (this.#cancelled || this.#raft.status().leader === 0) continue;
+      await this.#updateAddress().catch((error: unknown) =>
+        logger.warn({ error: messageOf(error) }, "could not record this manager's new address; retrying"),
+      );
+    }
+  }
+
+  /** Without a leader, the log may not have been applied far enough to tell. */
+  #isAddressKnown(): boolean {
+    const { id, peers, leader } = this.#raft.status();
+    const recorded = this.#replica.view().node(this.#nodeId)?.manager?.addr ?? this.#options.addr;
+    const addresses = [peers.find((peer) => peer.id === id)?.address, recorded];
+    return leader !== 0 && addresses.every((addr) => addr === this.#options.addr);
+  }
+
+  /**
+   * Of a manager that leads after an outage of all managers: resolves when the nodes have reported which tasks still run, or
+   * after a short wait. Users would see no running tasks before.
+   */
+  async waitForNodes(): Promise<void> {
+    await this.#waitFor(() => this.#dispatcher.nodesConfirmed, NODES_TIMEOUT_MS);
+  }
+
+  /** Makes a wait in progress reject with `stopped`. */
+  cancel(): void {
+    this.#cancelled = true;
+  }
+
+  get #nodeId(): string {
+    return this.#options.identity.current().nodeId;
+  }
+
+  async #bootstrap(): Promise<void> {
+    const { create, addr, random } = this.#options;
+    const firstManager = { nodeId: this.#nodeId, raftId: this.#raft.status().id, addr };
+    if (create) await bootstrap(create, firstManager, this.#replica, random);
+  }
+
+  /** The group must know the address at which this manager can be reached since its restart. */
+  async #updateAddress(): Promise<void> {
+    const { id, peers } = this.#raft.status();
+    const { addr } = this.#options;
+    if (this.#isAddressKnown()) return;
+    if (this.#replica.leading) return await this.#membership.updateOwnAddress(this.#nodeId, addr);
+    const others = peers.filter((peer) => peer.id !== id).map((peer) => peer.address);
+    const managers = [this.#replica.leaderAddr(), ...others].filter((manager) => manager !== "");
+    await reportAddress(this.#options, managers, id);
+  }
+
+  async #waitForLeader(timeoutMs: Millis): Promise<void> {
+    const hasLeader = () => {
+      const { role, leader } = this.#raft.status();
+      return role === "leader" ? this.#replica.leading : leader !== 0;
+    };
+    if (!(await this.#waitFor(hasLeader, timeoutMs))) throw new CreelError("no_leader");
+  }
+
+  /** Polls until `condition` is true; returns false after `timeoutMs`. */
+  async #waitFor(condition: () => boolean, timeoutMs: Millis): Promise<boolean> {
+    const { clock } = this.#options;
+    const end = elapsed(clock) + timeoutMs;
+    while (!condition()) {
+      if (elapsed(clock) >= end) return false;
+      if (this.#cancelled) throw new CreelError("stopped", { what: "this manager" });
+      await sleep(clock, POLL_MS);
+    }
+    return true;
+  }
+}

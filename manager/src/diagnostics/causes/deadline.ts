@@ -1,0 +1,63 @@
+import { type Millis, maxOf } from "@creel/shared";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { awaitedPorts } from "../../orchestration/loops/updater/port-guard.ts";
+import {
+  hasFailed,
+  isJob,
+  isLive,
+  isUpdating,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { type Progress, STARTED_MS } from "./progress.ts";
+
+/** How long a service may be without progress: by default, while an image is fetched, and while a job runs. */
+export const PROGRESS_TIMEOUT_MS = { default: 5 * 60_000, preparing: 30 * 60_000, job: 6 * 3_600_000 };
+
+/** A task gets its grace period for each of these: its open requests, its pre_stop hooks, and its stop signal. */
+const GRACE_PERIODS = 3;
+
+/**
+ * When one of the tasks last got a step further. A task that fails and is replaced does not count. One that is stopping makes
+ * progress throughout its grace period, as a worker does that finishes a long job. So does one that still has time to open its port.
+ */
+export function lastProgress(
+  view: StoreView,
+  service: Service,
+  { tasks, stopping }: Progress,
+  since: Millis,
+  now: Millis,
+): Millis {
+  const stopped = view
+    .recordsOfService(service.id)
+    .filter(
+      ({ state, specVersion }) =>
+        state === TaskState.TASK_STATE_SHUTDOWN && specVersion !== service.specVersion,
+    );
+  const endOfGrace = ({ updatedAt, spec }: TaskRecord): Millis =>
+    updatedAt + GRACE_PERIODS * (spec.container?.stopGracePeriod ?? 0);
+  const first = tasks.filter(({ madeBy }) => madeBy?.kind !== CauseKind.CAUSE_RESTART);
+  return maxOf(
+    [
+      ...first.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
+      ...stopping.map((task) => Math.min(now, endOfGrace(task))),
+      ...awaitedPorts(view, service).map(({ task, until }) => (task.runningSince ? Math.min(now, until) : 0)),
+      ...stopped.map(({ updatedAt }) => updatedAt),
+    ],
+    since,
+  );
+}
+
+/** How long a service may be without progress. `timeoutMs`: 0 for the default, less for no limit. */
+export function progressTimeoutOf(service: Service, tasks: TaskRecord[], timeoutMs: number): number {
+  if (timeoutMs < 0) return Number.POSITIVE_INFINITY;
+  const { update, task } = service.spec ?? {};
+  const isIn = (state: TaskState) => tasks.some((each) => isLive(each) && each.state === state);
+  const byDefault = Math.max(
+    PROGRESS_TIMEOUT_MS.default + (task?.container?.healthcheck?.startPeriodNanos ?? 0) / 1e6,
+    isIn(TaskState.TASK_STATE_PREPARING) ? PROGRESS_TIMEOUT_MS.preparing : 0,
+    isJob(service) && isIn(TaskState.TASK_STATE_RUNNING) ? PROGRESS_TIMEOUT_MS.job : 0,
+  );
+  const pauses = isUpdating(service) ? (update?.delay ?? 0) + (update?.monitor || STARTED_MS) : 0;
+  return (timeoutMs || byDefault) + pauses;
+}

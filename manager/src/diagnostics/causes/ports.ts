@@ -1,0 +1,37 @@
+import type { WhyCause } from "@creel/shared";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  acceptsTraffic,
+  conditionText,
+  isReady,
+  mayServePort,
+  type PortFault,
+  portFaults,
+  type StoreView,
+  type TaskRecord,
+  targetPorts,
+} from "../../state/store/mod.ts";
+import { newCause, taskName } from "./format.ts";
+
+/** The running tasks of a service that do not serve a port. */
+export function currentPortFaults(view: StoreView, service: Service): PortFault[] {
+  return portFaults(service, observedTasks(view, service));
+}
+
+/** A cause for each running task that has a fault, or that leaves a published port unused. */
+export function portCauses(view: StoreView, service: Service): WhyCause[] {
+  const faults = new Map(currentPortFaults(view, service).map(({ task, port }) => [task, port]));
+  const targets = [...targetPorts(service.spec).values()];
+  return observedTasks(view, service).flatMap((task) => {
+    const isCurrent = task.specVersion === service.specVersion;
+    const port = faults.get(task) ?? targets.find((each) => isCurrent && !mayServePort(task, each));
+    if (port === undefined) return [];
+    return newCause("not-listening", task.statusAt, conditionText({ task, port }), {
+      tasks: [taskName(view, task)],
+    });
+  });
+}
+
+function observedTasks(view: StoreView, { id }: Service): TaskRecord[] {
+  return view.recordsOfService(id).filter((task) => acceptsTraffic(task) && isReady(view.node(task.nodeId)));
+}

@@ -1,0 +1,131 @@
+import type { Millis } from "@creel/shared";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { failedAtStartup, STARTUP_PERIOD } from "../../orchestration/loops/restart-policy.ts";
+import { byAge, slotsOf } from "../../orchestration/loops/slots.ts";
+import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
+import {
+  acceptsTasks,
+  errorCodeOf,
+  findPortClash,
+  hasFailed,
+  isFinished,
+  isJob,
+  isOfCurrentRun,
+  isPerNode,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+  withRequestedPorts,
+} from "../../state/store/mod.ts";
+import { endCode, type VerdictCause } from "./cause.ts";
+import { failureText } from "./format.ts";
+
+/** A task without a node for so long is unlikely to get one. */
+const UNPLACED_MS = 5_000;
+/** Another service of the stack releases a port sooner, as clients update one service after the other. */
+const AWAITED_MS = 3_000;
+/**
+ * Consecutive tasks that could not be set up (no such image, no such mount). With more suitable nodes than this, each of
+ * them may fail once.
+ */
+const MAX_REJECTIONS = 3;
+/** Consecutive tasks that failed at their start. */
+const MAX_FAILURES = 5;
+
+/**
+ * Why a service cannot reach its desired state without intervention: no node can run a task, a task repeatedly fails at
+ * its start, or a failed task is not restarted. Undefined if the service has reached that state, or while any task still
+ * makes progress. With `only`, it looks at some tasks alone, which could not be placed before a certain time.
+ */
+export function stuckCause(
+  view: StoreView,
+  service: Service,
+  now: Millis,
+  only?: { tasks: TaskRecord[]; since: Millis },
+): VerdictCause | undefined {
+  const port =
+    only || now - (service.meta?.updatedAt ?? 0) < AWAITED_MS ? "" : awaitedPortText(view, service);
+  let cause: VerdictCause | undefined = port === "" ? undefined : { code: "port-taken", text: port };
+  const maxRejections = () => {
+    if (isPerNode(service)) return MAX_REJECTIONS;
+    const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec.task, node));
+    return Math.max(MAX_REJECTIONS, suitable.length);
+  };
+  // what has ended with an earlier spec, or in an earlier run, says nothing about this one
+  const counts = (task: TaskRecord) =>
+    !isFinished(task) ||
+    (isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion);
+  const chosen = new Set(only?.tasks);
+  for (const tasks of slotsOf(view, service).values()) {
+    // a task of an earlier spec that has no place is about to be replaced
+    const isOutdated = tasks.some((task) => isWanted(task) && task.specVersion !== service.specVersion);
+    const slot = judgeSlot(
+      tasks.filter(only ? (task) => chosen.has(task) : counts),
+      only?.since ?? (isOutdated ? (service.meta?.updatedAt ?? 0) : 0),
+      now,
+      maxRejections,
+    );
+    if (slot === "on-its-way") return undefined;
+    if (slot !== "well") cause ??= slot;
+  }
+  return cause;
+}
+
+/** Which published port the service awaits from another one; empty if none. */
+export function awaitedPortText(view: StoreView, { id, spec }: Service): string {
+  if (!spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return "";
+  const clash = findPortClash(view.services(), id, withRequestedPorts(spec), { ingressOnly: false });
+  return clash
+    ? `port ${clash.port} is published by service ${clash.service}: one of them needs another port`
+    : "";
+}
+
+/** Whether a slot has reached its desired state or still may, or else why it cannot. */
+function judgeSlot(
+  tasks: TaskRecord[],
+  since: Millis,
+  now: Millis,
+  maxRejections: () => number,
+): "well" | "on-its-way" | VerdictCause {
+  const task = tasks.filter(isWanted).sort(byAge).at(-1);
+  if (!task) return finalFailure(tasks) ?? "well";
+  if (task.state === TaskState.TASK_STATE_COMPLETE) return "well";
+  if (task.state === TaskState.TASK_STATE_RUNNING && now - task.runningSince >= STARTUP_PERIOD) return "well";
+  const code = errorCodeOf(task);
+  if (code === "no-address" || code === "no-place")
+    return now - Math.max(task.statusAt, since) >= UNPLACED_MS ? { code, text: task.err } : "on-its-way";
+  return (
+    repeatedFailure(tasks, task, maxRejections) ??
+    (task.state === TaskState.TASK_STATE_RUNNING && !code ? "well" : "on-its-way")
+  );
+}
+
+/** For a slot without a desired task: the failure of the last task if it is not restarted. */
+function finalFailure(tasks: TaskRecord[]): VerdictCause | undefined {
+  const task = tasks.at(-1);
+  if (!task || !hasFailed(task) || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return undefined;
+  return {
+    code: endCode(task),
+    text: `${failureText(task.err)}; its restart policy prevents a restart`,
+    task,
+  };
+}
+
+/** The failure that made the managers restart the task, once it has happened often enough. */
+function repeatedFailure(
+  tasks: TaskRecord[],
+  { madeBy }: TaskRecord,
+  maxRejections: () => number,
+): VerdictCause | undefined {
+  if (madeBy?.kind !== CauseKind.CAUSE_RESTART) return undefined;
+  const task = tasks.findLast(hasFailed);
+  if (!task) return undefined;
+  const code = endCode(task);
+  const isRepeated =
+    code === "rejected"
+      ? madeBy.count >= maxRejections()
+      : failedAtStartup(task) && madeBy.count >= MAX_FAILURES;
+  return isRepeated
+    ? { code, text: `${failureText(task.err)} (${madeBy.count} times in a row)`, task }
+    : undefined;
+}

@@ -1,0 +1,233 @@
+import type { Millis } from "@creel/shared";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
+import type { VerdictState } from "@creel/shared/verdict";
+import { endedByItself, isRecycled, mayRestart } from "../../orchestration/loops/restart-policy.ts";
+import { unfitOf } from "../../orchestration/scheduler/mod.ts";
+import { failedWake, hasUntriedVersion } from "../../state/feature-state/mod.ts";
+import {
+  failedTaskIdOf,
+  hasFailed,
+  isJob,
+  isLive,
+  isReplicated,
+  isUpdating,
+  type StoreView,
+} from "../../state/store/mod.ts";
+import { endCause, endCode, type VerdictCause } from "./cause.ts";
+import { lastProgress, progressTimeoutOf } from "./deadline.ts";
+import { endText, taskName } from "./format.ts";
+import { lacksAddress } from "./members.ts";
+import { Progress } from "./progress.ts";
+import { type Replicas, replicasOf } from "./replicas.ts";
+import { type Shortfall, shortfallOf } from "./shortfall.ts";
+import { stuckCause } from "./stuck.ts";
+import { endBefore, waitingCause } from "./waiting.ts";
+
+/** How long new tasks have to be ready before their service has converged. */
+const STEADY_MS = 1_000;
+/** Failures of a job's task whose restart policy would go on trying. */
+const MAX_JOB_FAILURES = 5;
+/** Tasks of a server that end without an error, one after the other. */
+const MAX_EXITS = 3;
+
+/** A change whose end somebody waits for. */
+export interface Expectation {
+  /** When it was made. What has failed earlier does not count. */
+  since: Millis;
+  /** How long it may be without progress: 0 for the default, less for no limit. */
+  timeoutMs: number;
+  /**
+   * When it is done. `ready`: as soon as all tasks are. `steady`, the default: a second later. `settled`: the spec is a second old too,
+   * and tasks may restart meanwhile as often as their policy says. `completed`: its tasks have exited with 0, like those of a job.
+   */
+  goal?: "ready" | "steady" | "settled" | "completed";
+  /** When a rollback of the service counts as the failure of the change. Absent: the rollback is what was asked for. */
+  failsWithRollback?: "begun" | "completed" | undefined;
+}
+
+/** How a service stands with its spec, and why. */
+export interface Verdict {
+  state: VerdictState;
+  /** Absent if it has converged. */
+  cause?: VerdictCause | undefined;
+  progress: Progress;
+  /** Whether no task of an earlier spec is left to be replaced. */
+  isReplaced: boolean;
+  /** How its slots are, with tasks of any spec. Computed when it is first read, as is `shortfall`. */
+  readonly replicas: Replicas;
+  readonly shortfall: Shortfall | undefined;
+  /** When the change times out, unless it makes progress before. */
+  deadline: Millis;
+}
+
+/**
+ * Judges a service. This is the only place that decides whether one has converged, is on its way, or has failed. Without an
+ * expectation it judges the present alone: nothing times out, and a rollback is an update like any other.
+ */
+export function verdictOf(view: StoreView, service: Service, now: Millis, expected?: Expectation): Verdict {
+  const progress = new Progress(view, service, now);
+  const { tasks, unheard } = progress;
+  const unheardSince = (unheard && view.node(unheard.nodeId)?.status?.since) ?? 0;
+  const progressedAt = Math.max(
+    lastProgress(view, service, progress, expected?.since ?? now, now),
+    unheardSince,
+  );
+  const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
+  const isReplaced =
+    progress.outdated.length === 0 && !isUpdating(service) && !hasUntriedVersion(view, service);
+  let replicas: Replicas | undefined;
+  const slots = () => {
+    replicas ??= replicasOf(view, service, now);
+    return replicas;
+  };
+  const verdict = (state: VerdictState, cause?: VerdictCause): Verdict => ({
+    state,
+    cause,
+    progress,
+    isReplaced,
+    deadline,
+    get replicas() {
+      return slots();
+    },
+    get shortfall() {
+      return shortfallOf(slots(), now);
+    },
+  });
+  if (expected && (hasSchedule(service.spec) || isResting(service))) return verdict("converged");
+
+  const update = failedUpdateState(service, expected);
+  if (update) return verdict(update, updateCause(view, service));
+
+  const unfit = progress.wanted === 0 ? unfitOf(view, service) : undefined;
+  if (unfit?.isFault) return verdict("stuck", { code: "no-place", text: unfit.text });
+
+  const isDone = hasConverged(service, progress, isReplaced, now, expected) && !lacksAddress(view, service);
+  if (expected && isDone) return verdict("converged");
+  const stuck =
+    wakeCause(view, service, expected?.since ?? 0) ??
+    (expected ? changeStuck(view, service, progress, now, expected) : stuckCause(view, service, now));
+  if (stuck) return verdict("stuck", stuck);
+  if (isDone) return verdict("converged");
+
+  const waiting = waitingCause(view, service, progress);
+  if (now < deadline) return verdict("converging", waiting);
+  return verdict("timed-out", timeoutCause(view, progress, waiting, now - progressedAt));
+}
+
+function wakeCause(view: StoreView, service: Service, since: Millis): VerdictCause | undefined {
+  const text = failedWake(view, service, since);
+  return text === undefined ? undefined : { code: "wake-failed", text };
+}
+
+const awaitsPort = ({ spec }: Service): boolean =>
+  spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort) ?? false;
+
+function hasConverged(
+  service: Service,
+  progress: Progress,
+  isReplaced: boolean,
+  now: Millis,
+  expected?: Expectation,
+): boolean {
+  const { tasks, wanted, stopping } = progress;
+  const goal = expected?.goal;
+  if (progress.unheard) return false;
+  if (isJob(service) || goal === "completed") return progress.completed >= wanted;
+  // a change that replaces no task, such as a new port, has to reach the nodes
+  if (goal === "settled" && now - (service.meta?.updatedAt ?? 0) < STEADY_MS) return false;
+  const hasSurplus =
+    isReplicated(service) && new Set(tasks.filter(isLive).map(({ slot }) => slot)).size > wanted;
+  const isSettled = isReplaced && !hasSurplus && stopping.length === 0 && !awaitsPort(service);
+  return isSettled && progress.readyFor(goal === "ready" ? 0 : STEADY_MS) >= wanted;
+}
+
+/** Why a change cannot get through; undefined while it may. */
+function changeStuck(
+  view: StoreView,
+  service: Service,
+  progress: Progress,
+  now: Millis,
+  { since, goal }: Expectation,
+): VerdictCause | undefined {
+  const repeated = goal === "settled" ? undefined : repeatedEnd(view, service, progress, since, now);
+  // Earlier failures are no reason to give up tasks that are ready: their database may have come at last.
+  const mayGetThrough = !awaitsPort(service) && progress.readyFor(0) >= progress.wanted;
+  return repeated ?? (mayGetThrough ? undefined : stuckCause(view, service, now));
+}
+
+function failedUpdateState({ updateStatus }: Service, expected?: Expectation): VerdictState | undefined {
+  switch (updateStatus?.state) {
+    case "paused":
+    case "rollback_paused":
+      return "paused";
+    case "rollback_started":
+      return expected?.failsWithRollback === "begun" ? "rolled-back" : undefined;
+    case "rollback_completed":
+      return expected?.failsWithRollback ? "rolled-back" : undefined;
+    default:
+      return undefined;
+  }
+}
+
+/** Why an update was paused or rolled back. */
+function updateCause(view: StoreView, { updateStatus: status }: Service): VerdictCause {
+  const task = status && view.record(failedTaskIdOf(status));
+  if (task && status.failure && !endedByItself(task)) {
+    // it was given up while it ran: it had never been ready, its route has missed it, or it answered badly
+    const code =
+      task.runningSince === 0 || status.portTrial?.taskId === task.id ? "unreachable" : "bad-answers";
+    return { code, text: `${taskName(view, task)} ${status.failure}`, task };
+  }
+  return task ? endCause(view, task) : { code: "update-failed", text: status?.message ?? "" };
+}
+
+/** A task of a job has failed for good or too often, or a server ends again and again without an error. */
+function repeatedEnd(
+  view: StoreView,
+  service: Service,
+  progress: Progress,
+  since: Millis,
+  now: Millis,
+): VerdictCause | undefined {
+  const { tasks } = progress;
+  if (!isJob(service)) {
+    const task = tasks.findLast(({ state }) => state === TaskState.TASK_STATE_COMPLETE);
+    if (
+      !task ||
+      isRecycled(service, task) ||
+      task.updatedAt < since ||
+      (task.madeBy?.count ?? 0) + 1 < MAX_EXITS
+    )
+      return undefined;
+    const text = 'keeps exiting with code 0 and restarting: to run it only once, set restart: "no"';
+    return { code: "keeps-ending", text, task };
+  }
+  for (const slot of Map.groupBy(tasks, (task) => progress.slotOf(task)).values()) {
+    const task = slot.findLast(hasFailed);
+    if (!task || slot.some(({ state }) => state === TaskState.TASK_STATE_COMPLETE)) continue;
+    const isFinal = task === slot.at(-1) && !mayRestart(service, slot, task, now);
+    if (isFinal || (task.madeBy?.count ?? 0) + 1 >= MAX_JOB_FAILURES)
+      return { code: endCode(task), text: endText(view, task), task };
+  }
+  return undefined;
+}
+
+function timeoutCause(view: StoreView, { tasks }: Progress, waiting: VerdictCause, ms: Millis): VerdictCause {
+  const task = waiting.task ?? tasks.findLast(isLive);
+  const hasLog = task !== undefined && task.state >= TaskState.TASK_STATE_STARTING;
+  const what =
+    task && waiting.code === "starting"
+      ? `${taskName(view, task)} has not become healthy${endBefore(task)}`
+      : waiting.text;
+  return {
+    code: waiting.code,
+    text: `no progress for ${Math.round(ms / 1000)} s: ${what}`,
+    task: hasLog ? task : tasks.findLast(hasFailed),
+  };
+}
+
+/** Why a service cannot converge unless somebody changes something; empty while it can. */
+export function stuckText({ state, cause }: Verdict): string {
+  return state === "stuck" && cause ? cause.text : "";
+}

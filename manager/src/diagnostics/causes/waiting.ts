@@ -1,0 +1,112 @@
+import { plural } from "@creel/shared/amounts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { VerdictCode } from "@creel/shared/verdict";
+import { memberWaits } from "../../orchestration/loops/member-turns.ts";
+import { awaitedPorts } from "../../orchestration/loops/updater/port-guard.ts";
+import { awaitedByJob } from "../../state/feature-state/mod.ts";
+import {
+  errorCodeOf,
+  isDown,
+  isJob,
+  isLive,
+  isUpdating,
+  occupiesNode,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import type { VerdictCause } from "./cause.ts";
+import { failureText, nodeName, taskName } from "./format.ts";
+import { lacksAddress, unaddressedText } from "./members.ts";
+import { isTaskReady, type Progress } from "./progress.ts";
+import { awaitedPortText } from "./stuck.ts";
+
+/** What a service that is on its way waits for. A task with an error comes before one that only takes its time. */
+export function waitingCause(view: StoreView, service: Service, progress: Progress): VerdictCause {
+  const { tasks, outdated, stopping, unheard, wanted } = progress;
+  const waiting = tasks.filter((task) => isLive(task) && !isTaskReady(task));
+  const task = waiting.findLast(errorCodeOf) ?? waiting.at(-1);
+  if (task) return taskWaits(view, task);
+  if (unheard) {
+    const text = `${taskName(view, unheard)} is on ${nodeName(view, unheard.nodeId)}, which is not responding`;
+    return { code: "node-down", text, task: unheard };
+  }
+  const [fault] = awaitedPorts(view, service);
+  if (fault)
+    return {
+      code: "unreachable",
+      text: `${taskName(view, fault.task)} cannot be reached: ${fault.obstacle}`,
+      task: fault.task,
+    };
+  const port = awaitedPortText(view, service);
+  if (port !== "") return { code: "port-taken", text: port };
+  if (stopping.length > 0)
+    return {
+      code: "stopping",
+      text: `${plural(stopping.length, "task")} still stopping${gracePeriodText(stopping[0])}`,
+    };
+  const [held] = memberWaits(view, service);
+  if (held) return { code: "turn", text: held.text };
+  if (outdated.length > 0)
+    return { code: "updating", text: `${plural(outdated.length, "task")} still to be replaced` };
+  const running = tasks.findLast(isLive);
+  if (running && isJob(service))
+    return { code: "running", text: `${taskName(view, running)} is still running`, task: running };
+  const waking = isJob(service) ? awaitedByJob(view, service).map(({ spec }) => spec.name) : [];
+  if (waking.length > 0) return { code: "preparing", text: `waiting for ${waking.join(" and ")} to wake` };
+  if (progress.readyFor(0) < wanted) return { code: "preparing", text: "creating tasks" };
+  if (lacksAddress(view, service)) return { code: "no-member", text: unaddressedText(view, service) };
+  return { code: isUpdating(service) ? "updating" : "settling", text: "verifying that the tasks are stable" };
+}
+
+function taskWaits(view: StoreView, task: TaskRecord): VerdictCause {
+  const [code, text] = waitOf(view, task);
+  return { code, text: `${taskName(view, task)} ${text}${endBefore(task)}`, task };
+}
+
+/** The failure of the task that this one replaces, to follow a text about it; empty if there is none, or it has its own. */
+export function endBefore({ err, madeBy }: TaskRecord): string {
+  return err === "" && madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail !== ""
+    ? `; the previous container exited: ${failureText(madeBy.detail)}`
+    : "";
+}
+
+function waitOf(view: StoreView, task: TaskRecord): [VerdictCode, string] {
+  const { state, desiredState, nodeId, err, madeBy } = task;
+  const code = errorCodeOf(task);
+  const node = nodeName(view, nodeId);
+  if (state <= TaskState.TASK_STATE_PENDING) {
+    const text =
+      state === TaskState.TASK_STATE_PENDING ? "is waiting for a node" : "is waiting for an IP address";
+    return code ? [code, `${text}: ${err}`] : ["preparing", text];
+  }
+  if (isDown(view.node(nodeId))) return ["node-down", `is on ${node}, which is down`];
+  if (code) return [code, `is not ready on ${node}: ${failureText(err)}`];
+  if (state === TaskState.TASK_STATE_ASSIGNED) return ["preparing", `is waiting for ${node} to accept it`];
+  if (state < TaskState.TASK_STATE_READY)
+    return ["preparing", `is being prepared on ${node}: image, mounts, networks`];
+  if (desiredState === TaskState.TASK_STATE_READY)
+    return madeBy?.kind === CauseKind.CAUSE_RESTART
+      ? ["restart-delay", `is waiting to restart on ${node}`]
+      : ["turn", turnText(view, task)];
+  return ["starting", `is starting on ${node}`];
+}
+
+function turnText(view: StoreView, task: TaskRecord): string {
+  const old = view
+    .recordsOfService(task.group.serviceId)
+    .find(
+      (each) =>
+        each.id !== task.id &&
+        (task.slot ? each.slot === task.slot : each.nodeId === task.nodeId) &&
+        occupiesNode(each),
+    );
+  return old
+    ? `is waiting for the old container to stop${gracePeriodText(old)}`
+    : `is waiting to start on ${nodeName(view, task.nodeId)}`;
+}
+
+function gracePeriodText(task: TaskRecord | undefined): string {
+  const seconds = (task?.spec.container?.stopGracePeriod ?? 0) / 1000;
+  if (seconds <= 0) return "";
+  return ` (grace period ${seconds % 60 === 0 ? `${seconds / 60}m` : `${seconds}s`})`;
+}

@@ -1,0 +1,36 @@
+import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
+import type { Finding } from "../causes/finding.ts";
+import { nodeSubject } from "./nodes.ts";
+
+/** A node that follows its address has done so by then. */
+const ALERT_DELAY_MS = 15_000;
+
+/** The id of the problem that other nodes look for this one at an address which it does not have. */
+export function lostAddressId(nodeId: string): string {
+  return `address/${nodeId}`;
+}
+
+/** Nodes whose machines have another address than they. */
+export function addressFindings(view: StoreView): Finding[] {
+  return view.nodes().flatMap((node): Finding[] => {
+    const lost = node.description?.lostAddress;
+    if (!lost || hasLeft(node) || !isReady(node)) return [];
+    const Subject = nodeSubject(node);
+    const effect = node.manager ? "its tasks and its manager" : "its tasks";
+    return [
+      {
+        ID: lostAddressId(node.id),
+        Kind: "address-lost",
+        Severity: "critical",
+        Subject,
+        Summary: `${Subject.Name} no longer has its address ${lost.address}`,
+        since: lost.since,
+        alertDelay: ALERT_DELAY_MS,
+        causes: () => [
+          `other nodes cannot reach ${effect}${lost.uplink && `; the machine has ${lost.uplinkAddress} on ${lost.uplink}`}`,
+          `give it ${lost.address} again, or run on ${Subject.Name}: creel node set-address ${lost.uplink || "ADDRESS"}`,
+        ],
+      },
+    ];
+  });
+}

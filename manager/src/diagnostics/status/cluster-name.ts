@@ -1,0 +1,12 @@
+import type { StoreView } from "../../state/store/mod.ts";
+
+/** Docker's name of every cluster. */
+export const DEFAULT_NAME = "default";
+/** Set by `creel cluster create`. */
+const NAME_LABEL = "creel.cluster";
+
+/** What users call the cluster; {@link DEFAULT_NAME} if they have given it no name. */
+export function clusterName(view: StoreView): string {
+  const { name = "", labels = {} } = view.cluster().spec ?? {};
+  return (name === DEFAULT_NAME && labels[NAME_LABEL]) || name;
+}

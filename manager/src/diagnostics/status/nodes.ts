@@ -1,0 +1,215 @@
+import { loopFailureText, type Millis, maxOf } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { Subject, Tally } from "@creel/shared/api/status";
+import { isTooOld } from "@creel/shared/features";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { LEASES } from "@creel/shared/kinds/failover";
+import { hostnameOf } from "@creel/shared/node-name";
+import { placeText } from "@creel/shared/places";
+import { tooOldError } from "@creel/shared/version";
+import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
+import { diskProblems } from "../../state/locations/places.ts";
+import { hasLeft, isDown, isDrained, isReady, isRebooting, type StoreView } from "../../state/store/mod.ts";
+import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
+import { nodeName } from "../causes/format.ts";
+import { fullDiskText, whyNode } from "../why/node.ts";
+import { clusterName } from "./cluster-name.ts";
+
+/** Nodes that are lost together are found within this time, and make one message. */
+const ALERT_DELAY_MS = 5_000;
+/** A node that shuts down hands over its tasks within this time. Older moves belong to an earlier outage. */
+const HANDOVER_MS = 60_000;
+/** For a manager that Raft misses while its node is not down: it may be restarting. */
+const MANAGER_ALERT_DELAY_MS = 60_000;
+
+/** A disk that is mounted a little after the boot raises no alert. */
+const LATE_DISK_MS = 30_000;
+
+/** What a manager knows of the Raft group besides the store. */
+export interface RaftFacts {
+  /** The node id of this manager. */
+  selfId: string;
+  /** The leader's node id; empty while there is none. */
+  leaderId: string;
+  /** Since when there is none. */
+  leaderlessSince: Millis;
+  isReachable(nodeId: string): boolean;
+  /** The managers that are slow. */
+  stalls?: { nodeId: string; diskMs: number; cpuMs: number }[];
+}
+
+export function nodeDownId(nodeId: string): string {
+  return `node/${nodeId}`;
+}
+
+export function nodeSubject(node: Node): Subject {
+  return { Kind: "node", ID: node.id, Name: hostnameOf(node) };
+}
+
+export function clusterSubject(view: StoreView): Subject {
+  return { Kind: "cluster", ID: view.cluster().id, Name: clusterName(view) };
+}
+
+/** Nodes that are down or too old, or whose disks are full or have failed. One that has left, or was drained, may be switched off. */
+export function nodeFindings(facts: Facts): Finding[] {
+  const { view, now } = facts;
+  return view.nodes().flatMap((node): Finding[] => {
+    const isSwitchedOff = isDrained(node) && !isReady(node) && unmanagedTasks(view, node.id).length === 0;
+    if (hasLeft(node) || isSwitchedOff) return [];
+    const Subject = nodeSubject(node);
+    const findings: Finding[] = [];
+    if (!isReady(node)) {
+      const isExpected = isRebooting(node, now);
+      findings.push({
+        ID: nodeDownId(node.id),
+        Kind: "node-down",
+        Severity: isDown(node) && !isExpected ? "critical" : "pending",
+        Subject,
+        Summary: `${Subject.Name} ${isExpected ? "has shut down" : isDown(node) ? "is down" : "has not connected yet"}`,
+        since: node.status?.since || (node.meta?.createdAt ?? now),
+        alertDelay: ALERT_DELAY_MS,
+        causes() {
+          const why = whyNode(facts, node);
+          // apart, so that many tasks do not push out the cause
+          return [
+            ...causeLines(why, ({ code }) => code === "node-state" || code === "half-there").reverse(),
+            ...causeLines(
+              why,
+              ({ code, at }) => code === "moved" && at >= (node.status?.since ?? 0) - HANDOVER_MS,
+            ).reverse(),
+          ];
+        },
+      });
+    }
+    if (isReady(node) && isTooOld(node)) {
+      findings.push({
+        ID: `release/${node.id}`,
+        Kind: "node-too-old",
+        Severity: "critical",
+        Subject,
+        Summary: `${Subject.Name} runs an unsupported release of Creel`,
+        since: node.status?.since ?? now,
+        alertDelay: ALERT_DELAY_MS,
+        causes: () => [
+          tooOldError([Subject.Name]).message,
+          "its tasks keep running, but its volumes are not backed up, and services cannot be changed",
+        ],
+      });
+    }
+    return [...findings, ...diskFindings(view, node)];
+  });
+}
+
+function diskFindings(view: StoreView, node: Node): Finding[] {
+  const { failed, full } = diskProblems(view, node);
+  const name = hostnameOf(node);
+  const common = { Subject: nodeSubject(node), ...(isDown(node) && { CausedBy: nodeDownId(node.id) }) };
+  return [
+    ...failed.map(
+      (place): Finding => ({
+        ...common,
+        ID: `disk-failed/${node.id}/${place.name}`,
+        Kind: "disk-failed",
+        Severity: "critical",
+        Summary: `${place.name || "the data root"} is unavailable on ${name}`,
+        since: place.since,
+        alertDelay: place.condition === "missing" ? LATE_DISK_MS : 0,
+        causes: () => [placeText(place, name)],
+      }),
+    ),
+    ...full.map(
+      (disk): Finding => ({
+        ...common,
+        ID: `disk/${node.id}${disk === node.description?.fullDisk ? "" : disk.path}`,
+        Kind: "disk-full",
+        Severity: disk.percent >= 98 ? "critical" : "warning",
+        Summary: `the disk of ${name} is nearly full`,
+        since: disk.since,
+        alertDelay: 0,
+        causes: () => [fullDiskText(disk)],
+      }),
+    ),
+  ];
+}
+
+/** The managers, and those of them that take part. */
+export function managerTally(view: StoreView, raft: RaftFacts): Tally & { lost: Node[] } {
+  const managers = view.nodes().filter((node) => node.manager);
+  const lost = managers.filter((node) => !raft.isReachable(node.id));
+  return { Well: managers.length - lost.length, Total: managers.length, lost };
+}
+
+/** Problems of the managers as a group. */
+export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): Finding[] {
+  const Subject = clusterSubject(view);
+  const findings = view.cluster().failingLoops.map(
+    (failure): Finding => ({
+      ID: `loop/${failure.loop}`,
+      Kind: "loop-failed",
+      Severity: "critical",
+      Subject,
+      Summary: `the leader's ${failure.loop} loop is failing`,
+      since: failure.since,
+      alertDelay: 0,
+      causes: () => [loopFailureText(failure)],
+    }),
+  );
+  if (raft.leaderId === "") return [noLeaderFinding(view, raft), ...findings];
+  const { Well, Total, lost } = managerTally(view, raft);
+  if (lost.length === 0 || Well > quorumOf(Total)) return findings;
+  const down = lost.filter(isDown);
+  const [only] = lost;
+  const names = lost.map(hostnameOf).join(", ");
+  findings.push({
+    ID: "quorum",
+    Kind: "quorum-at-risk",
+    Severity: "warning",
+    Subject,
+    Summary: "the cluster loses quorum if one more manager fails",
+    silencedWith: lost.map(hostnameOf),
+    ...(only && lost.length === 1 && { CausedBy: nodeDownId(only.id) }),
+    since: down.length > 0 ? maxOf(down.map(({ status }) => status?.since ?? 0)) : now,
+    alertDelay: down.length === lost.length ? ALERT_DELAY_MS : MANAGER_ALERT_DELAY_MS,
+    causes: () => [
+      `${Well} of ${Total} managers are reachable, and the quorum is ${quorumOf(Total)}; missing: ${names}`,
+    ],
+  });
+  return findings;
+}
+
+export function noLeaderFinding(
+  view: StoreView,
+  { selfId, leaderlessSince, stalls = [] }: RaftFacts,
+): Finding {
+  const total = view.nodes().filter((node) => node.manager).length;
+  return {
+    ID: "no-leader",
+    Kind: "no-leader",
+    Severity: "critical",
+    Subject: clusterSubject(view),
+    Summary: `the cluster has no leader, according to ${nodeName(view, selfId)}`,
+    since: leaderlessSince,
+    alertDelay: 0,
+    causes: () => [
+      `${quorumOf(total)} of its ${plural(total, "manager")} must run and reach each other`,
+      "tasks keep running, but none is replaced and nothing can be changed",
+      ...view
+        .of(LEASES)
+        .list()
+        .map(
+          ({ volumes }) =>
+            `exception: the tasks that write to ${volumes.join(", ")} stop, because their failover lease expires`,
+        ),
+      ...stalls
+        .filter(({ diskMs, cpuMs }) => diskMs + cpuMs >= 1_000)
+        .map(
+          ({ nodeId, diskMs, cpuMs }) =>
+            `elections take longer, since ${nodeName(view, nodeId)} waits ${Math.max(diskMs, cpuMs)} ms for its ${diskMs >= cpuMs ? "disk" : "CPU"}`,
+        ),
+    ],
+  };
+}
+
+function quorumOf(managers: number): number {
+  return Math.floor(managers / 2) + 1;
+}

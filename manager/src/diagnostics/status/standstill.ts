@@ -1,0 +1,133 @@
+// Without a leader, or with one whose disk is full, the cluster's state stands still. What it lacks then is asked of the nodes.
+import type { Millis } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import {
+  type CaServer,
+  CaService,
+  type MembershipServer,
+  MembershipService,
+} from "@creel/shared/gen/cluster/v1/ca.ts";
+import { type NodePathsServer, NodePathsService } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type Node, TaskState, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { NodeConnector } from "@creel/shared/tls";
+import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
+import { hasLeft, type Store, type StoreView } from "../../state/store/mod.ts";
+import type { Finding } from "../causes/finding.ts";
+import { nodeName } from "../causes/format.ts";
+import type { ClusterUsage } from "../usage/cluster-usage.ts";
+import { clusterSubject } from "./nodes.ts";
+
+const TIMEOUT_MS = 3_000;
+
+/** The ids of the other managers that do not answer this one. Raft does not tell that while there is no leader. */
+export async function silentManagers(
+  view: StoreView,
+  selfId: string,
+  peers: NodeConnector,
+): Promise<string[]> {
+  const silent = await Promise.all(
+    view.nodes().map(async ({ id, manager }) => {
+      if (!manager || id === selfId) return [];
+      using peer = peers.open<CaServer>(CaService, manager.addr, { nodeId: id }, TIMEOUT_MS);
+      try {
+        // only a node that runs its manager serves this call
+        await peer.calls.getRoot({});
+        return [];
+      } catch {
+        // not answering is what is asked about
+        return [id];
+      }
+    }),
+  );
+  return silent.flat();
+}
+
+/** Whether another manager or a worker has a leader. Then this one is cut off from it, which that leader tells. */
+export async function othersHaveLeader(
+  view: StoreView,
+  selfId: string,
+  peers: NodeConnector,
+): Promise<boolean> {
+  const answers = view.nodes().map(async (node) => {
+    const { id, manager } = node;
+    if (id === selfId) return false;
+    if (!manager) return await hasSession(node, peers);
+    using peer = peers.open<MembershipServer>(MembershipService, manager.addr, { nodeId: id }, TIMEOUT_MS);
+    try {
+      // it is answered only after a read from the leader
+      await peer.calls.standing({ raftId: manager.raftId });
+      return true;
+    } catch {
+      // not answering is what is asked about
+      return false;
+    }
+  });
+  return (await Promise.all(answers)).includes(true);
+}
+
+async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {
+  if (hasLeft(node) || nodeAddress(node) === "") return false;
+  using peer = openNode<NodePathsServer>(peers, NodePathsService, node, TIMEOUT_MS);
+  try {
+    return (await peer.calls.session({})).connected;
+  } catch {
+    // it is out of reach, or of an earlier release
+    return false;
+  }
+}
+
+/** The problem that there is no leader, with the managers that are missing. */
+export function namingSilent(finding: Finding, view: StoreView, silent: string[]): Finding {
+  if (finding.Kind !== "no-leader" || silent.length === 0) return finding;
+  const names = silent.map((id) => nodeName(view, id)).sort();
+  const line = `${names.join(", ")} ${names.length === 1 ? "does" : "do"} not respond`;
+  const others = view.nodes().filter(({ manager, id }) => manager && !silent.includes(id));
+  const [self] = others;
+  // alone, it cannot tell whether they are lost or it is, if they are a majority without it
+  const doubt =
+    self && others.length === 1 && silent.length > 1
+      ? [
+          `if they are running, only ${hostnameOf(self)} is cut off, and the cluster continues without it: check its network first`,
+        ]
+      : [];
+  return { ...finding, causes: () => [...finding.causes().toSpliced(1, 0, line), ...doubt] };
+}
+
+/** The reports that the nodes would have made of tasks which the state has as running, and they do not. */
+export async function missingReports(view: StoreView, usage: ClusterUsage, now: Millis): Promise<Action[]> {
+  const state = TaskState.TASK_STATE_FAILED;
+  const status = TaskStatus.fromPartial({ state, timestamp: now, err: "its container is not running" });
+  const reports = view.nodes().map(async (node): Promise<Action[]> => {
+    const recorded = view
+      .recordsOnNode(node.id)
+      .filter((task) => task.state === TaskState.TASK_STATE_RUNNING);
+    const answer = recorded.length > 0 ? await usage.ofNode(node) : undefined;
+    if (!answer || !("containers" in answer)) return [];
+    const running = new Set(answer.containers.map(({ taskId }) => taskId));
+    const updates = recorded.filter(({ id }) => !running.has(id)).map(({ id }) => ({ taskId: id, status }));
+    return [{ kind: { $case: "statusBatch", value: { nodeId: node.id, updates } } }];
+  });
+  return (await Promise.all(reports)).flat();
+}
+
+/** The view of a fork of the store, with these reports. */
+export function withReports(fork: Store, actions: Action[], now: Millis): StoreView {
+  fork.apply({ time: now, actions }, fork.view().index + 1);
+  return fork.view();
+}
+
+/** The problem that this manager has used up the room for its log, and no other leads. */
+export function fullLogFinding(view: StoreView, selfId: string, since: Millis): Finding {
+  const name = nodeName(view, selfId);
+  return {
+    ID: "log-full",
+    Kind: "disk-full",
+    Severity: "critical",
+    Subject: clusterSubject(view),
+    Summary: `the disk of ${name} is full, so that its manager cannot record changes`,
+    since,
+    alertDelay: 0,
+    causes: () => [`no task is started or replaced until there is space: see 'creel system df' on ${name}`],
+  };
+}

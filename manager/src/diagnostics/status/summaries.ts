@@ -1,0 +1,126 @@
+import type { NodeSummary, ServiceSummary, TaskSummary } from "@creel/shared/api/overview";
+import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { addressesOf, policyOf } from "@creel/shared/policy";
+import { restartsBefore } from "../../orchestration/loops/restart-policy.ts";
+import {
+  conditionText,
+  isDown,
+  isFinished,
+  isJob,
+  isReady,
+  isWanted,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { failureText, taskName } from "../causes/format.ts";
+import type { Health } from "./health.ts";
+import type { ServiceHealth } from "./services.ts";
+
+/** In the order of the enum Availability. */
+const AVAILABILITIES = ["active", "pause", "drain"] as const;
+const MODES = {
+  replicated: "replicated",
+  global: "global",
+  replicatedJob: "replicated-job",
+  globalJob: "global-job",
+} as const;
+
+/** Nodes, services and tasks by their ids. */
+export interface Summaries {
+  nodes: Map<string, NodeSummary>;
+  services: Map<string, ServiceSummary>;
+  tasks: Map<string, TaskSummary>;
+}
+
+/** What lists show of the cluster. */
+export function summariesOf({ view, raft, services }: Health): Summaries {
+  const byId = <T extends { ID: string }>(all: T[]) => new Map(all.map((each) => [each.ID, each]));
+  return {
+    nodes: byId(view.nodes().map((node) => nodeSummary(view, node, raft.leaderId))),
+    services: byId(services.map(serviceSummary)),
+    tasks: byId(services.flatMap((health) => taskSummaries(view, health))),
+  };
+}
+
+function nodeSummary(view: StoreView, node: Node, leaderId: string): NodeSummary {
+  const { id, description, spec } = node;
+  const running = view.recordsOnNode(id).filter(({ state }) => state === TaskState.TASK_STATE_RUNNING);
+  return {
+    ID: id,
+    Name: hostnameOf(node),
+    Role: id === leaderId ? "leader" : node.manager ? "manager" : "worker",
+    State: isReady(node) ? "ready" : isDown(node) ? "down" : "unknown",
+    Availability: AVAILABILITIES[spec?.availability as 0 | 1 | 2] ?? "active",
+    Addr: node.status?.addr ?? "",
+    Version: description?.engineVersion ?? "",
+    CPUs: (description?.resources?.nanoCpus ?? 0) / 1e9,
+    MemoryBytes: description?.resources?.memoryBytes ?? 0,
+    Labels: spec?.labels ?? {},
+    Tasks: isReady(node) ? running.length : 0,
+  };
+}
+
+function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSummary {
+  const { id, spec, ports, meta } = service;
+  return {
+    ID: id,
+    Name: spec?.name ?? id,
+    Stack: stackOf(service) ?? "",
+    Mode: MODES[spec?.mode?.$case ?? "replicated"],
+    Image: (spec?.task?.container?.image ?? "").replace(/@sha256:[0-9a-f]+$/, ""),
+    State: state,
+    Desired: replicas.desired,
+    Running: isJob(service) ? replicas.completed : replicas.running,
+    Ports: ports
+      .slice(0, 16)
+      .map(({ publishedPort, targetPort, protocol }) => `${publishedPort}:${targetPort}/${protocol}`),
+    Labels: spec?.labels ?? {},
+    Addresses: addressesOf(policyOf(spec).routes).slice(0, 16),
+    MemoryLimit: spec.task.limits?.memory || undefined,
+    CanRollBack: service.previousSpec !== undefined,
+    UpdatedAt: new Date(meta?.updatedAt ?? 0).toISOString(),
+  };
+}
+
+function taskSummaries(view: StoreView, { replicas, portFaults, state }: ServiceHealth): TaskSummary[] {
+  const faults = new Map(portFaults.map((fault) => [fault.task, fault]));
+  return replicas.tasks.map((task) => {
+    const [summary, fault] = [taskSummary(view, task), faults.get(task)];
+    if (!fault) return summary;
+    const isStarting = fault.mayBeStarting && (state === "starting" || state === "updating");
+    return { ...summary, State: isStarting ? "starting" : "unhealthy", Error: conditionText(fault) };
+  });
+}
+
+/** Records never change, so most summaries are those of the last time, and compare by identity. */
+const known = new WeakMap<TaskRecord, TaskSummary>();
+
+function taskSummary(view: StoreView, task: TaskRecord): TaskSummary {
+  const State = taskState(view, task);
+  const before = known.get(task);
+  if (before?.State === State) return before;
+  const summary = {
+    ID: task.id,
+    Name: taskName(view, task),
+    ServiceID: task.serviceId,
+    NodeID: task.nodeId,
+    State,
+    Since: new Date(State === "running" ? task.runningSince : task.updatedAt).toISOString(),
+    Restarts: restartsBefore(task),
+    ...(task.err !== "" && { Error: failureText(task.err) }),
+  };
+  known.set(task, summary);
+  return summary;
+}
+
+function taskState(view: StoreView, task: TaskRecord): string {
+  if (!isFinished(task)) {
+    if (task.nodeId !== "" && !isReady(view.node(task.nodeId))) return "unknown";
+    if (!isWanted(task)) return "stopping";
+    if (task.state === TaskState.TASK_STATE_RUNNING) return task.err === "" ? "running" : "unhealthy";
+  }
+  const name = Object.entries(TaskState).find(([, value]) => value === task.state)?.[0] ?? "UNRECOGNIZED";
+  return name.slice("TASK_STATE_".length).toLowerCase();
+}

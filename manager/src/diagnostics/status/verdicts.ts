@@ -1,0 +1,102 @@
+import { type Clock, type Millis, sleep } from "@creel/shared";
+import type { ServiceVerdict } from "@creel/shared/api/verdicts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule } from "@creel/shared/schedule";
+import { missingText, rosterOf } from "../../orchestration/loops/member-turns.ts";
+import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { portCauses } from "../causes/ports.ts";
+import { type Expectation, verdictOf } from "../causes/verdict.ts";
+
+/** Changes within this time are judged together. */
+const GATHER_MS = 50;
+/** Verdicts also change by the passing of time. */
+const TICK_MS = 200;
+
+/** Which services are judged, and for which change. With neither ids nor a stack: all. */
+export interface VerdictRequest {
+  serviceIds: string[];
+  stack: string;
+  /** `timeoutMs`: 0 for no limit. */
+  change?: { since: Millis; timeoutMs: number; isRollback: boolean } | undefined;
+}
+
+export interface VerdictSources {
+  view(): StoreView;
+  /** Calls `listener` when the view has changed; returns a function that ends that. */
+  onChange(listener: () => void): () => void;
+  clock: Clock;
+}
+
+/** Yields the verdicts whenever they may have changed, until `signal` aborts. Nothing is queued for a slow reader. */
+export async function* followVerdicts(
+  { view, onChange, clock }: VerdictSources,
+  request: VerdictRequest,
+  signal: AbortSignal,
+): AsyncGenerator<ServiceVerdict[]> {
+  let changed = new AbortController();
+  const end = onChange(() => changed.abort());
+  try {
+    while (!signal.aborted) {
+      changed = new AbortController();
+      yield serviceVerdicts(view(), request, clock.now());
+      await sleep(clock, GATHER_MS, signal);
+      await sleep(clock, TICK_MS, changed.signal);
+    }
+  } finally {
+    end();
+  }
+}
+
+/** The verdicts as clients get them. */
+export function serviceVerdicts(view: StoreView, request: VerdictRequest, now: Millis): ServiceVerdict[] {
+  const { serviceIds, stack, change } = request;
+  const services =
+    serviceIds.length > 0
+      ? [...new Set(serviceIds)].flatMap((id) => view.service(id) ?? [])
+      : view.services();
+  const expected: Expectation | undefined = change && {
+    since: change.since,
+    timeoutMs: change.timeoutMs || -1,
+    failsWithRollback: change.isRollback ? undefined : "completed",
+    goal: "settled",
+  };
+  return services
+    .filter((service) => stack === "" || stackOf(service) === stack)
+    .map((service) => serviceVerdict(view, service, now, expected));
+}
+
+function serviceVerdict(
+  view: StoreView,
+  service: Service,
+  now: Millis,
+  expected?: Expectation,
+): ServiceVerdict {
+  const { state, cause, progress, replicas } = verdictOf(view, service, now, expected);
+  const { id, spec, updateStatus } = service;
+  const Rollback = updateStatus?.state.startsWith("rollback") ?? false;
+  const atMost = (count: number) => Math.min(count, progress.wanted);
+  const roster = hasMembers(service) ? rosterOf(view, service) : undefined;
+  const [unserved] = state === "converged" ? portCauses(view, service) : [];
+  return {
+    ID: id,
+    Name: spec?.name ?? id,
+    Kind: hasSchedule(spec) ? "scheduled" : isJob(service) ? "job" : "service",
+    State: state,
+    Cause: cause && { Code: cause.code, Text: cause.text, TaskID: cause.task?.id },
+    ...(unserved && { Warning: `${unserved.tasks[0]} ${unserved.text}` }),
+    Desired: progress.wanted,
+    Ready: atMost(replicas.running),
+    Completed: atMost(progress.completed),
+    Update: isUpdating(service) ? { Rollback, Ready: atMost(progress.readyFor(0)) } : undefined,
+    UpdateFailure:
+      state === "paused" || state === "rolled-back"
+        ? { Rollback, Message: updateStatus?.message ?? "" }
+        : undefined,
+    ...(roster?.missing[0] && {
+      MissingMembers: {
+        Text: missingText(service, roster.missing),
+        NodeIDs: roster.healthy.map(({ nodeId }) => nodeId),
+      },
+    }),
+  };
+}

@@ -1,0 +1,172 @@
+import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { encryptionProbeFailure, isEncryptionRequested } from "@creel/shared/network-encryption";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { restartConditionOf } from "@creel/shared/stack";
+import { unfitOf } from "../../orchestration/scheduler/mod.ts";
+import { sleepsSoundly } from "../../state/feature-state/mod.ts";
+import {
+  failedTaskIdOf,
+  hasFailed,
+  isFinished,
+  isJob,
+  isLive,
+  isWanted,
+  listenersOn,
+  portName,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import type { Facts } from "../causes/finding.ts";
+import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
+import { lackingImage } from "../causes/lacking-image.ts";
+import { currentPortFaults, portCauses } from "../causes/ports.ts";
+import { awaitedPortText } from "../causes/stuck.ts";
+import { crashLogOf, movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
+import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
+
+const TASKS_NAMED = 3;
+/** Of one answer, the newest first. */
+const MAX_CAUSES = 50;
+const RUNNING = TaskState.TASK_STATE_RUNNING;
+
+/** Explains a service: the state of its update, and the tasks that wait, failed, were restarted or moved. */
+export function whyService({ view, now, sources }: Facts, service: Service): Why {
+  const tasks = view.recordsOfService(service.id);
+  // a task that is rejected while it waits for its start stays until the restart delay has passed
+  const current = tasks.filter((task) => isLive(task) || (isWanted(task) && hasFailed(task)));
+  const cache = new WhyCache(view);
+  const verdict = verdictOf(view, service, now);
+  const causes = mergeCauses(
+    current.flatMap((task) =>
+      taskCauses(view, task, now, cache).map((cause) => ({ ...cause, tasks: [taskName(view, task)] })),
+    ),
+  );
+  causes.push(
+    ...mergeCauses(portCauses(view, service)),
+    ...(hasSchedule(service.spec) || isResting(service) ? [] : emptySlots(view, service, tasks)),
+    ...updateCauses(view, service),
+    ...sources.flatMap((source) => source.serviceCauses?.(view, service) ?? []),
+    ...takenPorts(view, service),
+    ...networksInClear(view, service),
+  );
+  const unfit = unfitOf(view, service);
+  if (unfit) causes.push(newCause("no-place", service.meta?.updatedAt ?? 0, unfit.text));
+  const lostImage = lackingImage(view, service)?.cause;
+  if (lostImage) causes.unshift(lostImage);
+  causes.sort((a, b) => b.at - a.at);
+  return {
+    kind: "service",
+    id: service.id,
+    name: service.spec?.name ?? service.id,
+    now,
+    summary: summary(view, service, verdict),
+    stuck: stuckText(verdict),
+    causes: causes.slice(0, MAX_CAUSES),
+  };
+}
+
+/** Why a task does not run, and whether it was restarted or moved. */
+function taskCauses(view: StoreView, task: TaskRecord, now: Millis, cache: WhyCache): WhyCause[] {
+  const present = task.state === RUNNING && task.err === "" ? [] : presentCauses(view, task, now, cache);
+  const made = task.madeBy?.kind ?? CauseKind.CAUSE_UNKNOWN;
+  const past = pastCauses(view, task).filter(
+    ({ code }) =>
+      (code === "restarted" && made === CauseKind.CAUSE_RESTART) || (code === "moved" && movesTasks(made)),
+  );
+  return [...present, ...past];
+}
+
+/** Merges causes with the same text into one, with the newest time. */
+function mergeCauses(causes: WhyCause[]): WhyCause[] {
+  const found = new Map<string, WhyCause>();
+  for (const cause of causes) {
+    const key = `${cause.code} ${cause.text}`;
+    const existing = found.get(key);
+    if (!existing) {
+      found.set(key, { ...cause, count: 1 });
+      continue;
+    }
+    existing.count++;
+    if (existing.tasks.length < TASKS_NAMED) append(existing.tasks, cause.tasks);
+    existing.at = Math.max(existing.at, cause.at);
+    existing.until = Math.max(existing.until, cause.until);
+  }
+  return [...found.values()];
+}
+
+/** Slots that stay empty because the restart policy does not restart the failed task. */
+function emptySlots(view: StoreView, service: Service, tasks: TaskRecord[]): WhyCause[] {
+  const filled = new Set(tasks.filter(isWanted).map(slotKey));
+  const last = new Map<string, TaskRecord>();
+  for (const task of tasks) {
+    if (!isFinished(task) || !hasFailed(task) || filled.has(slotKey(task))) continue;
+    const previous = last.get(slotKey(task));
+    if (!previous || previous.createdAt < task.createdAt) last.set(slotKey(task), task);
+  }
+  const condition = restartConditionOf(service.spec);
+  return mergeCauses(
+    [...last.values()].map((task) => ({
+      ...newCause(
+        "failed",
+        task.statusAt,
+        `failed on ${nodeName(view, task.nodeId)}: ${failureText(task.err)}; its restart policy (${condition}) prevents a restart`,
+        crashLogOf(task),
+      ),
+      tasks: [taskName(view, task)],
+    })),
+  );
+}
+
+/** Published ports that some nodes leave to a program of their own. */
+function takenPorts(view: StoreView, service: Service): WhyCause[] {
+  const awaited = awaitedPortText(view, service);
+  if (awaited !== "") return [newCause("port-taken", service.meta?.updatedAt ?? 0, awaited)];
+  return service.ports.flatMap((port) =>
+    listenersOn(view, port).map(({ hostname, program }) =>
+      newCause(
+        "port-taken",
+        0,
+        `${hostname} does not serve port ${portName(port)}: it is in use by ${program || "another program"}`,
+      ),
+    ),
+  );
+}
+
+/** Networks that are to be encrypted, and are not yet. */
+function networksInClear(view: StoreView, { spec }: Service): WhyCause[] {
+  const networks = (spec?.task?.networks ?? []).flatMap(({ target }) => view.network(target) ?? []);
+  const failure = encryptionProbeFailure(view.nodes());
+  return networks.flatMap((network) =>
+    failure && isEncryptionRequested(network) && !network.encrypted
+      ? newCause("not-encrypted", 0, `network ${network.spec.name} is not encrypted yet: ${failure}`)
+      : [],
+  );
+}
+
+function updateCauses(view: StoreView, service: Service): WhyCause[] {
+  const status = service.updateStatus;
+  if (!status || status.state === "") return [];
+  const failed = status.state === "rollback_completed" ? undefined : view.record(failedTaskIdOf(status));
+  const earlier = status.failure ? `; the update had failed: ${failureText(status.failure)}` : "";
+  const cause = failed?.err ? `: ${taskName(view, failed)}: ${failureText(failed.err)}` : earlier;
+  const code = status.state.endsWith("paused") ? "update-paused" : "update";
+  return [
+    newCause(code, status.completedAt || status.startedAt, `${status.message}${cause}`, crashLogOf(failed)),
+  ];
+}
+
+function summary(view: StoreView, service: Service, { replicas }: Verdict): string {
+  const name = service.spec?.name ?? service.id;
+  const { desired: wanted, running, completed } = replicas;
+  if (isJob(service)) return `${name}: ${plural(completed, "task")} completed, ${running} running`;
+  if (sleepsSoundly(view, service)) return `${name}: asleep`;
+  const faulty = currentPortFaults(view, service).length;
+  const text = `${name}: ${running} of ${plural(wanted, "task")} running${faulty > 0 ? `, ${faulty} not serving` : ""}`;
+  return view.service(service.id) ? text : `${text}; it was removed`;
+}
+
+function slotKey(task: TaskRecord): string {
+  return task.slot > 0 ? `${task.slot}` : task.nodeId;
+}

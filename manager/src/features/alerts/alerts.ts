@@ -1,0 +1,96 @@
+import { append, type Millis, minOf, newId } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { write } from "@creel/shared/kind";
+import {
+  ALERT_MESSAGES,
+  ALERT_RECEIVERS,
+  ALERT_SILENCES,
+  ALERTS,
+  lastMessageNumber,
+} from "@creel/shared/kinds/alerts";
+import type { Health } from "../../diagnostics/status/health.ts";
+import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { type ChangeSet, changesOf, type StoreView } from "../../state/store/mod.ts";
+import { Decider } from "./decide.ts";
+import { Delivery } from "./delivery.ts";
+import type { CallWebhook } from "./webhook.ts";
+
+/** The cluster is examined at most this often. */
+const MIN_INTERVAL_MS = 1_000;
+/** And at least this often while there is a problem, or else for those that begin by the passing of time alone. */
+const TROUBLED_INTERVAL_MS = 10_000;
+const CALM_INTERVAL_MS = 5 * 60_000;
+/** A receiver that is further behind misses the oldest messages. */
+const MAX_QUEUED = 100;
+
+/** Tells the receivers when problems begin and end. Without receivers it does nothing. */
+export class Alerts implements Controller {
+  readonly #health: () => Health;
+  readonly #decider = new Decider();
+  readonly #delivery: Delivery;
+  #hasListeners = false;
+  #examinedAt = 0;
+
+  constructor(health: () => Health, callWebhook: CallWebhook) {
+    this.#health = health;
+    this.#delivery = new Delivery(callWebhook);
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    return (
+      this.#hasListeners ||
+      changesOf(ALERT_RECEIVERS, changes).length > 0 ||
+      changesOf(ALERT_SILENCES, changes).length > 0
+    );
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    const [view, now] = [context.view(), context.clock.now()];
+    this.#delivery.start(context);
+    this.#hasListeners = listenersOf(view).length > 0;
+    if (Math.abs(now - this.#examinedAt) < MIN_INTERVAL_MS) return this.#examinedAt + MIN_INTERVAL_MS;
+    this.#examinedAt = now;
+    const writes = obsolete(view, now);
+    const silences = view.of(ALERT_SILENCES).list();
+    const times = silences.map(({ until }) => until).filter((until) => until > now);
+    if (this.#hasListeners) {
+      const { findings } = this.#health();
+      const { begun, ended, dueAt, ...decision } = this.#decider.decide(view, findings, now);
+      append(writes, decision.writes);
+      if (begun.length + ended.length > 0) {
+        const number = lastMessageNumber(view) + 1;
+        const id = newId(context.random);
+        writes.push(ALERT_MESSAGES.put({ id, meta: undefined, number, time: now, begun, ended }));
+      }
+      times.push(dueAt, now + (findings.length > 0 ? TROUBLED_INTERVAL_MS : CALM_INTERVAL_MS));
+    }
+    if (writes.length > 0) await context.propose([write(writes)]);
+    return times.length > 0 ? minOf(times) : undefined;
+  }
+}
+
+function listenersOf(view: StoreView) {
+  return view
+    .of(ALERT_RECEIVERS)
+    .list()
+    .filter(({ format }) => format !== "heartbeat");
+}
+
+/** Removes silences that are over, messages that no receiver waits for, and alerts of which nobody will hear the end. */
+function obsolete(view: StoreView, now: Millis): ObjectWrite[] {
+  const listeners = listenersOf(view);
+  const done = Math.max(
+    minOf(listeners.map(({ delivered }) => delivered)),
+    lastMessageNumber(view) - MAX_QUEUED,
+  );
+  const silences = view.of(ALERT_SILENCES).list();
+  const messages = view.of(ALERT_MESSAGES).list();
+  const alerts = listeners.length === 0 ? view.of(ALERTS).list() : [];
+  return [
+    ...silences
+      .filter(({ until }) => until <= now)
+      .map(({ id, meta }) => ALERT_SILENCES.remove(id, meta.version)),
+    ...messages.filter(({ number }) => number <= done).map(({ id }) => ALERT_MESSAGES.remove(id)),
+    ...alerts.map(({ id }) => ALERTS.remove(id)),
+  ];
+}

@@ -1,0 +1,119 @@
+import { type Clock, type Logger, messageOf, newId, type Random, sleep } from "@creel/shared";
+import type { AlertMessage, AlertTest } from "@creel/shared/api/alerts";
+import type { AlertProblem, AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
+import { ALERT_RECEIVERS, toStoredProblem } from "@creel/shared/kinds/alerts";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { RaftStatus } from "node-raft-server";
+import { toProblem } from "../../diagnostics/causes/finding.ts";
+import { noLeaderFinding, type RaftFacts } from "../../diagnostics/status/nodes.ts";
+import { namingSilent, othersHaveLeader, silentManagers } from "../../diagnostics/status/standstill.ts";
+import type { Replica } from "../../state/replica/replica.ts";
+import { isSilenced } from "./decide.ts";
+import { isGivenUp, retryDelay } from "./delivery.ts";
+import { alertMessage, webhookRequest } from "./formats.ts";
+import type { CallWebhook } from "./webhook.ts";
+
+/** Far longer than an election takes. */
+const ALERT_DELAY_MS = 20_000;
+/** With the delays between them, about an hour. */
+const MAX_ATTEMPTS = 36;
+
+export interface DirectAlertsOptions {
+  replica: Pick<Replica, "view">;
+  raftFacts(): RaftFacts;
+  peers: NodeConnector;
+  callWebhook: CallWebhook;
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+}
+
+/** The messages that any manager sends by itself, past the queue in the store: tests, and that there is no leader. */
+export class DirectAlerts {
+  readonly #options: DirectAlertsOptions;
+  readonly #stopped = new AbortController();
+  /** Aborts when there is a leader again. */
+  #leaderless: AbortController | undefined;
+
+  constructor(options: DirectAlertsOptions) {
+    this.#options = options;
+  }
+
+  test(receivers: AlertReceiver[]): Promise<AlertTest[]> {
+    const message = this.#message([], []);
+    const send = async (receiver: AlertReceiver) => {
+      const failure = await this.#options.callWebhook(
+        webhookRequest(receiver, message),
+        this.#stopped.signal,
+      );
+      return { Name: receiver.id, ...(failure && { Error: failure.message }) };
+    };
+    return Promise.all(receivers.map(send));
+  }
+
+  raftChanged({ leader }: Pick<RaftStatus, "leader">): void {
+    if (leader !== 0) {
+      this.#leaderless?.abort();
+      this.#leaderless = undefined;
+    } else if (!this.#leaderless) {
+      this.#leaderless = new AbortController();
+      this.#tellOfNoLeader(this.#leaderless.signal).catch((error: unknown) =>
+        this.#options.logger.error({ error: messageOf(error) }, "cannot tell that there is no leader"),
+      );
+    }
+  }
+
+  stop(): void {
+    this.#stopped.abort();
+    this.#leaderless?.abort();
+  }
+
+  async #tellOfNoLeader(over: AbortSignal): Promise<void> {
+    const { replica, raftFacts, peers, clock } = this.#options;
+    for (;;) {
+      await sleep(clock, ALERT_DELAY_MS, over);
+      if (over.aborted) return;
+      const [view, raft] = [replica.view(), raftFacts()];
+      const all = view.of(ALERT_RECEIVERS).list();
+      const receivers = all.filter(({ format }) => format !== "heartbeat");
+      if (receivers.length === 0 || isSilenced(view, noLeaderFinding(view, raft), clock.now())) continue;
+      const [silent, isCutOff] = await Promise.all([
+        silentManagers(view, raft.selfId, peers),
+        othersHaveLeader(view, raft.selfId, peers),
+      ]);
+      if (isCutOff) continue;
+      // of the managers that reach each other, the one with the lowest Raft id speaks
+      const own = view.node(raft.selfId)?.manager?.raftId ?? 0;
+      const before = view.nodes().filter(({ manager }) => manager && manager.raftId < own);
+      if (before.some(({ id }) => !silent.includes(id)) || over.aborted) continue;
+      const problem = toStoredProblem(toProblem(namingSilent(noLeaderFinding(view, raft), view, silent)));
+      const begin = this.#message([problem], []);
+      const end = new Promise((resolve) => over.addEventListener("abort", resolve)).then(() =>
+        this.#message([], [problem]),
+      );
+      const tell = async (receiver: AlertReceiver) =>
+        (await this.#deliver(receiver, begin)) && (await this.#deliver(receiver, await end));
+      await Promise.all(receivers.map(tell));
+      return;
+    }
+  }
+
+  async #deliver(receiver: AlertReceiver, message: AlertMessage): Promise<boolean> {
+    const { replica, callWebhook, clock, logger } = this.#options;
+    const { signal } = this.#stopped;
+    const isWanted = () => replica.view().of(ALERT_RECEIVERS).get(receiver.id)?.url === receiver.url;
+    for (let attempt = 1; attempt <= MAX_ATTEMPTS && !signal.aborted && isWanted(); attempt++) {
+      const failure = await callWebhook(webhookRequest(receiver, message), signal);
+      if (!failure) return true;
+      logger.warn({ receiver: receiver.id, error: failure.message }, "cannot deliver an alert");
+      if (isGivenUp(attempt, failure)) return failure.isPartial === true;
+      await sleep(clock, retryDelay(attempt, failure), signal);
+    }
+    return false;
+  }
+
+  #message(begun: AlertProblem[], ended: AlertProblem[]): AlertMessage {
+    const { replica, clock, random } = this.#options;
+    return alertMessage(replica.view(), { id: newId(random), time: clock.now(), begun, ended });
+  }
+}

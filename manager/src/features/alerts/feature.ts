@@ -1,0 +1,52 @@
+import type { Risk } from "@creel/shared/api/status";
+import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
+import { clusterSubject } from "../../diagnostics/status/nodes.ts";
+import type { ManagerFeature } from "../../feature.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { Alerts } from "./alerts.ts";
+import { DirectAlerts } from "./direct.ts";
+import type { CallWebhook } from "./webhook.ts";
+import { ALERT_WRITES } from "./writes.ts";
+
+/** Tells receivers when problems begin and end. */
+export const alerts = {
+  writes: ALERT_WRITES,
+  controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),
+  risks: (view) => [...refusedAlerts(view), ...noHeartbeat(view)],
+  serve(parts) {
+    const direct = new DirectAlerts({ ...parts, raftFacts: () => parts.monitor.raftFacts() });
+    const unsubscribe = parts.raft.onStatus((status) => direct.raftChanged(status));
+    direct.raftChanged(parts.raft.status());
+    parts.stopped.addEventListener("abort", () => {
+      unsubscribe();
+      direct.stop();
+    });
+    return direct;
+  },
+} satisfies ManagerFeature<{ callWebhook: CallWebhook }>;
+
+function refusedAlerts(view: StoreView): Risk[] {
+  const refusing = view
+    .of(ALERT_RECEIVERS)
+    .list()
+    .filter(({ refused }) => refused);
+  return refusing.map(({ id, error }) => ({
+    Kind: "alerts-refused",
+    Subject: clusterSubject(view),
+    Summary: `the receiver ${id} rejected the last alert: ${error}`,
+    Advice: `replace it: creel alert rm ${id}, then creel alert add URL`,
+  }));
+}
+
+function noHeartbeat(view: StoreView): Risk[] {
+  const receivers = view.of(ALERT_RECEIVERS).list();
+  if (receivers.length === 0 || receivers.some(({ format }) => format === "heartbeat")) return [];
+  return [
+    {
+      Kind: "no-heartbeat",
+      Subject: clusterSubject(view),
+      Summary: "alerts have no heartbeat, so nobody is notified if the whole cluster goes down",
+      Advice: "send one to an external uptime monitor: creel alert add --heartbeat URL",
+    },
+  ];
+}

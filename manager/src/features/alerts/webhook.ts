@@ -1,0 +1,92 @@
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { type Millis, messageOf } from "@creel/shared";
+import { agentFor, type Proxies, withoutPasswords } from "../../cluster/outbound.ts";
+
+const TIMEOUT_MS = 10_000;
+const MAX_RETRY_AFTER_MS = 60 * 60_000;
+/** Statuses below 500 that ask for another attempt: Request Timeout, Too Early, Too Many Requests. */
+const TRY_AGAIN = [408, 425, 429];
+
+/** A request to a user's URL; without a body it is a GET. */
+export interface WebhookRequest {
+  url: string;
+  headers: Record<string, string>;
+  body?: string;
+}
+
+/** Why a request has failed. */
+export interface WebhookFailure {
+  /** Contains nothing of the URL's path, which is secret. */
+  message: string;
+  /** The receiver has said that the same request will not succeed. */
+  isPermanent?: boolean;
+  /** Some recipients have the message, so a retry would duplicate it. */
+  isPartial?: boolean;
+  /** How long it wants to be left alone. */
+  retryAfterMs?: Millis;
+}
+
+/** Resolves with undefined if the receiver has accepted the request. */
+export type CallWebhook = (
+  request: WebhookRequest,
+  signal: AbortSignal,
+) => Promise<WebhookFailure | undefined>;
+
+/** Follows no redirect and reads no body. */
+export function webhookCaller(proxies: () => Proxies): CallWebhook {
+  return (request, signal) => callWebhook(request, signal, proxies());
+}
+
+async function callWebhook(
+  { url, headers, body }: WebhookRequest,
+  signal: AbortSignal,
+  proxies: Proxies,
+): Promise<WebhookFailure | undefined> {
+  const timeout = AbortSignal.timeout(TIMEOUT_MS);
+  try {
+    const target = new URL(url);
+    const { request } = process.getBuiltinModule(target.protocol === "https:" ? "node:https" : "node:http");
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      const options = {
+        method: body === undefined ? "GET" : "POST",
+        headers: { "user-agent": "Creel", ...headers },
+        agent: agentFor(target, proxies),
+        signal: AbortSignal.any([signal, timeout]),
+      };
+      request(target, options, (response) => {
+        resolve(response);
+        response.destroy();
+      })
+        .on("error", reject)
+        .on("close", () => reject(new Error("it closed the connection without a response")))
+        .end(body);
+    });
+    return failureOf(answer);
+  } catch (error) {
+    if (timeout.aborted) return { message: `no response within ${TIMEOUT_MS / 1000} s` };
+    // for a name with several addresses, the error has only a code
+    const text = messageOf(error) || String((error as NodeJS.ErrnoException).code);
+    return { message: withoutPasswords(text).trim().slice(0, 300) };
+  }
+}
+
+function failureOf({ statusCode: status = 0, headers }: IncomingMessage): WebhookFailure | undefined {
+  if (status >= 200 && status < 300) return undefined;
+  const redirects = status >= 300 && status < 400;
+  const retryAfterMs = retryAfterOf(headers);
+  return {
+    message: redirects
+      ? `it redirects (status ${status}): use the redirect's target URL`
+      : `it responded with status ${status}`,
+    isPermanent: status >= 400 && status < 500 && !TRY_AGAIN.includes(status) && retryAfterMs === 0,
+    retryAfterMs,
+  };
+}
+
+/** `Retry-After` is seconds or a time. A time is compared with the receiver's own clock, if it tells that. */
+function retryAfterOf({ "retry-after": value = "", date = "" }: IncomingHttpHeaders): Millis {
+  const ms = /^[\d.]+$/.test(value)
+    ? Number(value) * 1000
+    : Date.parse(value) - (Date.parse(date) || Date.now());
+  return ms > 0 ? Math.min(ms, MAX_RETRY_AFTER_MS) : 0;
+}

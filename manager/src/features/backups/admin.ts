@@ -1,0 +1,341 @@
+import { createHmac } from "node:crypto";
+import { CreelError, invalid, isCreelError, messageOf, retryOutOfSequence } from "@creel/shared";
+import type {
+  BackupSnapshot,
+  BackupStatus,
+  InitBackupsRequest,
+  SettingsChange,
+} from "@creel/shared/api/backups";
+import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type Operation, Phase, type Repository, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { spansOf } from "@creel/shared/log-spans";
+import { hostnameOf } from "@creel/shared/node-name";
+import { checkRepository, isSameKey } from "@creel/shared/repository";
+import type { ManagerParts } from "../../feature.ts";
+import { createdOn, ended, notStartedText, operationsIn, replacementOf } from "../../state/locations/mod.ts";
+import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { StreamNodes } from "./continuous/nodes.ts";
+import { parseTime, receivedPieces } from "./continuous/points.ts";
+import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
+import { downNodeOf } from "./down-nodes.ts";
+import { holdingsNamed, recordedHoldings } from "./inventory.ts";
+import { type Listing, readCatalog } from "./plan/catalog.ts";
+import { standbyFor } from "./plan/standby.ts";
+import { requireWriting } from "./recovery.ts";
+import { backupsOf, draft, moveOf, numbered, requireIdle, verificationsOf } from "./requests.ts";
+import { type RestoreRequest, replayedBy, restoreOf } from "./restore.ts";
+import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
+import { doStep } from "./steps.ts";
+import { surveyNodes } from "./survey.ts";
+import { undoOf } from "./undo.ts";
+
+const MEASURE_TIMEOUT_MS = 30_000;
+const REPOSITORY_TIMEOUT_MS = 600_000;
+
+/** Answers users' requests about the cluster's volumes and their backups, on any manager. */
+export class VolumeAdmin {
+  readonly #parts: ManagerParts;
+  readonly #view = (): Promise<StoreView> => this.#parts.replica.linearizableView();
+
+  constructor(parts: ManagerParts) {
+    this.#parts = parts;
+  }
+
+  /** With `sizes`, the nodes measure their volumes; those of a node that does not answer have none. */
+  async volumes(sizes: boolean): Promise<ClusterVolume[]> {
+    const view = await this.#view();
+    const volumes = describeVolumes(view);
+    const asked = view
+      .nodes()
+      .filter((node) => sizes && isReady(node) && volumes.some(({ NodeID }) => NodeID === node.id));
+    const step = { kind: { $case: "listVolumes", value: {} } } as const;
+    await Promise.allSettled(
+      asked.map(async (node) => {
+        const { numbers } = await doStep(this.#parts.peers, node, step, { timeoutMs: MEASURE_TIMEOUT_MS });
+        for (const volume of volumes)
+          if (volume.NodeID === node.id && Object.hasOwn(numbers, volume.Name))
+            volume.Size = numbers[volume.Name]!;
+      }),
+    );
+    return volumes;
+  }
+
+  /** Removes a node's volume that no service needs. */
+  async removeVolume(name: string, nodeId: string): Promise<void> {
+    const view = await this.#view();
+    const node = view.node(nodeId);
+    if (!node || createdOn(node, name) === undefined) throw new CreelError("no_such_volume", { name });
+    requireIdle(view, name);
+    const [user] = recordedHoldings(view, name).find((each) => each.nodeId === nodeId)?.services ?? [];
+    if (user)
+      throw new CreelError("volume_in_use", {
+        message: `volume ${name} has the data of service ${user.spec.name}`,
+      });
+    await doStep(this.#parts.peers, node, { kind: { $case: "removeVolume", value: name } });
+  }
+
+  move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted> {
+    return this.#start((view) => [moveOf(view, name, nodes, this.#parts.clock.now())]);
+  }
+
+  /** With `survey`, the nodes are asked for the anonymous volumes of their tasks. */
+  async status(survey = false): Promise<BackupStatus> {
+    const { peers, clock } = this.#parts;
+    const view = await this.#view();
+    if (!survey) return backupStatus(view, clock.now());
+    const { anonymous, silent } = await surveyNodes(peers, view);
+    return { ...backupStatus(view, clock.now(), anonymous), SilentNodes: silent };
+  }
+
+  /** Opens or creates a repository, and stores it. Returns a warning for each node that cannot use it. */
+  async init(request: InitBackupsRequest): Promise<string[]> {
+    const { clock, identity } = this.#parts;
+    const { nodeId } = identity.current();
+    const repository: Repository = {
+      location: request.Repository,
+      password: nodesPassword(request.Password),
+      keyId: "",
+      env: request.Env ?? {},
+      sshKey: request.SSHKey ?? "",
+      sshKnownHosts: request.SSHKnownHosts ?? "",
+    };
+    checkRepository(repository);
+    const configOf = (view: StoreView) =>
+      withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
+    // what the leader would refuse must not create a repository first
+    const before = await this.#view();
+    requireWriting(before);
+    configOf(before);
+    const open = async (id: string, userPassword = "") =>
+      (
+        await this.#inRepository(before, id, repository, {
+          $case: "openRepository",
+          value: { userPassword, formerPassword: "" },
+        })
+      ).message;
+    repository.keyId = await open(nodeId, request.Password);
+    const others = before.nodes().filter((node) => isReady(node) && node.id !== nodeId);
+    const warnings = await Promise.all(
+      others.map(async (node) => {
+        const other = (found: string) =>
+          isSameKey(found, repository.keyId) ? "" : "it has another repository at this location";
+        const cause = await open(node.id).then(other, messageOf);
+        return cause && `volumes on ${hostnameOf(node)} cannot be backed up: ${cause}`;
+      }),
+    );
+    await this.#write((view) => {
+      const old = configIn(view);
+      const outdated = isSameKey(old?.repository?.keyId, repository.keyId)
+        ? []
+        : view.of(BACKUP_RECORDS).list();
+      const put = BACKUP_CONFIGS.put(
+        { ...configOf(view), repository, password: request.Password },
+        old?.meta?.version ?? ABSENT,
+      );
+      return [put, ...outdated.map((record) => BACKUP_RECORDS.remove(record.id))];
+    });
+    return warnings.filter((warning) => warning !== "");
+  }
+
+  changeSettings(change: SettingsChange): Promise<void> {
+    return this.#write((view) => {
+      const config = requireConfig(view);
+      return [
+        BACKUP_CONFIGS.put(withSettings(config, change, this.#parts.clock.now()), config.meta?.version),
+      ];
+    });
+  }
+
+  async snapshots(): Promise<BackupSnapshot[]> {
+    const view = await this.#view();
+    // first, so that what they store meanwhile is listed
+    const received = await receivedPieces(view, new StreamNodes(this.#parts.peers));
+    const { snapshots, pieces } = await this.#snapshots();
+    const spans = spansOf(snapshots, [...pieces, ...received]);
+    return snapshots.map((snapshot) => describeSnapshot(view, snapshot, spans));
+  }
+
+  /**
+   * Gives the repository, the nodes' key and the cluster's state another password, which the repository may have already. The former
+   * keys are removed only once the state is backed up with it, so that one of the two passwords recovers the cluster at every moment.
+   */
+  async changePassword(password: string): Promise<OperationsStarted> {
+    const before = await this.#view();
+    requireWriting(before);
+    const old = requireConfig(before);
+    const repository = { ...old.repository, password: nodesPassword(password), keyId: "" };
+    checkRepository(repository);
+    const open = async (as: Repository, userPassword = "", formerPassword = "") =>
+      (
+        await this.#inRepository(before, this.#parts.identity.current().nodeId, as, {
+          $case: "openRepository",
+          value: { userPassword, formerPassword },
+        })
+      ).message;
+    repository.keyId = await open(repository, password, old.repository.password);
+    const formerIds = password === old.password ? [] : [old.repository.keyId];
+    try {
+      if (formerIds.length > 0)
+        formerIds.push(await open({ ...repository, password: old.password, keyId: "" }));
+    } catch (error) {
+      // restic has changed it already
+      if (!isCreelError(error, "repository_password_wrong")) throw error;
+    }
+    const current = [repository.keyId, await open({ ...repository, password, keyId: "" })];
+    await this.#write((view) => {
+      const config = requireConfig(view);
+      if (config.repository?.keyId !== old.repository?.keyId)
+        throw new CreelError("conflict", {
+          message: "the repository was changed by another request: try again",
+        });
+      const formerKeyIds = [...config.formerKeyIds, ...formerIds].filter(
+        (id) => !current.some((each) => isSameKey(each, id)),
+      );
+      return [BACKUP_CONFIGS.put({ ...config, repository, password, formerKeyIds }, config.meta?.version)];
+    });
+    return await this.#start(() => [draft("backup"), draft("verify")]);
+  }
+
+  /** Starts backups, verifications or the removal of old backups. No `names`: all. */
+  run(kind: "backup" | "verify" | "prune", names: string[], accept = false): Promise<OperationsStarted> {
+    return this.#start((view) => {
+      requireConfig(view);
+      if (kind !== "verify") requireWriting(view);
+      if (accept && names.length === 0) throw invalid("name the volumes or folders to accept");
+      if (kind === "prune") return [draft("prune")];
+      const drafts = kind === "backup" ? backupsOf(view, names, accept) : verificationsOf(view, names);
+      if (drafts.length === 0)
+        throw new CreelError("no_such_backup", { message: "the cluster has made no backup yet" });
+      return drafts;
+    });
+  }
+
+  /** `request.Node` is a node's id. `at`: a time, as users write it. */
+  async restore(request: RestoreRequest, at?: string): Promise<OperationsStarted> {
+    const plan = await this.planRestore(request, at);
+    return await this.#start((view) => [plan(view)]);
+  }
+
+  /** Reads what can be restored. The result makes the operation for a state of the cluster. */
+  async planRestore(request: RestoreRequest, at?: string): Promise<(view: StoreView) => Operation> {
+    const { peers, clock } = this.#parts;
+    const before = await this.#view();
+    const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
+    await this.#cancelStalled(before, request.To || request.Volume);
+    const standby = standbyFor(before, request, time);
+    const nothing: Listing = { snapshots: [], pieces: [] };
+    const list = async (): Promise<Listing> => {
+      if (!standby) return await this.#snapshots();
+      // the plan then names what cannot be read as a shortfall
+      return standby.contested.length > 0 ? await this.#snapshots().catch(() => nothing) : nothing;
+    };
+    const sources = {
+      view: () => this.#parts.replica.view(),
+      clock,
+      nodes: new StreamNodes(peers),
+      list,
+    };
+    const catalog = await readCatalog(
+      sources,
+      standby?.contested ?? replayedBy(before, request),
+      time || clock.now(),
+    );
+    return (view) => restoreOf(view, request, catalog, clock.now(), time);
+  }
+
+  /** Gives a volume back what a restore has replaced. */
+  undo(name: string): Promise<OperationsStarted> {
+    return this.#start((view) => [undoOf(view, name)]);
+  }
+
+  /** Newest first. */
+  async operations(): Promise<VolumeOperation[]> {
+    const view = await this.#view();
+    return operationsIn(view)
+      .reverse()
+      .map((operation) => describeOperation(view, operation));
+  }
+
+  async operation(id: string): Promise<VolumeOperation> {
+    const view = await this.#view();
+    return describeOperation(view, operationIn(view, id));
+  }
+
+  /** Ends an operation that has not changed a volume yet, or only waits for its tasks. */
+  cancel(id: string): Promise<void> {
+    return this.#write((view) => {
+      const operation = operationIn(view, id);
+      const cancelled = ended(
+        operation,
+        false,
+        operation.phase === Phase.PHASE_STARTING
+          ? notStartedText(view, operation, "the wait for its tasks was cancelled")
+          : "it was cancelled",
+        this.#parts.clock.now(),
+      );
+      return [OPERATIONS.put({ ...cancelled, cancelled: true }, operation.meta?.version)];
+    });
+  }
+
+  /** The restore of a lost volume replaces an operation on it that waits for a node. */
+  async #cancelStalled(view: StoreView, name: string): Promise<void> {
+    const other = replacementOf(view, name);
+    if (!other || other.phase > Phase.PHASE_FINISHING || !downNodeOf(view, other)) return;
+    if (holdingsNamed(view, name).some(({ state }) => state !== "present")) await this.cancel(other.id);
+  }
+
+  async #snapshots() {
+    const view = await this.#view();
+    const kind = { $case: "listSnapshots", value: {} } as const;
+    return await this.#inRepository(
+      view,
+      this.#parts.identity.current().nodeId,
+      requireConfig(view).repository,
+      kind,
+    );
+  }
+
+  async #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
+    const ask = () =>
+      doStep(
+        this.#parts.peers,
+        view.node(nodeId)!,
+        { repository, kind },
+        { timeoutMs: REPOSITORY_TIMEOUT_MS },
+      );
+    // a busy machine may miss the pings of the connection
+    return await ask().catch((error: unknown) =>
+      isCreelError(error, "remote_unreachable") ? ask() : Promise.reject(error),
+    );
+  }
+
+  async #start(draftsIn: (view: StoreView) => Operation[]): Promise<OperationsStarted> {
+    let ids: string[] = [];
+    await this.#write((view) => {
+      const added = numbered(view, draftsIn(view), this.#parts.clock.now());
+      ids = added.ids;
+      return added.writes;
+    });
+    const view = await this.#view();
+    return { Operations: ids.map((id) => describeOperation(view, operationIn(view, id))) };
+  }
+
+  /** Makes the writes, and checks the request again if another one was faster. */
+  async #write(writesIn: (view: StoreView) => ObjectWrite[]): Promise<void> {
+    await retryOutOfSequence(async () => this.#parts.control(write(writesIn(await this.#view()))));
+  }
+}
+
+/** The password of the nodes' key, from which they cannot tell the user's. */
+function nodesPassword(password: string): string {
+  return password && createHmac("sha256", password).update("creel nodes").digest("hex");
+}
+
+function operationIn(view: StoreView, id: string): Operation {
+  const operation = view.of(OPERATIONS).get(id);
+  if (!operation) throw new CreelError("no_such_operation", { id });
+  return operation;
+}

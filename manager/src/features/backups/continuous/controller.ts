@@ -1,0 +1,61 @@
+import { BACKUP_CONFIGS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
+import { type ChangeSet, changesOf } from "../../../state/store/mod.ts";
+import { includedHoldings } from "../inventory.ts";
+import { StreamKeeper } from "./keeper.ts";
+import { StreamNodes } from "./nodes.ts";
+import { wantedFor } from "./streams.ts";
+
+/** Has a keeper for each stream that is wanted, or recorded. */
+export class StreamController implements Controller {
+  readonly #peers: NodeConnector;
+  readonly #keepers = new Map<string, StreamKeeper>();
+  /** The ids of the services with the label. */
+  #labelled = new Set<string>();
+
+  constructor(peers: NodeConnector) {
+    this.#peers = peers;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    for (const [id, { after }] of changes.services)
+      if (this.#labelled.has(id) || (after && policyOf(after.spec).backup.continuous)) return true;
+    if (this.#labelled.size + this.#keepers.size === 0) return false;
+    const objects = changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length;
+    const isOfDatabase = [...changes.tasks.values()].some(({ after }) =>
+      this.#labelled.has(after?.serviceId ?? ""),
+    );
+    return isOfDatabase || changes.volumes.size + changes.nodes.size + objects > 0;
+  }
+
+  async run(context: ControllerContext): Promise<undefined> {
+    const view = context.view();
+    this.#labelled = new Set(
+      view
+        .services()
+        .filter(({ spec }) => policyOf(spec).backup.continuous)
+        .map(({ id }) => id),
+    );
+    const wanted =
+      this.#labelled.size > 0 ? includedHoldings(view).filter((each) => wantedFor(view, each)) : [];
+    for (const keeper of this.#keepers.values()) keeper.nudge();
+    for (const series of [
+      ...wanted.map((each) => each.series),
+      ...view
+        .of(LOG_STREAMS)
+        .list()
+        .map(({ id }) => id),
+    ]) {
+      if (this.#keepers.has(series)) continue;
+      const keeper = new StreamKeeper(context, new StreamNodes(this.#peers, context.signal), series);
+      this.#keepers.set(series, keeper);
+      void keeper.run().finally(() => {
+        this.#keepers.delete(series);
+        context.wake();
+      });
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,89 @@
+// The steps of streams, which belong to no operation.
+import { CreelError } from "@creel/shared";
+import {
+  type DatabaseAccess,
+  type LogOffered,
+  LogReceived,
+  type LogStream,
+  ReceiveLog,
+  type Receiver,
+} from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { StoreView } from "../../../state/store/mod.ts";
+import { writerOf } from "../recovery.ts";
+import { requireConfig } from "../settings.ts";
+import { doStep } from "../steps.ts";
+
+const TIMEOUT_MS = { offer: 90_000, receive: 30_000, look: 30_000, store: 600_000, close: 3_600_000 };
+
+/** Asks the nodes of databases and their receivers. */
+export class StreamNodes {
+  readonly #peers: NodeConnector;
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(peers: NodeConnector, signal?: AbortSignal) {
+    this.#peers = peers;
+    this.#signal = signal;
+  }
+
+  /** Undefined if the database does not run. */
+  async offer(
+    view: StoreView,
+    { volume, chain, nodeId, receiverId: toNodeId, stored }: LogStream,
+    how: { synchronous: boolean; end: boolean },
+  ): Promise<LogOffered | undefined> {
+    const value = { of: { volume, chain }, toNodeId, stored, ...how };
+    return (await this.#do(view, nodeId, { kind: { $case: "offerLog", value } }, TIMEOUT_MS.offer))
+      .logOffered;
+  }
+
+  /** Answers when the receiver has begun or ceased to get the log, or after some seconds. */
+  receive(view: StoreView, stream: LogStream, access: DatabaseAccess | undefined): Promise<LogReceived> {
+    const { id: series, chain, stored, receiverId } = stream;
+    const owner = { series, clusterId: view.cluster().id, writer: writerOf(view) };
+    return this.#ask(view, receiverId, { action: "receive", chain, stored, access, until: 0, ...owner });
+  }
+
+  /** `until`: as `ReceiveLog.until`. */
+  ask(
+    view: StoreView,
+    { nodeId, chainId, discards }: Receiver,
+    action: "look" | "store" | "close",
+    until = 0,
+  ): Promise<LogReceived> {
+    return this.#ask(
+      view,
+      nodeId,
+      ReceiveLog.fromPartial({ action, chain: { id: chainId }, until, discards }),
+    );
+  }
+
+  /** Lets a node read the log that a receiver has. */
+  offerTail(view: StoreView, { nodeId, chainId }: Receiver, offerTo: string): Promise<StepResult> {
+    const value = ReceiveLog.fromPartial({ action: "look", chain: { id: chainId }, offerTo });
+    const { repository } = requireConfig(view);
+    return this.#do(view, nodeId, { repository, kind: { $case: "receiveLog", value } }, TIMEOUT_MS.offer);
+  }
+
+  async #ask(view: StoreView, nodeId: string, value: ReceiveLog): Promise<LogReceived> {
+    const { repository } = requireConfig(view);
+    const step = { repository, kind: { $case: "receiveLog", value } } as const;
+    const { logReceived } = await this.#do(view, nodeId, step, TIMEOUT_MS[value.action]);
+    return logReceived ?? LogReceived.fromPartial({});
+  }
+
+  async #do(
+    view: StoreView,
+    id: string,
+    step: Pick<Step, "kind"> & Partial<Step>,
+    timeoutMs: number,
+  ): Promise<StepResult> {
+    const node = view.node(id);
+    if (!node) throw new CreelError("no_such_node", { id });
+    return await doStep(this.#peers, node, step, {
+      timeoutMs,
+      ...(this.#signal && { signal: this.#signal }),
+    });
+  }
+}

@@ -1,0 +1,143 @@
+// To which times a database can be restored, and from which base backup.
+import { CreelError, invalid, type Millis } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import { timeText } from "@creel/shared/cron";
+import type { LogPiece, LogStream, Receiver, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { baseFor, type Span, spansOf } from "@creel/shared/log-spans";
+import { isReady, type StoreView } from "../../../state/store/mod.ts";
+import { holdingText } from "../holding.ts";
+import { isOwn, isRehearsal } from "../recovery.ts";
+import type { StreamNodes } from "./nodes.ts";
+
+const DAY_MS = 24 * 3_600_000;
+/** So many spans are named on each side of a time that none has. */
+const NAMED_SPANS = 2;
+const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/;
+
+/** A base backup, and how far its log is replayed. */
+export interface Point {
+  snapshot: RepositorySnapshot;
+  replay: Replay;
+}
+
+/** What a restore knows beside the snapshots. */
+export interface Logs {
+  pieces: LogPiece[];
+  /** 0: the last that can be reached. */
+  time: Millis;
+}
+
+/** "2027-03-02 14:05" in a time zone, unless it names its own offset. */
+export function parseTime(text: string, timeZone: string): Millis {
+  const [, day, minute, seconds = ":00", zone] = TIME.exec(text.trim()) ?? [];
+  const local = Date.parse(`${day}T${minute}${seconds}Z`);
+  const offset = zone?.replace("UTC", "Z").replace(/^(.\d\d):?(\d\d)?$/, (_, h, m = "00") => `${h}:${m}`);
+  const given = Date.parse(`${day}T${minute}${seconds}${offset ?? "Z"}`);
+  if (!(given > 0) || !timeText(local).startsWith(`${day}T${minute}`))
+    throw invalid(
+      `"${text.slice(0, 60)}" is not a valid time: use a format such as "2027-03-02 14:05" or "2027-03-02 14:05:30+01:00"`,
+    );
+  if (offset) return given;
+  const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+  const offsetAt = (time: Millis) =>
+    -Date.parse(`1970-01-01T00:00${/[+-]\d\d:\d\d/.exec(format.format(time))?.[0] ?? "Z"}`);
+  const times = [...new Set([local - DAY_MS, local + DAY_MS].map(offsetAt))].flatMap((each) =>
+    offsetAt(local - each) === each ? local - each : [],
+  );
+  if (times[0] !== undefined && times.length === 1) return times[0];
+  throw invalid(`the clocks of ${timeZone} were changed at ${text}: add a UTC offset, such as +01:00`);
+}
+
+/** The nodes that may have log of the stream's chain that the repository has not. */
+export function receiversOf({ chain, receiverId, formers }: LogStream): Receiver[] {
+  const all = [...formers, ...(receiverId ? [{ nodeId: receiverId, chainId: chain.id }] : [])];
+  return chain.layout ? all : formers;
+}
+
+/** That nothing was committed since the last upload: only the record knows it. */
+export function recordedPieces(view: StoreView): LogPiece[] {
+  return view
+    .of(LOG_STREAMS)
+    .list()
+    .map(({ chain, stored, storedUntil }) => ({
+      chainId: chain.id,
+      from: stored,
+      to: stored,
+      sure: 0,
+      until: storedUntil,
+    }));
+}
+
+/** What the receivers have. One that does not answer adds nothing, as it would not to a restore. */
+export async function receivedPieces(view: StoreView, nodes: StreamNodes): Promise<LogPiece[]> {
+  const ready = streamsIn(view)
+    .flatMap(receiversOf)
+    .filter(({ nodeId }) => isReady(view.node(nodeId)));
+  const answers = await Promise.allSettled(ready.map((receiver) => nodes.ask(view, receiver, "look")));
+  return [
+    ...recordedPieces(view),
+    ...answers.flatMap((each) => (each.status === "fulfilled" && each.value.piece) || []),
+  ];
+}
+
+/** A rehearsal has the records of the real cluster, whose nodes it must not ask. */
+export function streamsIn(view: StoreView): LogStream[] {
+  return isRehearsal(view) ? [] : view.of(LOG_STREAMS).list();
+}
+
+/** "from 2027-03-01T03:00:12Z to 2027-03-02T14:05:30Z" */
+export function spanText({ from, until }: Pick<Span, "from" | "until">): string {
+  return `from ${secondText(from)} to ${secondText(until)}`;
+}
+
+/** RFC 3339, rounded down to a second. */
+export function secondText(time: Millis): string {
+  return `${timeText(time).slice(0, 19)}Z`;
+}
+
+/** Undefined if the restore takes a snapshot as it is: the user names one, or the last one is later than any log. */
+export function pointFor(
+  view: StoreView,
+  { Volume: name, From: from, Snapshot: id }: RestoreVolumeRequest,
+  all: RepositorySnapshot[],
+  { pieces, time }: Logs,
+): Point | undefined {
+  if (id && time) throw invalid("give either a snapshot or a time");
+  if (id) return undefined;
+  const ofVolume = all.filter(({ volume, hostname }) => volume === name && (!from || hostname === from));
+  const own = ofVolume.filter((snapshot) => isOwn(view, snapshot));
+  const snapshots = own.length > 0 ? own : ofVolume;
+  const spans = spansOf(snapshots, pieces);
+  const last = snapshots.at(-1);
+  const span = time
+    ? spans.findLast((each) => each.from <= time && time <= each.until)
+    : spans.findLast(
+        (each) => last && (each.until >= last.time || each.bases.some(({ id }) => id === last.id)),
+      );
+  const snapshot = span && baseFor(span, time || Number.POSITIVE_INFINITY);
+  if (span && snapshot) {
+    const until = time || Math.max(span.until, snapshot.time);
+    return { snapshot, replay: { time, until, to: span.log.to, note: "", tails: [] } };
+  }
+  if (!time) return undefined;
+  const message =
+    spans.length === 0
+      ? `${holdingText(name)} has no continuous backup, which point-in-time recovery needs: pick a backup from creel backup ls, and pass it with --snapshot`
+      : `${holdingText(name)} cannot be restored to ${secondText(time)}: its recovery window is ${spansAround(spans, time)}`;
+  throw new CreelError("no_such_backup", { message });
+}
+
+/** The spans next to a time that is in none, and how many others there are. */
+function spansAround(spans: Span[], time: Millis): string {
+  const named = [
+    ...spans.filter(({ until }) => until < time).slice(-NAMED_SPANS),
+    ...spans.filter(({ from }) => from > time).slice(0, NAMED_SPANS),
+  ];
+  const others = spans.length - named.length;
+  return [...named.map(spanText), ...(others > 0 ? [`in ${plural(others, "other window")}`] : [])].join(
+    ", and ",
+  );
+}

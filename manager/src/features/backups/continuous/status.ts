@@ -1,0 +1,83 @@
+// What users are told of streams.
+
+import type { BackupResult } from "@creel/shared/api/backups";
+import { timeText } from "@creel/shared/cron";
+import { LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
+import { type Finding, serviceSubject } from "../../../diagnostics/causes/finding.ts";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import { isLive, type StoreView } from "../../../state/store/mod.ts";
+import { holdingText } from "../holding.ts";
+import { allHoldings, includedHoldings } from "../inventory.ts";
+import { continuousOf, writersOf } from "../labels.ts";
+import type { BackupProblem } from "../problems.ts";
+import { hasBase, isCurrent, wantedFor } from "./streams.ts";
+
+/** The streams that lag, and those that have a gap. */
+export function streamProblems(view: StoreView): BackupProblem[] {
+  return view
+    .of(LOG_STREAMS)
+    .list()
+    .flatMap(({ id, volume, trouble, gap }) => {
+      const holding = (trouble || gap) && includedHoldings(view).find(({ series }) => series === id);
+      if (!holding) return [];
+      const subject = `the continuous backup of ${holdingText(volume)}`;
+      return [
+        ...(gap
+          ? [
+              {
+                holding,
+                at: gap.since,
+                text: `${subject} has a gap, and continues from a new base backup: ${gap.message}`,
+              },
+            ]
+          : []),
+        ...(trouble ? [{ holding, at: trouble.since, text: `${subject} lags: ${trouble.message}` }] : []),
+      ];
+    });
+}
+
+/** The stream of a series while a restore would get what is committed now; otherwise what it waits for, if one is wanted. */
+export function streamOf(view: StoreView, series: string): Pick<BackupResult, "Stream" | "StreamWaitsFor"> {
+  const stream = view.of(LOG_STREAMS).get(series);
+  const holding = stream && allHoldings(view).find((each) => each.series === series);
+  if (!stream || holding?.state !== "present" || !wantedFor(view, holding)) return {};
+  if (!isCurrent(view, stream, holding) || !hasBase(view, stream)) return { StreamWaitsFor: "base" };
+  if (!stream.streaming) return { StreamWaitsFor: "log" };
+  return {
+    Stream: {
+      Receiver: nodeName(view, stream.receiverId),
+      Synchronous: stream.synchronous,
+      ...(stream.storedUntil > 0 && { StoredUntil: timeText(stream.storedUntil) }),
+    },
+  };
+}
+
+/** The running databases whose commits wait for a receiver that is not there. */
+export function waitingCommits(view: StoreView): Finding[] {
+  return view
+    .of(LOG_STREAMS)
+    .list()
+    .flatMap(({ id, volume, synchronous, streaming, trouble }): Finding[] => {
+      if (!synchronous || streaming || !trouble) return [];
+      const holding = allHoldings(view).find(({ series, state }) => series === id && state === "present");
+      const writers = writersOf(holding?.services ?? [], volume);
+      const service = writers.find(({ spec }) => policyOf(spec).backup.continuous) ?? writers[0];
+      if (!service || !view.recordsOfService(service.id).some(isLive)) return [];
+      const advice = continuousOf([service], volume)?.synchronous
+        ? "to continue without a receiver, remove the label creel.backup.synchronous"
+        : "run in the database: ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf()";
+      return [
+        {
+          ID: `backups/commits/${id}`,
+          Kind: "commits-waiting",
+          Severity: "critical",
+          Summary: `${service.spec.name} cannot commit: no node receives its WAL`,
+          Subject: serviceSubject(service),
+          since: trouble.since,
+          alertDelay: 10_000,
+          causes: () => [trouble.message, advice],
+        },
+      ];
+    });
+}

@@ -1,0 +1,171 @@
+// Volumes, backups and operations as the REST API shows them.
+
+import type { Millis } from "@creel/shared";
+import type { BackupMethod, BackupSnapshot, BackupStatus } from "@creel/shared/api/backups";
+import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import { timeText } from "@creel/shared/cron";
+import {
+  type AnonymousVolume,
+  type Operation,
+  Phase,
+  type RepositorySnapshot,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import type { Span } from "@creel/shared/log-spans";
+import { shownRepository } from "@creel/shared/repository";
+import { SENT_SUBPATH } from "@creel/shared/stack";
+import { PATH_LABEL } from "@creel/shared/volume-mounts";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import { concerns, isActive, operationsIn, standbyOf } from "../../state/locations/mod.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { streamProblems } from "./continuous/status.ts";
+import type { Holding } from "./holding.ts";
+import { isLost } from "./holding.ts";
+import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
+import { stepsLeft } from "./operations/phases.ts";
+import { placesOf } from "./places.ts";
+import { isAfterState } from "./plan/newer-data.ts";
+import { failures, gaps, twins } from "./problems.ts";
+import { isOwn, isRehearsal, recoveryIn, snapshotText } from "./recovery.ts";
+import { hasSize, resultOf } from "./results.ts";
+import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
+
+const ACTIVITIES: Record<string, string> = {
+  backup: "backing up",
+  verify: "verifying",
+  move: "moving to",
+  restore: "restoring on",
+};
+
+/** The named volumes of all nodes, by name. */
+export function describeVolumes(view: StoreView): ClusterVolume[] {
+  const recorded = allRecordedHoldings(view);
+  const running = operationsIn(view).filter((each) => isActive(each) && each.phase > Phase.PHASE_WAITING);
+  const all = [...recorded, ...otherHoldings(view, recorded)];
+  const sent = sentVolumes(view);
+  const isOnly = (holding: Holding) => !all.some((other) => other !== holding && other.name === holding.name);
+  const hasRecord = ({ name }: Holding) => view.of(BACKUP_RECORDS).get(name) !== undefined;
+  const key = ({ name, hostname }: Holding) => `${name} ${hostname}`;
+  return all
+    .toSorted((a, b) => (key(a) < key(b) ? -1 : 1))
+    .map((holding): ClusterVolume => {
+      const operation = running.find(
+        (each) => concerns(each, holding.name) && each.fromNodeId === holding.nodeId,
+      );
+      const where = operation && operation.kind !== "verify" ? nodeName(view, operation.toNodeId) : "";
+      const standby = standbyOf(view, holding);
+      return {
+        Name: holding.name,
+        NodeID: holding.nodeId,
+        Node: holding.hostname,
+        State: holding.state,
+        ...(holding.state === "present" && isLost(view, holding) && { DiskFailed: true }),
+        Recorded: holding.copy !== undefined,
+        Services: holding.services.map(({ spec }) => spec.name).sort(),
+        PerNode: isPerNodeHolding(holding),
+        Sent: sent.has(holding.name),
+        Size: -1,
+        Included: holding.included,
+        Backup: resultOf(
+          view,
+          !holding.copy && hasRecord(holding) && isOnly(holding) ? holding.name : holding.series,
+        ),
+        ...(standby && { Standby: { Node: nodeName(view, standby.nodeId), At: timeText(standby.time) } }),
+        Activity: operation ? `${ACTIVITIES[operation.kind]} ${where}`.trimEnd() : "",
+      };
+    });
+}
+
+/** The volumes into which `creel up` has sent a path. A stack of release 0.3.0 has no record, so its mounts tell. */
+function sentVolumes(view: StoreView): Set<string> {
+  const recorded = view
+    .of(STACK_RECORDS)
+    .list()
+    .flatMap(({ paths }) => paths);
+  const mounted = view
+    .services()
+    .flatMap(({ spec }) => spec.task.container.mounts)
+    .flatMap(({ source, subpath, volumeLabels }) =>
+      PATH_LABEL in volumeLabels ? { volume: source, subpath } : [],
+    );
+  return new Set(
+    [...recorded, ...mounted].flatMap(({ volume, subpath }) => (subpath === SENT_SUBPATH ? volume : [])),
+  );
+}
+
+/** The settings of backups, what they cover, and their problems; without credentials. `anonymous`: as for {@link placesOf}. */
+export function backupStatus(view: StoreView, now: Millis, anonymous?: AnonymousVolume[]): BackupStatus {
+  const config = configIn(view);
+  const due = config && !isRehearsal(view) ? dueTimes(config) : undefined;
+  const recoveredAt = recoveryIn(view)?.ancestors.at(-1)?.until;
+  const Places = placesOf(view, anonymous);
+  return {
+    Repository: shownRepository(config?.repository?.location ?? ""),
+    ...(config && { Settings: settingsOf(config) }),
+    ...(due?.backup !== undefined && { NextRun: timeText(due.backup) }),
+    ...(due?.verify !== undefined && { NextVerify: timeText(due.verify) }),
+    Rehearsal: isRehearsal(view),
+    ...(recoveredAt !== undefined && { RecoveredAt: timeText(recoveredAt) }),
+    State: resultOf(view, STATE_SERIES),
+    Places,
+    Problems: [...failures(view), ...streamProblems(view), ...gaps(view, Places, now), ...twins(view)].map(
+      ({ text }) => text,
+    ),
+  };
+}
+
+/** An operation in the API's form. */
+export function describeOperation(view: StoreView, operation: Operation): VolumeOperation {
+  const { id, kind, phase, message, meta } = operation;
+  const last = phase === Phase.PHASE_SUCCEEDED ? "succeeded" : "failed";
+  const Points = operation.volumes.flatMap(({ name, points }) =>
+    points
+      ? {
+          Volume: name,
+          Reached: timeText(points.reached),
+          Newest: timeText(points.newest),
+          ...(points.shortfall && { Shortfall: points.shortfall }),
+        }
+      : [],
+  );
+  return {
+    ID: id,
+    Kind: kind,
+    Volumes: operation.volumes.map(({ name }) => name),
+    From: nodeName(view, operation.fromNodeId),
+    To: nodeName(view, operation.toNodeId),
+    State: phase === Phase.PHASE_WAITING ? "waiting" : isActive(operation) ? "running" : last,
+    Message: message || (stepsLeft(operation)[0]?.text ?? ""),
+    ...(kind === "move" && phase === Phase.PHASE_STOPPING && message !== "" && { WaitsForMember: true }),
+    CreatedAt: timeText(meta?.createdAt ?? 0),
+    ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
+    StoppedMs: operation.stoppedFor,
+    ...(operation.pausedFor > 0 && { PausedMs: operation.pausedFor }),
+    ...(Points.length > 0 && { Points }),
+    ...(operation.snapshot && { Source: snapshotText(view, operation.snapshot, operation.replay) }),
+  };
+}
+
+/** A snapshot in the API's form. */
+export function describeSnapshot(
+  view: StoreView,
+  snapshot: RepositorySnapshot,
+  spans: Span[],
+): BackupSnapshot {
+  const span = spans.find(
+    ({ from, until, bases }) => from <= until && bases.some(({ id }) => id === snapshot.id),
+  );
+  return {
+    ...(span && { Span: { From: timeText(span.from), Until: timeText(span.until) } }),
+    ID: snapshot.id,
+    Time: timeText(snapshot.time),
+    Volume: snapshot.volume,
+    Node: snapshot.hostname,
+    Method: snapshot.method as BackupMethod,
+    ClusterID: snapshot.clusterId,
+    Own: isOwn(view, snapshot),
+    ...(isAfterState(view, snapshot, span?.until) && { AfterState: true }),
+    ...(hasSize(snapshot) && { Size: snapshot.bytes }),
+  };
+}

@@ -1,0 +1,28 @@
+import type { ManagerFeature } from "../../feature.ts";
+import { workflowLoop } from "../../orchestration/runner/loop.ts";
+import { VolumeAdmin } from "./admin.ts";
+import { StreamController } from "./continuous/controller.ts";
+import { VOLUME_OPERATIONS } from "./operations/phases.ts";
+import { VolumeController } from "./operations/volumes.ts";
+import { backupFindings, dataWithoutBackups, servicesOnHold } from "./status.ts";
+import { volumeCauses } from "./why.ts";
+import { BACKUP_WRITES } from "./writes.ts";
+
+/** Backups, restores and moves of volumes. */
+export const backups = {
+  writes: BACKUP_WRITES,
+  loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
+  controllers: ({ peers }) => ({
+    "volume operations": new VolumeController(peers),
+    "log streams": new StreamController(peers),
+  }),
+  serviceCauses: (view, service) =>
+    volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
+  // the backups of the cluster's state are the managers' work
+  nodeCauses: (view, node) =>
+    volumeCauses(view, (holding) => (holding ? holding.nodeId === node.id : node.manager !== undefined)),
+  findings: ({ view, now }) => backupFindings(view, now),
+  risks: dataWithoutBackups,
+  servicesOnHold,
+  serve: (parts) => new VolumeAdmin(parts),
+} satisfies ManagerFeature;

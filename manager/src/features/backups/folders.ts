@@ -1,0 +1,195 @@
+// The folders and files on nodes that services mount, and which of them are backed up.
+
+import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
+import { isWithin } from "@creel/shared/data-files";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { hostnameOf } from "@creel/shared/node-name";
+import { isTemplate, policyOf, volumeBackupOf } from "@creel/shared/policy";
+import { factsIn } from "@creel/shared/service-facts";
+import { hostPathOf } from "@creel/shared/volume-mounts";
+import { findHome, mountsFolder, nodePathsOf } from "../../state/locations/directories.ts";
+import { isLive, isPerNode, isReady, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { type Holding, stateOn } from "./holding.ts";
+import { exclusionBy, mountsOf, writersOf } from "./labels.ts";
+import { writerOf } from "./recovery.ts";
+import { configIn } from "./settings.ts";
+
+/** What is mounted from here is no data: kernel interfaces, sockets, the engine's own files, the time zone. */
+const NO_DATA =
+  /^\/(proc|sys|dev|run|var\/run|lib\/modules|var\/lib\/(docker|creel)|etc\/(localtime|timezone))(\/|$)|\.sock(et)?$/;
+/** Folders of the node's system, which nobody wants exchanged by a restore. */
+const SYSTEM = /^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib|log|tmp))$/;
+
+/** Why a folder that a service mounts is not backed up. */
+export interface Reason {
+  text: string;
+  /** Somebody has chosen that, or there is nothing to lose. */
+  isChosen: boolean;
+}
+
+/** Whether a path gives access to the node, and has no data. */
+export function isNodeInterface(path: string): boolean {
+  return NO_DATA.test(path);
+}
+
+/** Whether a restore must not exchange the path. */
+export function isSystemPath(path: string): boolean {
+  return NO_DATA.test(path) || SYSTEM.test(path);
+}
+
+/** Undefined if the mounted folder is the service's own, and so is backed up unless a label leaves it out. */
+export function foreignReason(
+  view: StoreView,
+  service: Service,
+  mount: Mount,
+  path: string,
+): Reason | undefined {
+  // what tasks only read is no gap: it comes from somewhere else
+  const gap = (text: string): Reason => ({ text, isChosen: mount.readOnly });
+  if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isChosen: true };
+  if (SYSTEM.test(path)) return gap("it is a system directory of the node");
+  if (isTemplate(path)) return gap("its path differs between tasks");
+  if (isWithin(path, configIn(view)?.repository?.location.replace(/^local:/, "") ?? ""))
+    return gap("the repository is in it");
+  if (policyOf(service.spec).backup.isEnabled || volumeBackupOf(mount).isEnabled) return undefined;
+  if (policyOf(service.spec).data.isCache)
+    return { text: "its service has creel.volumes=anywhere", isChosen: true };
+  if (mount.readOnly && !isOfProject(view, service, path))
+    return gap(
+      "its tasks only read it, and need it on a new machine too; the label creel.backup=true backs it up",
+    );
+  return stackOf(service) === undefined
+    ? gap("it is a bind mount, and its service is not in a stack; the label creel.backup=true backs it up")
+    : undefined;
+}
+
+/** Whether the path is in the folder of the stack's compose file, which lies on nodes. */
+function isOfProject(view: StoreView, service: Service, path: string): boolean {
+  const { paths = [] } = view.of(STACK_RECORDS).get(stackOf(service) ?? "") ?? {};
+  return paths.some(
+    (each) => /^\.(\/|$)/.test(each.path) && each.nodePath !== "" && isWithin(each.nodePath, path),
+  );
+}
+
+const known = new WeakMap<StoreView, Holding[]>();
+
+/** The services' own folders, on each node that has had one. A folder within another of the same node is a part of that. */
+export function folderHoldings(view: StoreView): Holding[] {
+  const found = known.get(view) ?? findHoldings(view);
+  known.set(view, found);
+  return found;
+}
+
+function findHoldings(view: StoreView): Holding[] {
+  const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
+  const lasting = mounting.filter(({ spec }) => factsIn(spec.labels).runOf === undefined);
+  const written = lasting.flatMap((service) => ownPaths(view, service, true));
+  // a restore of data must not take back the project around it
+  const paths = new Set(
+    lasting
+      .flatMap((service) => ownPaths(view, service))
+      .filter((path) => written.includes(path) || !written.some((each) => isWithin(path, each))),
+  );
+  const records = view.of(BACKUP_RECORDS).list();
+  const all = [...paths].sort().flatMap((path) => {
+    const services = lasting.filter((service) => mountsOf(service, path).length > 0);
+    const recorded = records.flatMap(({ id, home, last }) =>
+      home && last?.volume === path ? holdingAt(view, path, services, home, id) : [],
+    );
+    const users = services.filter((service) =>
+      ownPaths(view, service, written.includes(path)).includes(path),
+    );
+    const nodes = new Set(users.flatMap((service) => nodesOf(view, service, path)));
+    const holdings = [...recorded];
+    for (const node of nodes) {
+      const series = folderSeries(path, hostnameOf(node));
+      const namesake = holdings.find((each) => each.series === series);
+      // a new machine with the name of a lost one has yet to get its data
+      if (holdings.some(({ nodeId }) => nodeId === node.id) || (namesake && namesake.state !== "present"))
+        continue;
+      holdings.push(
+        holdingAt(view, path, services, homeOn(node), namesake ? `${series}-${node.id}` : series),
+      );
+    }
+    return writersOf(services, path).length > 0 ? holdings : withoutSpareCopies(view, holdings);
+  });
+  const isPart = ({ name, nodeId }: Holding) =>
+    all.some(
+      (other) =>
+        other.included && other.nodeId === nodeId && other.name !== name && isWithin(other.name, name),
+    );
+  return all.filter((holding) => !isPart(holding));
+}
+
+/**
+ * Nothing is lost with a node if tasks only read the files, and another node has them: a restore would replace those with older ones.
+ * After a recovery, each copy has yet to come back.
+ */
+function withoutSpareCopies(view: StoreView, holdings: Holding[]): Holding[] {
+  const isPresent = ({ state }: Holding) => state === "present";
+  const isInherited = ({ series }: Holding) => {
+    const last = view.of(BACKUP_RECORDS).get(series)?.last;
+    return last !== undefined && last.writer !== writerOf(view);
+  };
+  return holdings.some(isPresent)
+    ? holdings.filter((each) => isPresent(each) || isInherited(each))
+    : holdings;
+}
+
+/** The name under which the backups of a node's folder are kept. */
+export function folderSeries(path: string, hostname: string): string {
+  return `${path}@${hostname}`;
+}
+
+/** The record that a folder's data is on this node. */
+export function homeOn(node: Node): FolderHome {
+  return { nodeId: node.id, hostname: hostnameOf(node), engineId: node.description?.engineId ?? "" };
+}
+
+function ownPaths(view: StoreView, service: Service, writing = false): string[] {
+  return (service.spec?.task?.container?.mounts ?? []).flatMap((mount) => {
+    const path = writing && mount.readOnly ? undefined : hostPathOf(mount);
+    return path === undefined || foreignReason(view, service, mount, path) ? [] : path;
+  });
+}
+
+/** Where the service's tasks have had the folder, and where its stack has recorded it. */
+function nodesOf(view: StoreView, service: Service, path: string): Node[] {
+  const tasks = view
+    .recordsOfService(service.id)
+    .filter((task) => task.containerId !== "" && mountsFolder(task, path));
+  const current = tasks.some(isLive) ? tasks.filter(isLive) : tasks;
+  const recorded = nodePathsOf(view, service)
+    .filter(({ nodePath }) => isWithin(nodePath, path))
+    .flatMap(({ users }) => Object.values(users));
+  const isThere = (node: Node | undefined, i: number): node is Node =>
+    // a task that has ended does not hold a service to a node that is gone
+    node !== undefined && (i >= current.length || isReady(node) || isLive(current[i]!));
+  return [...current.map(({ nodeId }) => nodeId), ...recorded].map((id) => view.node(id)).filter(isThere);
+}
+
+function holdingAt(
+  view: StoreView,
+  path: string,
+  services: Service[],
+  home: FolderHome,
+  series: string,
+): Holding {
+  const { node, hasDisk } = findHome(view, home);
+  const state: ClusterVolumeState = hasDisk ? "present" : node ? "missing" : "node removed";
+  return {
+    name: path,
+    nodeId: node?.id ?? home.nodeId,
+    hostname: home.hostname,
+    copy: undefined,
+    createdAt: 0,
+    state: stateOn(node, path, state),
+    services,
+    included: exclusionBy(services, path) === "" && !(services.some(isPerNode) && !node),
+    series,
+  };
+}

@@ -1,0 +1,114 @@
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { joinedServices } from "@creel/shared/stack";
+import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
+import { createdOn, Locations, seriesOf, stateOf } from "../../state/locations/mod.ts";
+import { isPerNode, type StoreView } from "../../state/store/mod.ts";
+import { folderHoldings } from "./folders.ts";
+import { type Holding, stateOn } from "./holding.ts";
+import { exclusionBy, mountsOf } from "./labels.ts";
+
+/** The copies of a volume that hold the data of services. */
+export function recordedHoldings(view: StoreView, name: string): Holding[] {
+  const locations = Locations.of(view);
+  const copies = locations.copiesOf(name).filter(({ settled }) => settled);
+  return copies.map((copy) => {
+    const users = Object.keys(copy.users).flatMap(
+      (user) => view.serviceByName(user.replace(/\.(\d+|\*)$/, "")) ?? [],
+    );
+    const candidates = new Set([...users, ...(copies.length === 1 ? locations.servicesOf(name) : [])]);
+    const services = [...candidates].filter((service) => mountsOf(service, name).length > 0);
+    return {
+      name,
+      nodeId: copy.nodeId,
+      hostname: copy.hostname,
+      copy,
+      createdAt: copy.createdAt,
+      state: stateOn(view.node(copy.nodeId), name, stateOf(view, name, copy)),
+      services,
+      included:
+        services.length > 0 &&
+        !(services.some(isPerNode) && !view.node(copy.nodeId)) &&
+        exclusionBy(services, name) === "",
+      series: seriesOf(view, name, copy.hostname),
+    };
+  });
+}
+
+/** The recorded copies of all volumes, by name. */
+export function allRecordedHoldings(view: StoreView): Holding[] {
+  return [...Locations.of(view).names()].sort().flatMap((name) => recordedHoldings(view, name));
+}
+
+const known = new WeakMap<StoreView, Holding[]>();
+
+/** The recorded volumes, and the services' own folders. */
+export function allHoldings(view: StoreView): Holding[] {
+  const all = known.get(view) ?? [...allRecordedHoldings(view), ...folderHoldings(view)];
+  known.set(view, all);
+  return all;
+}
+
+/** Those that the regular backups include. */
+export function includedHoldings(view: StoreView): Holding[] {
+  return allHoldings(view).filter(({ included }) => included);
+}
+
+/** The volumes that nodes report beside the recorded ones. */
+export function otherHoldings(view: StoreView, recorded: Holding[]): Holding[] {
+  const isKnown = new Set(recorded.map(({ name, nodeId }) => `${nodeId} ${name}`));
+  return view
+    .nodes()
+    .flatMap((node) =>
+      (node.description?.volumes ?? [])
+        .filter((name) => !isKnown.has(`${node.id} ${name}`))
+        .map((name) => otherHolding(node, name)),
+    );
+}
+
+/** What a user means by a volume's name: its recorded copies, or else the volumes that nodes have under it. */
+export function holdingsNamed(view: StoreView, name: string): Holding[] {
+  if (isFolder(name)) return folderHoldings(view).filter((each) => each.name === name);
+  const recorded = recordedHoldings(view, name);
+  if (recorded.length > 0 || name.startsWith(SCRATCH_PREFIX)) return recorded;
+  const nodes = view.nodes().filter((node) => createdOn(node, name) !== undefined);
+  return nodes.map((node) => ({ ...otherHolding(node, name), ...(nodes.length === 1 && { series: name }) }));
+}
+
+/** Whether the volume belongs to its node, as those of global services do. */
+export function isPerNodeHolding({ services }: Holding): boolean {
+  return services.some(isPerNode);
+}
+
+/** The other recorded volumes that have to be on the same node, because their tasks are the same or share namespaces; also by way of further ones. */
+export function companionsOf(view: StoreView, holding: Holding): Holding[] {
+  const all = allRecordedHoldings(view).filter(({ name }) => name !== holding.name);
+  const isOnlyOne = (each: Holding) => each.series === each.name;
+  const shareTasks = (a: Holding, b: Holding) =>
+    a.services.some((service) => b.services.includes(service)) &&
+    (Object.keys(a.copy?.users ?? {}).some((user) => Object.hasOwn(b.copy!.users, user)) ||
+      [a, b].some((each) => isOnlyOne(each) && Locations.of(view).servicesOf(each.name).length > 0));
+  const joins = (a: Holding, b: Holding) =>
+    a.services.some(({ spec }) =>
+      joinedServices(spec.task?.container).some((name) => b.services.some((each) => each.spec.name === name)),
+    );
+  const belongTogether = (a: Holding, b: Holding) =>
+    shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
+  const found = new Set([holding]);
+  for (const each of found) for (const other of all) if (belongTogether(each, other)) found.add(other);
+  return [...found].slice(1);
+}
+
+function otherHolding(node: Node, name: string): Holding {
+  return {
+    name,
+    nodeId: node.id,
+    hostname: hostnameOf(node),
+    copy: undefined,
+    createdAt: createdOn(node, name)!,
+    state: stateOn(node, name, "present"),
+    services: [],
+    included: false,
+    series: `${name}@${hostnameOf(node)}`,
+  };
+}

@@ -1,0 +1,164 @@
+// The operations that change no volume: backup, verify, prune.
+import { CreelError, isCreelError, isNonEmpty, messageOf, type NonEmpty } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { BackupRecord, type Failure, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { allows, placeOn, placeText } from "@creel/shared/places";
+import { hasShrunk, SHRINK } from "@creel/shared/shrink";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { ended } from "../../../state/locations/mod.ts";
+import { chainFor } from "../continuous/streams.ts";
+import { homeOn } from "../folders.ts";
+import { type Holding, holdingText } from "../holding.ts";
+import { holdingsNamed } from "../inventory.ts";
+import { dumpOf, isWholeDump } from "../labels.ts";
+import { requireWriting, writerOf } from "../recovery.ts";
+import { hasSize } from "../results.ts";
+import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
+import { backUpState, prune } from "./repository.ts";
+import { verify } from "./verify.ts";
+import { failure, type Outcome, type Work } from "./work.ts";
+
+const METHODS: Record<string, string> = {
+  snapshot: "from a snapshot of its file system",
+  dump: "by its dump command",
+  base: "as a base backup",
+  pause: "with a pause of its tasks",
+  idle: "while nothing wrote to it",
+};
+
+/** Carries out a backup, a verification or a prune, and records the result with the end of the operation. */
+export async function runAndRecord(work: Work): Promise<void> {
+  const { kind, volumes, accept } = work.operation;
+  const { clock } = work.context;
+  const holdings = holdingsOf(work);
+  const ids = volumes.map(({ name }, i) => holdings[i]?.series ?? name);
+  if (ids.length === 0) ids.push(kind === "prune" ? PRUNE_RECORD : STATE_SERIES);
+  const found = holdings.filter((holding) => holding !== undefined);
+  if (accept && isNonEmpty(found) && found.every(({ name, state }) => isFolder(name) && state !== "present"))
+    return await giveUp(work, found);
+  const attempt = async (): Promise<Outcome> => {
+    const gone = volumes.find((_, i) => !holdings[i]);
+    if (gone) throw failure(`${holdingText(gone.name)} is gone`);
+    if (kind === "verify") return await verify(work, found);
+    requireWriting(work.view);
+    if (kind === "prune") return await prune(work);
+    return await (isNonEmpty(found) ? backUp(work, found) : backUpState(work));
+  };
+  const field = kind === "verify" ? "verifyFailure" : "failure";
+  const outcome = await work.persist(attempt).catch((error: unknown): Outcome => ({ error, message: "" }));
+  const message = [outcome.message, outcome.error ? messageOf(outcome.error) : ""]
+    .filter(Boolean)
+    .join(", but ");
+  const writes = (): ObjectWrite[] => [
+    ...ids.map((id) => {
+      const before = work.view.of(BACKUP_RECORDS).get(id) ?? BackupRecord.fromPartial({ id });
+      const failed = outcome.error ? failureOf(work, outcome.error, before[field]) : undefined;
+      return BACKUP_RECORDS.put({ ...before, ...outcome.records?.get(id), [field]: failed });
+    }),
+    ...(outcome.writes?.() ?? []),
+  ];
+  await work.update((operation) => ended(operation, !outcome.error, message, clock.now()), writes);
+}
+
+function failureOf({ context }: Work, error: unknown, before: Failure | undefined): Failure {
+  const damaged = isCreelError(error, "backup_damaged") || before?.damaged === true;
+  return { at: context.clock.now(), message: messageOf(error), count: (before?.count ?? 0) + 1, damaged };
+}
+
+/** The operation's volumes, which may have moved while it waited. */
+function holdingsOf({ operation, view }: Work): (Holding | undefined)[] {
+  return operation.volumes.map(({ name }) => {
+    const holdings = holdingsNamed(view, name);
+    return holdings.find(({ nodeId }) => holdings.length === 1 || nodeId === operation.fromNodeId);
+  });
+}
+
+/** Forgets that lost folders have had data. Their backups stay in the repository. */
+async function giveUp(work: Work, holdings: NonEmpty<Holding>): Promise<void> {
+  const message = `the loss of its data on ${holdings[0].hostname} is accepted`;
+  await work.update(
+    (operation) => ended(operation, true, message, work.context.clock.now()),
+    () => holdings.map(({ series }) => BACKUP_RECORDS.remove(series)),
+  );
+}
+
+async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome> {
+  const { nodeId } = holdings[0];
+  const recordOf = ({ series }: Holding) => work.view.of(BACKUP_RECORDS).get(series);
+  for (const { name, state, hostname, nodeId: other } of holdings) {
+    if (other !== nodeId) throw failure(`${holdingText(name)} has moved meanwhile`);
+    const place = placeOn(work.view.node(nodeId), name);
+    if (place && !allows(place, "read")) throw failure(placeText(place, hostname));
+    if (isFolder(name) && ["missing", "node removed"].includes(state))
+      throw new CreelError("operation_failed", {
+        message: `the data of ${name} was on ${hostname}, whose disk is no longer in the cluster: run creel backup restore ${name}, or accept the loss with creel backup run --accept ${name}`,
+      });
+  }
+  const isDamaged = holdings.some((holding) => recordOf(holding)?.verifyFailure?.damaged);
+  const mayRepair = isDamaged && !requireConfig(work.view).keepAll;
+  const advice = mayRepair ? (await work.step(nodeId, { $case: "repair", value: {} })).message : "";
+  const { snapshots, message } = await store(work, holdings);
+  const records = new Map<string, Partial<BackupRecord>>();
+  for (const [i, holding] of holdings.entries()) {
+    const last = snapshots[i]!;
+    const shrink = work.operation.accept ? undefined : shrinkOf(recordOf(holding), last);
+    const node = work.view.node(nodeId);
+    records.set(holding.series, {
+      last,
+      shrink,
+      home: node && isFolder(holding.name) ? homeOn(node) : undefined,
+    });
+  }
+  if (!isDamaged) return { records, message };
+  // restic stores nothing again that it takes to be there, so the new backup may have the same damage
+  try {
+    const { records: verified, message: result } = await verify(work, holdings, snapshots);
+    for (const [id, record] of records)
+      records.set(id, { ...record, ...verified?.get(id), verifyFailure: undefined });
+    return { records, message: `${message}; ${result}` };
+  } catch (error) {
+    const text = `it cannot be restored: ${messageOf(error)}${advice && `; ${advice}`}`;
+    return { records, message, error: failure(text) };
+  }
+}
+
+/** Has the node back the holdings up; the snapshots are in their order. */
+async function store(
+  work: Work,
+  holdings: NonEmpty<Holding>,
+): Promise<{ snapshots: RepositorySnapshot[]; message: string }> {
+  const { view } = work;
+  const { maxPause, keepAll } = requireConfig(view);
+  const notes: string[] = [];
+  const volumes = holdings.map((holding) => {
+    const { name, hostname, series, createdAt, services } = holding;
+    const [clusterId, writer] = [view.cluster().id, writerOf(view)];
+    const as = RepositorySnapshot.fromPartial({ series, volume: name, hostname, clusterId, writer });
+    const dump = dumpOf(services, name);
+    const isWhole = dump && isWholeDump(dump, services, name);
+    if (dump && !isWhole) notes.push(`a dump would have only one service's part of ${name}`);
+    return { as, createdAt, maxPause, dump: isWhole ? dump : undefined, chain: chainFor(view, holding) };
+  });
+  const { nodeId } = holdings[0];
+  const result = await work.step(nodeId, { $case: "backUpVolumes", value: { volumes, keepAll } });
+  const snapshots = holdings.flatMap(
+    ({ name }) => result.snapshots.find(({ volume }) => volume === name) ?? [],
+  );
+  const ids = snapshots.map(({ id }) => id.slice(0, 8)).join(", ");
+  const methods = [...new Set(snapshots.map(({ method }) => METHODS[method]))].join(" and ");
+  if (result.paused) notes.unshift(`the pause took ${(result.pausedFor / 1000).toFixed(1)} s`);
+  await work.update((operation) => ({ ...operation, pausedFor: result.pausedFor }));
+  return {
+    snapshots,
+    message: [`backed up as ${ids}, ${methods}`, ...notes, result.message].filter(Boolean).join("; "),
+  };
+}
+
+/** Whether the new backup is nearly empty beside the last large one. A dump and files cannot be compared. */
+export function shrinkOf(record: BackupRecord | undefined, next: RepositorySnapshot): BackupRecord["shrink"] {
+  const from = record?.shrink?.from ?? record?.last;
+  if (!from || !hasSize(next) || (from.method === "dump") !== (next.method === "dump")) return record?.shrink;
+  if (record?.shrink) return next.bytes < SHRINK.regrown * from.bytes ? record.shrink : undefined;
+  return hasShrunk(from.bytes, next.bytes) ? { at: next.time, from } : undefined;
+}

@@ -1,0 +1,106 @@
+// The steps of each kind of operation, in their order, and what takes an operation from one to the next.
+
+import { type Millis, messageOf } from "@creel/shared";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { isDone, type Step, type Workflow } from "../../../orchestration/runner/workflow.ts";
+import { ended, isActive, replacesData } from "../../../state/locations/mod.ts";
+import { awaitStart, type OperationProgress, type OperationTurn, stop, switchOver } from "../volume-holds.ts";
+import { runAndRecord } from "./backups.ts";
+import { promote } from "./promotion.ts";
+import { fill, install, pass, release } from "./replacements.ts";
+import type { Work } from "./work.ts";
+
+type PhaseStep = { phase: Phase; text: string } & Step<OperationTurn, OperationProgress, Work>;
+
+/** For a step that the nodes do. It resolves with what it changes of the operation; the last one ends the operation itself. */
+const onNodes =
+  (run: (work: Work) => Promise<Partial<Operation>> | Promise<void>) =>
+  async (_: OperationTurn, work: Work): Promise<OperationProgress> => ({ data: (await run(work)) || {} });
+
+/** It lasts until the controller admits the operation. */
+const WAIT: PhaseStep = {
+  phase: Phase.PHASE_WAITING,
+  text: "waiting for earlier operations",
+  advance: () => ({ waiting: "" }),
+};
+const BACKUP: PhaseStep[] = [
+  WAIT,
+  { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(runAndRecord) },
+];
+/** Tasks are stopped in a round of the loops, since only then the scheduler has no assignment under way. */
+const STOP: PhaseStep = { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", advance: stop };
+const MOVE: PhaseStep[] = [
+  WAIT,
+  { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(fill) },
+  STOP,
+  { phase: Phase.PHASE_FINISHING, text: "copying the rest", perform: onNodes((work) => pass(work, true)) },
+  { phase: Phase.PHASE_INSTALLING, text: "switching over", perform: onNodes(install) },
+  { phase: Phase.PHASE_SWITCHING, text: "switching over", advance: switchOver },
+  { phase: Phase.PHASE_STARTING, text: "starting the tasks", advance: awaitStart },
+  { phase: Phase.PHASE_RELEASING, text: "cleaning up", perform: onNodes(release) },
+];
+const RESTORE = MOVE.filter(({ phase }) => phase !== Phase.PHASE_FINISHING);
+/** The standby has most of the data already, so nothing is copied while the tasks run. */
+const PROMOTION: PhaseStep[] = [
+  WAIT,
+  { phase: Phase.PHASE_RUNNING, text: "begun", advance: ({ now }) => ({ data: { stoppedAt: now } }) },
+  STOP,
+  { phase: Phase.PHASE_FINISHING, text: "making a last copy", perform: onNodes(promote) },
+  ...MOVE.filter(({ phase }) => phase > Phase.PHASE_FINISHING),
+];
+
+/** The operation's current step and those after it; none once it has ended. */
+export function stepsLeft({ kind, phase, lastCopy }: Operation): PhaseStep[] {
+  const restore = lastCopy ? PROMOTION : RESTORE;
+  return (kind === "move" ? MOVE : kind === "restore" ? restore : BACKUP).filter(
+    (step) => step.phase >= phase,
+  );
+}
+
+/** The operation after a step that is done or has failed. */
+function advanced(operation: Operation, { failure, data }: OperationProgress, now: Millis): Operation {
+  if (failure !== undefined) return ended(operation, false, failure, now);
+  const phase = stepsLeft(operation)[1]?.phase ?? Phase.PHASE_SUCCEEDED;
+  return { ...operation, ...data, phase, phaseSince: now, message: "" };
+}
+
+/** Operations on volumes. A cancellation ends the record itself, upon which the performer aborts its step. */
+export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
+  turns: (view, { now }) =>
+    view
+      .of(OPERATIONS)
+      .list()
+      .filter(isActive)
+      .map((operation) => ({ view, operation, now })),
+  stepsOf: ({ operation }) => stepsLeft(operation).slice(0, 1),
+  record({ operation, now }, progress) {
+    if (progress.failure === undefined && !isDone(progress)) return { actions: [] };
+    return {
+      actions: [write([OPERATIONS.put(advanced(operation, progress, now), operation.meta?.version)])],
+    };
+  },
+};
+
+/** The operation's current step, if the nodes do it. A failure ends a move or a restore, which lets the tasks start again. */
+export function stepOnNodes(operation: Operation): ((work: Work) => Promise<void>) | undefined {
+  const [step, next] = stepsLeft(operation);
+  if (!step || !("perform" in step)) return undefined;
+  return async (work) => {
+    const { clock } = work.context;
+    const record = (progress: OperationProgress): Promise<void> =>
+      work.update((latest) => advanced(latest, progress, clock.now()));
+    try {
+      const progress = await step.perform({ view: work.view, operation, now: clock.now() }, work);
+      if (next) await record(progress);
+    } catch (error) {
+      if (!replacesData(operation)) throw error;
+      const isUnsure = step.phase === Phase.PHASE_INSTALLING && operation.fromNodeId === operation.toNodeId;
+      const state = isUnsure
+        ? "the volume has either all of its former content, or all of the backup"
+        : "the data is unchanged";
+      await record({ failure: `${messageOf(error)}; ${state}` });
+    }
+  };
+}

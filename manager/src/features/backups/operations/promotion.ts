@@ -1,0 +1,56 @@
+// The step of a promotion between the stop of the tasks and the switch.
+
+import { isNonEmpty, messageOf } from "@creel/shared";
+import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { OperationVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import { concerns, isCopyOf } from "../../../state/locations/mod.ts";
+import { isDown } from "../../../state/store/mod.ts";
+import type { Holding } from "../holding.ts";
+import { allHoldings } from "../inventory.ts";
+import { planOfCopy } from "../plan/standby.ts";
+import { blankCopy, prepare, store, transfer } from "../standby-steps.ts";
+import { fill } from "./replacements.ts";
+import { failure, type Work } from "./work.ts";
+
+/** Fills the scratch volumes from a last copy, or else from what the restore was planned with. */
+export async function promote(work: Work): Promise<void> {
+  const { operation } = work;
+  const holdings = allHoldings(work.view).filter(
+    ({ name, nodeId }) => nodeId === operation.fromNodeId && concerns(operation, name),
+  );
+  let volumes = operation.volumes;
+  try {
+    const copy = await work.persist(() => makeLastCopy(work, holdings));
+    volumes = holdings.map((holding) => OperationVolume.fromPartial(planOfCopy(copy, holding)));
+  } catch (error) {
+    const shortfall = `the last copy failed: ${messageOf(error)}`;
+    if (operation.lastCopy === "required") throw failure(shortfall);
+    volumes = volumes.map((each) => ({ ...each, points: each.points && { ...each.points, shortfall } }));
+  }
+  await work.update((latest) => ({
+    ...latest,
+    volumes,
+    snapshot: volumes[0]?.snapshot,
+    replay: volumes[0]?.replay,
+  }));
+  await fill(work);
+}
+
+/** A database that has only its WAL elsewhere gets its first copy now. */
+async function makeLastCopy(work: Work, holdings: Holding[]): Promise<StandbyCopy> {
+  const { fromNodeId, toNodeId, volumes } = work.operation;
+  const from = nodeName(work.view, fromNodeId);
+  if (isDown(work.view.node(fromNodeId))) throw failure(`${from} is down`);
+  if (!isNonEmpty(holdings) || holdings.length < volumes.length) throw failure(`${from} lacks a volume`);
+  const context = { ...work.context, peers: work.peers, signal: work.signal };
+  const existing = work.view
+    .of(STANDBY_COPIES)
+    .list()
+    .find((copy) => copy.nodeId === toNodeId && holdings.every((each) => isCopyOf(copy, each)));
+  // the new version ends a refresh that is still under way
+  const claimed = await store(context, existing ?? blankCopy(context, holdings), { nodeId: toNodeId });
+  const { copy } = await prepare(context, claimed);
+  return await store(context, copy, await transfer(context, copy, { last: true }));
+}

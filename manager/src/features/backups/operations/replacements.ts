@@ -1,0 +1,240 @@
+// The operations that give volumes other content or another node: the steps of restores and moves that the nodes do.
+
+import { type Clock, type Millis, messageOf } from "@creel/shared";
+import { timeText } from "@creel/shared/cron";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import { unmanagedTasks } from "../../../orchestration/loops/lost-tasks.ts";
+import { concerns, ended, Locations, operationsIn } from "../../../state/locations/mod.ts";
+import type { StoreView } from "../../../state/store/mod.ts";
+import { holdingText } from "../holding.ts";
+import { holdingsNamed, recordedHoldings } from "../inventory.ts";
+import { mountsOf, restorerOf } from "../labels.ts";
+import { momentsOf } from "../moments.ts";
+import { snapshotText } from "../recovery.ts";
+import { keptEarlier, nodeLeftBy } from "../undo.ts";
+import { planNewest, unpack, unpackStandby } from "./unpack.ts";
+import type { Work } from "./work.ts";
+
+/** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
+const SHORT_PASS_MS = 2_000;
+const MAX_PASSES = 6;
+/** A folder has no time of creation. */
+const INSTALLED_FOLDER = -1;
+
+/** Fills scratch volumes on the new node while the tasks run. */
+export async function fill(work: Work): Promise<Partial<Operation>> {
+  if (work.operation.unplanned) await work.persist(() => plan(work));
+  const { kind, toNodeId, volumes } = work.operation;
+  const { clock } = work.context;
+  for (const { name, take, replay: own, snapshot = work.operation.snapshot } of kind === "restore"
+    ? volumes
+    : []) {
+    if (take !== "" || !snapshot) continue;
+    if (snapshot.method === "standby") {
+      await work.persist(() => unpackStandby(work, snapshot));
+      continue;
+    }
+    const dump = restorerOf(servicesOf(work.view, snapshot.volume), snapshot.volume);
+    const replay = name === volumes[0]?.name ? work.operation.replay : own;
+    const value = { snapshot, volume: name, dump, replay, trial: false, prefetch: containersOf(work) };
+    await work.persist(() => unpack(work, toNodeId, value));
+  }
+  if (kind === "move") await repeatPasses(clock, () => pass(work, false));
+  return { stoppedAt: clock.now() };
+}
+
+/** Copies data that is in use, until little is left for the last pass. */
+export async function repeatPasses(clock: Clock, copy: () => Promise<void>): Promise<void> {
+  for (let passes = 0, before = Number.POSITIVE_INFINITY; passes < MAX_PASSES; passes++) {
+    const began = clock.now();
+    await copy();
+    const took = clock.now() - began;
+    if (took < SHORT_PASS_MS || took > 0.7 * before) break;
+    before = took;
+  }
+}
+
+/** Ends the name of what keeps the data that was replaced at this time. */
+export function replacedAt(time: Millis): string {
+  return `replaced-${timeText(time).slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`;
+}
+
+/** A preview's copy replaces no data, so it takes what can be reached. */
+async function plan(work: Work): Promise<void> {
+  const { toNodeId, volumes } = work.operation;
+  const plans = await planNewest(
+    work,
+    toNodeId,
+    volumes.flatMap(({ snapshot }) => snapshot ?? []),
+  );
+  await work.update((operation) => ({
+    ...operation,
+    volumes: volumes.map((volume, i) => ({ ...volume, ...plans[i] })),
+    snapshot: plans[0]?.snapshot,
+    replay: plans[0]?.replay,
+    unplanned: undefined,
+  }));
+}
+
+/** Copies what has changed in each volume. */
+export async function pass(work: Work, last: boolean): Promise<void> {
+  const { fromNodeId, toNodeId, volumes } = work.operation;
+  for (const { name: volume, fromCreatedAt: createdAt, copiedAt: changedSince } of volumes) {
+    const copiedAt = await work.persist(async () => {
+      const offer = { volume, createdAt, toNodeId, changedSince, last };
+      const offered = (await work.step(fromNodeId, { $case: "offer", value: offer })).offered!;
+      const fromAddr = nodeAddress(work.view.node(fromNodeId)!);
+      const first = changedSince === 0;
+      const value = {
+        volume,
+        fromNodeId,
+        fromAddr,
+        offered,
+        first,
+        last,
+        prefetch: first ? containersOf(work) : [],
+      };
+      await work.step(toNodeId, { $case: "copy", value });
+      return offered.at;
+    });
+    await work.update((operation) => ({
+      ...operation,
+      volumes: operation.volumes.map((each) => (each.name === volume ? { ...each, copiedAt } : each)),
+    }));
+  }
+}
+
+/** A second operation on a volume within one second adds its number. */
+function replacedSuffix(view: StoreView, operation: Operation): string {
+  const timeOf = ({ meta }: Operation) => replacedAt(meta!.createdAt);
+  const time = timeOf(operation);
+  const isTaken = operationsIn(view).some(
+    (each) =>
+      Number(each.id) < Number(operation.id) &&
+      each.kept !== "" &&
+      operation.volumes.some(({ name }) => concerns(each, name)) &&
+      timeOf(each) === time,
+  );
+  return `${time}${isTaken ? `-${operation.id}` : ""}`;
+}
+
+/** Makes the content of the scratch volumes that of the volumes. */
+export async function install(work: Work): Promise<Partial<Operation>> {
+  const { kind, toNodeId, volumes } = work.operation;
+  const names = volumes.map(({ name }) => name);
+  const suffix = replacedSuffix(work.view, work.operation);
+  const mountsAs = (name: string) => servicesOf(work.view, name).flatMap((each) => mountsOf(each, name));
+  const [first = {}, ...rest] =
+    kind === "restore" ? names.map((name) => mountsAs(name)[0]?.volumeLabels ?? {}) : [];
+  const labels = Object.fromEntries(
+    Object.entries(first).filter(([key, text]) => rest.every((each) => each[key] === text)),
+  );
+  const take = Object.fromEntries(
+    volumes.filter((each) => each.take !== "").map((each) => [each.name, each.take]),
+  );
+  const value = { volumes: names, suffix, labels, take };
+  const {
+    numbers,
+    message: kept,
+    kept: keptBy,
+  } = await work.persist(() => work.step(toNodeId, { $case: "install", value }));
+  return {
+    kept,
+    volumes: volumes.map((each) => ({
+      ...each,
+      toCreatedAt: numbers[each.name] ?? INSTALLED_FOLDER,
+      kept: keptBy[each.name] ?? (volumes.length === 1 ? kept : ""),
+    })),
+  };
+}
+
+/** The other volumes and folders of the same tasks, which are no longer of one moment with those of a restore. */
+function leftOut(view: StoreView, operation: Operation): string[] {
+  const restored = operation.volumes
+    .flatMap(({ name }) => holdingsNamed(view, name))
+    .filter(({ nodeId }) => nodeId === operation.toNodeId);
+  return momentsOf(view, restored)
+    .flat()
+    .map(({ name }) => name)
+    .filter((name) => !concerns(operation, name));
+}
+
+/** The data is in use at its new place, so nothing here is a failure. */
+export async function release(work: Work): Promise<void> {
+  const { kind, fromNodeId, toNodeId, volumes, snapshot, kept } = work.operation;
+  const [from, to] = [nodeName(work.view, fromNodeId), nodeName(work.view, toNodeId)];
+  const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);
+  const cleanupProblem = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
+  const notes = kept ? [`the previous data is in ${holdingText(kept)} on ${to}`] : [];
+  const left = nodeLeftBy(work.view, work.operation);
+  const undone = kind === "restore" && volumes.find((each) => each.kept !== "");
+  if (undone) notes.push(`creel backup undo ${left ? undone.kept : undone.name} brings that back`);
+  const others = snapshot ? leftOut(work.view, work.operation) : [];
+  if (others.length > 0) notes.push(`its tasks also write to what was not restored: ${others.join(", ")}`);
+  for (const { name, points } of volumes)
+    if (points?.shortfall) notes.push(`${name} may lack newer data: ${points.shortfall}`);
+  const earlier = keptEarlier(work.view, work.operation);
+  if (earlier) notes.push(`to undo the restore before that too, run creel backup undo ${earlier}`);
+  if (kind === "move") {
+    const problem = volumes.every(({ name }) => isSafeWithout(work.view, name, fromNodeId))
+      ? await problemOf(work.persist(() => work.step(fromNodeId, { $case: "release", value: { volumes } })))
+      : "the new copy could not be confirmed";
+    if (problem) notes.push(`${from} keeps its old copy (${problem})`);
+  } else if (left) {
+    notes.push(
+      unmanagedTasks(work.view, fromNodeId).length > 0
+        ? `${from} is still running, and its published ports may write to the old data: power it off, or restart creeld there`
+        : `${from} keeps its volume, which no service uses any more`,
+    );
+  }
+  const done =
+    kind === "move"
+      ? `moved from ${from} to ${to}`
+      : snapshot
+        ? `restored on ${to} from ${snapshotText(work.view, snapshot, work.operation.replay)}`
+        : `undid the restore on ${to}`;
+  await work.update((operation) => ({
+    ...ended(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
+    cleanupNodeIds: cleanupProblem ? [toNodeId] : [],
+  }));
+}
+
+/** Has a node remove what an operation that has ended has left there. */
+export async function tidy(work: Work, nodeId: string): Promise<void> {
+  const { id, kind, phase, volumes } = work.operation;
+  const later = operationsIn(work.view).filter(
+    (each) => Number(each.id) > Number(id) && each.phase > Phase.PHASE_WAITING,
+  );
+  const isUnwanted = (name: string) =>
+    isSafeWithout(work.view, name, nodeId) &&
+    !later.some((each) => each.toNodeId === nodeId && concerns(each, name));
+  const uninstall =
+    kind === "move" && phase === Phase.PHASE_FAILED ? volumes.map(({ name }) => name).filter(isUnwanted) : [];
+  await work.step(nodeId, { $case: "tidy", value: { uninstall } });
+  await work.update((operation) => ({
+    ...operation,
+    cleanupNodeIds: operation.cleanupNodeIds.filter((each) => each !== nodeId),
+  }));
+}
+
+/** Whether the volume's data is on other nodes, which are up and have it. */
+function isSafeWithout(view: StoreView, name: string, nodeId: string): boolean {
+  const holdings = recordedHoldings(view, name);
+  return holdings.length > 0 && holdings.every((each) => each.nodeId !== nodeId && each.state === "present");
+}
+
+function servicesOf(view: StoreView, name: string) {
+  return [
+    ...new Set([
+      ...holdingsNamed(view, name).flatMap(({ services }) => services),
+      ...Locations.of(view).servicesOf(name),
+    ]),
+  ];
+}
+
+function containersOf({ view, operation }: Work) {
+  const services = new Set(operation.volumes.flatMap(({ name }) => servicesOf(view, name)));
+  return [...services].flatMap(({ spec }) => spec?.task?.container ?? []);
+}

@@ -1,0 +1,130 @@
+// The work on the repository that a manager does: the backup of the cluster's state, and the removal of old backups.
+
+import { CreelError, isCreelError } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type BackupConfig, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { hostnameOf } from "@creel/shared/node-name";
+import { isPreview } from "../../../state/feature-state/mod.ts";
+import { isReady, type StoreView, stackOf } from "../../../state/store/mod.ts";
+import { twinAmong, writerOf } from "../recovery.ts";
+import { stateDigest } from "../schedule.ts";
+import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
+import { surveyNodes } from "../survey.ts";
+import { failure, type Outcome, type Work } from "./work.ts";
+
+/** Backs up the state with the images of its services and of the deployments in their history. */
+export async function backUpState(work: Work): Promise<Outcome> {
+  const { view } = work;
+  const node = aManager(view);
+  const [clusterId, writer] = [view.cluster().id, writerOf(view)];
+  const as = RepositorySnapshot.fromPartial({
+    series: STATE_SERIES,
+    hostname: hostnameOf(node),
+    clusterId,
+    writer,
+  });
+  const { formerKeyIds: ids } = requireConfig(view);
+  const wanted = imagesOf(view);
+  const { snapshots, images } = await work.step(node.id, {
+    $case: "backUpState",
+    value: { as, images: wanted },
+  });
+  const last = snapshots[0]!;
+  const before = view.of(BACKUP_RECORDS).get(STATE_SERIES);
+  const had = new Set([...(before?.images ?? []), ...(before?.lostImages ?? [])]);
+  const lostImages = wanted.filter((image) => had.has(image) && !images.includes(image));
+  const { anonymous } = await surveyNodes(work.peers, view);
+  const records = new Map([
+    [STATE_SERIES, { last, images, lostImages, anonymous, covers: stateDigest(view) }],
+  ]);
+  const message = `backed up as ${last.id.slice(0, 8)}, with the images that may be in no registry`;
+  try {
+    await checkPassword(work);
+    if (ids.length === 0) return { records, message };
+    const { appendOnly } = await work.step(node.id, { $case: "removeKeys", value: { ids } });
+    const note = appendOnly
+      ? `the repository does not allow deletes, so the old password works until you remove the keys ${ids.join(" ")}`
+      : "the old password no longer opens the repository";
+    const writes = changeConfig(work, ({ formerKeyIds }) => ({
+      formerKeyIds: formerKeyIds.filter((id) => !ids.includes(id)),
+    }));
+    return { records, message: `${message}; ${note}`, writes };
+  } catch (error) {
+    return { records, message, error };
+  }
+}
+
+/** Throws unless the password that encrypts the cluster's state also opens the repository: a recovery needs one for both. */
+export async function checkPassword(work: Work): Promise<void> {
+  const { repository, password } = requireConfig(work.view);
+  const kind = { $case: "openRepository", value: { userPassword: "", formerPassword: "" } } as const;
+  await work
+    .step(aManager(work.view).id, kind, { ...repository, password, keyId: "" })
+    .catch((error: unknown) => {
+      if (!isCreelError(error, "repository_password_wrong")) throw error;
+      throw failure(
+        "the password that encrypts the cluster's state does not open the repository, so a recovery would fail: set the repository's password with creel backup password",
+      );
+    });
+}
+
+/** Applies the retention, and looks for another cluster with this id. */
+export async function prune(work: Work): Promise<Outcome> {
+  const { view } = work;
+  const { keep, keepAll } = requireConfig(view);
+  const spared = view
+    .of(BACKUP_RECORDS)
+    .list()
+    .flatMap(({ id, shrink, verifyFailure, lostImages }) =>
+      shrink || verifyFailure || lostImages.length > 0 ? id : [],
+    );
+  const { id } = aManager(view);
+  const value = {
+    clusterId: view.cluster().id,
+    keep: keepAll ? undefined : keep,
+    writer: writerOf(view),
+    spared,
+  };
+  const { snapshots, appendOnly } = await work.step(id, { $case: "prune", value });
+  const records = new Map([[PRUNE_RECORD, { twin: twinAmong(view, snapshots, work.context.clock.now()) }]]);
+  if (!appendOnly)
+    return {
+      records,
+      message: keepAll
+        ? "all are kept, as the retention is off"
+        : "removed the backups outside the retention policy",
+    };
+  const writes = changeConfig(work, () => ({ keepAll: true }));
+  return { records, message: "the repository does not allow deletes, so the retention is off", writes };
+}
+
+/** The same one each time, if possible: it has restic's cache, and the images. */
+export function aManager(view: StoreView): Node {
+  const managers = view.nodes().filter((node) => node.manager && isReady(node));
+  const [first] = managers.sort((a, b) => (a.meta?.createdAt ?? 0) - (b.meta?.createdAt ?? 0));
+  if (!first) throw new CreelError("no_leader");
+  return first;
+}
+
+function imagesOf(view: StoreView): string[] {
+  const deployed = view
+    .of(DEPLOYMENTS)
+    .list()
+    .flatMap(({ content }) => contentOf(view, content).services.map(({ spec }) => spec));
+  const specs = [...view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec]), ...deployed];
+  const lasting = specs.filter((spec) => !isPreview(view, stackOf({ spec })));
+  return [...new Set(lasting.flatMap((spec) => spec?.task?.container?.image ?? []))].sort();
+}
+
+function changeConfig(
+  work: Work,
+  change: (config: BackupConfig) => Partial<BackupConfig>,
+): () => ObjectWrite[] {
+  return () => {
+    const config = requireConfig(work.view);
+    return [BACKUP_CONFIGS.put({ ...config, ...change(config) }, config.meta?.version)];
+  };
+}

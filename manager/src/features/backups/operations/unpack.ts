@@ -1,0 +1,70 @@
+// How operations plan volumes and have a node unpack them.
+
+import {
+  Copy,
+  type LogTail,
+  type RepositorySnapshot,
+  StandbyStep,
+  type Unpack,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
+import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
+import { StreamNodes } from "../continuous/nodes.ts";
+import { readCatalog } from "../plan/catalog.ts";
+import { planVolume, sourceOf, type VolumePlan } from "../plan/planner.ts";
+import type { Work } from "./work.ts";
+import { failure } from "./work.ts";
+
+/** The plans for the newest data of the volumes that these snapshots are of. */
+export async function planNewest(
+  work: Work,
+  nodeId: string,
+  snapshots: RepositorySnapshot[],
+): Promise<VolumePlan[]> {
+  const { clock } = work.context;
+  const sources = {
+    view: () => work.view,
+    clock,
+    nodes: new StreamNodes(work.peers, work.signal),
+    list: () => work.step(nodeId, { $case: "listSnapshots", value: {} }),
+  };
+  const catalog = await readCatalog(
+    sources,
+    snapshots.map(({ volume }) => volume),
+    clock.now(),
+  );
+  return snapshots.map((snapshot) => planVolume(catalog, sourceOf(snapshot)));
+}
+
+/** Fills a scratch volume. The node fails unless the files match the snapshot, and the replay reaches its planned end. */
+export async function unpack(work: Work, nodeId: string, request: Omit<Unpack, "tails">): Promise<void> {
+  const nodes = new StreamNodes(work.peers, work.signal);
+  const tails: LogTail[] = [];
+  for (const receiver of request.replay?.tails ?? []) {
+    const { offered, logReceived } = await nodes.offerTail(work.view, receiver, nodeId);
+    const from = work.view.node(receiver.nodeId);
+    // it has stored its log meanwhile
+    if (!offered || !from) continue;
+    const copy = Copy.fromPartial({
+      volume: request.volume,
+      fromNodeId: from.id,
+      fromAddr: nodeAddress(from),
+      offered,
+    });
+    tails.push({ piece: logReceived?.piece, copy });
+  }
+  await work.step(nodeId, { $case: "unpack", value: { ...request, tails } });
+}
+
+/** Fills a scratch volume from the standby copy on the restore's node. */
+export async function unpackStandby(work: Work, { id, volume }: RepositorySnapshot): Promise<void> {
+  const copy = work.view
+    .of(STANDBY_COPIES)
+    .list()
+    .find(({ generation }) => generation === id);
+  if (!copy) throw failure(`the standby copy of ${volume} has changed: restore it again`);
+  await work.step(work.operation.toNodeId, {
+    $case: "standby",
+    value: StandbyStep.fromPartial({ action: "unpack", copy, volume }),
+  });
+}

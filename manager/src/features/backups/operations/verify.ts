@@ -1,0 +1,157 @@
+import { type Service, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
+import { joinedServices, sentParts } from "@creel/shared/stack";
+import { hostPathOf } from "@creel/shared/volume-mounts";
+import { assignedData } from "../../../dispatcher/secrets.ts";
+import { specWithHostname } from "../../../orchestration/loops/identity/host-names.ts";
+import { isJob, isReady, type StoreView } from "../../../state/store/mod.ts";
+import { secondText } from "../continuous/points.ts";
+import { isNodeInterface } from "../folders.ts";
+import { type Holding, holdingText } from "../holding.ts";
+import { restorerOf, writersOf } from "../labels.ts";
+import { requireNewest } from "../plan/planner.ts";
+import { STATE_SERIES } from "../settings.ts";
+import { aManager, checkPassword } from "./repository.ts";
+import { planNewest, unpack } from "./unpack.ts";
+import { failure, type Outcome, type Work } from "./work.ts";
+
+/** Without holdings: the cluster's state. `given`: their snapshots, if not the recorded ones. */
+export async function verify(
+  work: Work,
+  holdings: Holding[],
+  given?: RepositorySnapshot[],
+): Promise<Outcome> {
+  const ids = holdings.length > 0 ? holdings.map(({ series }) => series) : [STATE_SERIES];
+  const records = ids.map((id) => work.view.of(BACKUP_RECORDS).get(id));
+  const snapshots = given ?? records.flatMap((record) => record?.last ?? []);
+  if (snapshots.length < ids.length) throw failure("it has no backup");
+  const home = holdings[0]?.nodeId ?? "";
+  // stored first, for the node to tidy up after a failure
+  const toNodeId = work.operation.toNodeId || (isReady(work.view.node(home)) ? home : aManager(work.view).id);
+  await work.update((operation) => ({ ...operation, toNodeId }));
+  const planned = holdings.length > 0 ? await planNewest(work, toNodeId, snapshots) : undefined;
+  requireNewest(planned ?? []);
+  const plans = planned ?? snapshots.map((snapshot) => ({ snapshot, replay: undefined }));
+  let recovered = "";
+  for (const [i, { snapshot, replay }] of plans.entries()) {
+    if (replay) recovered = `, and recovers to ${secondText(replay.until)}`;
+    const holding = holdings[i];
+    const dump = holding && restorerOf(holding.services, holding.name);
+    const value = {
+      snapshot,
+      volume: holding?.name ?? STATE_SERIES,
+      dump,
+      replay,
+      trial: true,
+      prefetch: [],
+    };
+    await unpack(work, toNodeId, value);
+  }
+  const hadStarted = records.some((record) => record?.hasStarted);
+  const trial =
+    holdings.length > 0 ? await tryService(work, toNodeId, holdings, hadStarted) : await tryState(work);
+  await work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } });
+  const record: Partial<BackupRecord> = {
+    verifiedAt: work.context.clock.now(),
+    hasStarted: trial.hasStarted,
+  };
+  return {
+    records: new Map(ids.map((id) => [id, record])),
+    message: `backup ${plans.map(({ snapshot }) => snapshot.id.slice(0, 8)).join(", ")} restores${recovered}; ${trial.text}`,
+  };
+}
+
+/** How far a backup was tried. */
+interface Trial {
+  hasStarted: boolean;
+  text: string;
+}
+
+const onlyFiles = (cause: string): Trial => ({
+  hasStarted: false,
+  text: `only its files were compared, as ${cause}`,
+});
+
+async function tryState(work: Work): Promise<Trial> {
+  await checkPassword(work);
+  return { hasStarted: false, text: "the cluster state can be decrypted with the repository's password" };
+}
+
+/** A service that is not ready on empty volumes either needs something else, such as the network. */
+async function tryService(
+  work: Work,
+  nodeId: string,
+  holdings: Holding[],
+  hadStarted: boolean,
+): Promise<Trial> {
+  const { view } = work;
+  const [service, other] = new Set(holdings.flatMap(({ name, services }) => writersOf(services, name)));
+  if (!service) return onlyFiles("no service writes to it");
+  if (other) return onlyFiles("several services write to it");
+  const name = service.spec.name;
+  const obstacle = obstacleOf(service);
+  if (obstacle) return onlyFiles(`${name} ${obstacle}`);
+  const container = service.spec.task.container;
+  const keys = [
+    ...container.secrets,
+    ...container.configs,
+    ...sentParts(container).map((id) => ({ id, revision: 0 })),
+  ];
+  const values = keys.flatMap(({ id, revision }) => assignedData({ id, revision }, view) ?? []);
+  const request = {
+    task: taskOf(view, service, holdings, nodeId),
+    volumes: holdings.map((each) => each.name),
+    values,
+  };
+  const start = (empty: boolean) => work.step(nodeId, { $case: "tryService", value: { ...request, empty } });
+  const restored = await start(false);
+  if (restored.ready) return { hasStarted: true, text: `${name} ${restored.message} on the copy` };
+  const control = await start(true);
+  const isUnchanged = hadStarted && (service.meta?.updatedAt ?? 0) < lastVerified(view, holdings);
+  if (!control.ready && !isUnchanged)
+    return onlyFiles(
+      `${name} does not become ready without a network, even with empty volumes; it ${restored.message}`,
+    );
+  const subject = holdings.map((each) => holdingText(each.name)).join(" and ");
+  throw failure(`${name} does not start on the restored copy of ${subject}: it ${restored.message}`);
+}
+
+function lastVerified(view: StoreView, [first]: Holding[]): number {
+  return view.of(BACKUP_RECORDS).get(first?.series ?? "")?.verifiedAt ?? 0;
+}
+
+/** Why a second container of the service cannot run beside the real one without a risk; empty if it can. */
+function obstacleOf(service: Service): string {
+  const { container, reservations } = service.spec.task;
+  const { privileged, devices, pidMode, ipcMode, mounts, secrets } = container;
+  if (policyOf(service.spec).backup.verify === "files") return "has the label creel.backup.verify=files";
+  if (isJob(service)) return "is a job";
+  const hasInterface = mounts
+    .flatMap((mount) => hostPathOf(mount) ?? [])
+    .some((path) => isNodeInterface(path) && !path.startsWith("/etc/"));
+  const hasDevices = devices.length + Object.keys(reservations?.generic ?? {}).length > 0;
+  if (privileged || hasDevices || hasInterface || [pidMode, ipcMode].includes("host"))
+    return "has access to its node";
+  if (joinedServices(container).length > 0) return "shares namespaces with other services";
+  return secrets.some(({ fromDriver }) => fromDriver) ? "uses a secret from a plugin" : "";
+}
+
+/** A task like the one that has the data, so that templates give the same names. */
+function taskOf(view: StoreView, { id, spec }: Service, holdings: Holding[], nodeId: string): Task {
+  const users = holdings.flatMap(({ copy }) => Object.keys(copy?.users ?? {}));
+  const slots = users.flatMap(
+    (user) => (user.startsWith(`${spec.name}.`) && Number(user.split(".").at(-1))) || [],
+  );
+  const slot = slots[0] ?? view.recordsOfService(id)[0]?.slot ?? 1;
+  const about = {
+    id: "trial",
+    serviceId: id,
+    serviceName: spec.name,
+    serviceLabels: spec.labels,
+    slot,
+    nodeId,
+  };
+  return { ...Task.fromPartial(about), spec: specWithHostname(view, { ...about, spec: spec.task }) };
+}

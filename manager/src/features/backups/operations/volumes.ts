@@ -1,0 +1,192 @@
+import type { Millis } from "@creel/shared";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { BACKUP_CONFIGS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import type { NodeConnector } from "@creel/shared/tls";
+import { UNDO_MS } from "@creel/shared/volume-mounts";
+import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
+import { type DueStep, Performer } from "../../../orchestration/runner/performer.ts";
+import {
+  concerns,
+  isActive,
+  leavesOriginals,
+  operationsIn,
+  replacesData,
+} from "../../../state/locations/mod.ts";
+import { type ChangeSet, changesOf, isReady } from "../../../state/store/mod.ts";
+import type { Holding } from "../holding.ts";
+import { includedHoldings } from "../inventory.ts";
+import { ownScheduleOf } from "../labels.ts";
+import { isRehearsal } from "../recovery.ts";
+import { draft, numbered, operationsOn, verificationsOf } from "../requests.ts";
+import { extraTime } from "../schedule.ts";
+import { configIn, dueTimes } from "../settings.ts";
+import { stepOnNodes } from "./phases.ts";
+import { tidy } from "./replacements.ts";
+import { Work } from "./work.ts";
+
+/** Restores and moves at the same time. */
+const MAX_REPLACEMENTS = 4;
+/** Operations that have ended are kept for an hour, and the last ones for longer. */
+const KEPT_MS = 3_600_000;
+const KEPT_OPERATIONS = 100;
+/** For the folders of new tasks, whose services may have schedules of their own. */
+const LOOK_MS = 5 * 60_000;
+
+/** Starts the regular backups, and carries the operations on volumes through. */
+export class VolumeController implements Controller {
+  readonly #performer: Performer;
+  #awaitsNodes = false;
+  #isSetUp = false;
+
+  constructor(peers: NodeConnector) {
+    this.#performer = new Performer((context) => dueSteps(context, peers));
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    if (this.#awaitsNodes && changes.nodes.size > 0) return true;
+    if (this.#isSetUp && changes.services.size + changes.volumes.size > 0) return true;
+    if (this.#isSetUp && changesOf(DEPLOYMENTS, changes).length > 0) return true;
+    return (
+      changes.objects.size > 0 &&
+      changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length > 0
+    );
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    this.#isSetUp = configIn(context.view()) !== undefined;
+    const due = await startRegular(context);
+    await admit(context, this.#performer);
+    await forgetOld(context);
+    this.#performer.reconcile(context);
+    this.#awaitsNodes = operationsIn(context.view()).some(({ cleanupNodeIds }) => cleanupNodeIds.length > 0);
+    return due.sort((a, b) => a - b)[0];
+  }
+}
+
+function dueSteps(context: ControllerContext, peers: NodeConnector): DueStep[] {
+  return operationsIn(context.view()).flatMap((operation) => {
+    const job = jobFor(context, operation);
+    if (!job) return [];
+    const attempt = async (signal: AbortSignal): Promise<void> => {
+      const work = new Work(context, peers, operation, signal);
+      await job(work).catch((error: unknown) => {
+        if (!work.signal.aborted) throw error;
+      });
+    };
+    // each node's cleanup is a step of its own
+    const step = isActive(operation) ? operation.phase : `cleanup ${operation.cleanupNodeIds}`;
+    return { id: operation.id, step, attempt };
+  });
+}
+
+function jobFor(
+  { view }: ControllerContext,
+  operation: Operation,
+): ((work: Work) => Promise<void>) | undefined {
+  if (isActive(operation)) return stepOnNodes(operation);
+  const nodeId = operation.cleanupNodeIds.find((id) => isReady(view().node(id)));
+  return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
+}
+
+/** Adds the operations that are due by a schedule, or after a failure; returns when the next ones are. */
+async function startRegular(context: ControllerContext): Promise<Millis[]> {
+  const view = context.view();
+  const config = configIn(view);
+  if (!config || isRehearsal(view)) return [];
+  const now = context.clock.now();
+  const due = dueTimes(config);
+  const [backup, verify] = [due.backup, due.verify].map((time) => time !== undefined && time <= now);
+  const active = operationsIn(view).filter(isActive);
+  const isUnderWay = (holding: Holding | undefined) =>
+    active.some((each) =>
+      holding ? concerns(each, holding.name) && each.kind !== "verify" : each.kind === "backup",
+    );
+  const included = includedHoldings(view);
+  const extras = [...included, undefined]
+    .filter((holding) => !isUnderWay(holding))
+    .map((holding) => ({ holding, at: extraTime(view, config, holding) ?? Number.POSITIVE_INFINITY }));
+  const extra = extras.filter(({ at }) => at <= now).map(({ holding }) => holding);
+  if (!backup && !verify && extra.length === 0)
+    return [due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), now + LOOK_MS].flat();
+  const isWanted = (holding: Holding) =>
+    extra.includes(holding) || (backup && ownScheduleOf(holding.services, holding.name) === undefined);
+  const drafts = [
+    ...operationsOn(view, "backup", included.filter(isWanted)),
+    ...(backup || extra.includes(undefined) ? [draft("backup")] : []),
+    ...(backup ? [draft("prune")] : []),
+    ...(verify ? verificationsOf(view, []) : []),
+  ];
+  const queued = active.filter(({ phase }) => phase === Phase.PHASE_WAITING);
+  const key = ({ kind, volumes, fromNodeId }: Operation) =>
+    `${kind} ${volumes.map(({ name }) => name).sort()} ${fromNodeId}`;
+  const { writes } = numbered(
+    view,
+    drafts.filter((each) => !queued.some((other) => key(other) === key(each))),
+    now,
+  );
+  const handled = { ...config, ...(backup && { backedUpUntil: now }), ...(verify && { verifiedUntil: now }) };
+  await context.propose([write([BACKUP_CONFIGS.put(handled, config.meta?.version), ...writes])]);
+  return [now];
+}
+
+/** Lets the waiting operations begin that no other one is in the way of. */
+async function admit(context: ControllerContext, performer: Performer): Promise<void> {
+  const all = operationsIn(context.view());
+  const busy = all.filter(
+    (each) => (isActive(each) && each.phase > Phase.PHASE_WAITING) || performer.isBusy(each.id),
+  );
+  const waiting = all.filter(({ phase }) => phase === Phase.PHASE_WAITING);
+  const admitted: Operation[] = [];
+  const isRestoreWaiting = waiting.some(({ kind }) => kind === "restore");
+  const prune = busy.find(({ kind, phase }) => kind === "prune" && phase === Phase.PHASE_RUNNING);
+  if (isRestoreWaiting && prune) {
+    // restic can be interrupted at any point of a prune
+    const postponed = { ...prune, phase: Phase.PHASE_WAITING, phaseSince: context.clock.now(), message: "" };
+    return await context.propose([write([OPERATIONS.put(postponed, prune.meta?.version)])]);
+  }
+  // somebody waits for a restore or a move
+  for (const operation of [
+    ...waiting.filter(replacesData),
+    ...waiting.filter((each) => !replacesData(each)),
+  ]) {
+    if (isRestoreWaiting && operation.kind === "prune") continue;
+    const others = [...busy, ...admitted];
+    if (others.some((other) => excludes(operation, other))) continue;
+    if (!replacesData(operation) || others.filter(replacesData).length < MAX_REPLACEMENTS)
+      admitted.push(operation);
+  }
+  const begun = { phase: Phase.PHASE_RUNNING, phaseSince: context.clock.now() };
+  const writes = admitted.map((operation) =>
+    OPERATIONS.put({ ...operation, ...begun }, operation.meta?.version),
+  );
+  if (writes.length > 0) await context.propose([write(writes)]);
+}
+
+/**
+ * Whether `next` has to wait for `other`. Backups take turns, since restic removes snapshots only while nothing else locks the
+ * repository. A verification waits for the backups before it, but only the removal of snapshots waits for a verification.
+ */
+export function excludes(next: Operation, other: Operation): boolean {
+  if (other.kind === "verify") return next.kind === "verify" || next.kind === "prune";
+  const kinds = [next.kind, other.kind];
+  return (
+    (!replacesData(next) && !replacesData(other)) ||
+    (kinds.includes("prune") && kinds.includes("restore")) ||
+    next.volumes.some(({ name }) => concerns(other, name))
+  );
+}
+
+function retentionOf(operation: Operation): number {
+  const canBeUndone = operation.kind === "restore" && operation.kept;
+  return canBeUndone || leavesOriginals(operation) ? UNDO_MS : KEPT_MS;
+}
+
+async function forgetOld({ view, clock, propose }: ControllerContext): Promise<void> {
+  const old = operationsIn(view())
+    .slice(0, -KEPT_OPERATIONS)
+    .filter((each) => !isActive(each) && each.phaseSince + retentionOf(each) < clock.now())
+    .filter(({ cleanupNodeIds }) => !cleanupNodeIds.some((id) => view().node(id)));
+  if (old.length > 0) await propose([write(old.map(({ id }) => OPERATIONS.remove(id)))]);
+}

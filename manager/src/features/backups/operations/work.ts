@@ -1,0 +1,177 @@
+import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type {
+  BackupRecord,
+  Operation,
+  Phase,
+  Repository,
+  Step,
+  StepResult,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { withoutValues } from "@creel/shared/kinds/stack-env";
+import type { NodeConnector } from "@creel/shared/tls";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
+import { isActive } from "../../../state/locations/mod.ts";
+import { isDown, type StoreView } from "../../../state/store/mod.ts";
+import { giveUpAt } from "../down-nodes.ts";
+import { requireConfig } from "../settings.ts";
+import { doStep } from "../steps.ts";
+import { valuesOfOperation } from "./hidden-values.ts";
+
+/** A creeld or an engine that restarts is back within these attempts. */
+const ATTEMPTS = 8;
+const RETRY_MS = 3_000;
+const PROGRESS_MS = 3_000;
+const NEED_REPOSITORY = [
+  "backUpVolumes",
+  "backUpState",
+  "prune",
+  "unpack",
+  "repair",
+  "removeKeys",
+  "listSnapshots",
+];
+/** The failures that another attempt would not mend. */
+const FINAL = [
+  "operation_failed",
+  "backup_damaged",
+  "repository_missing",
+  "repository_password_wrong",
+  "release_too_old",
+] as const;
+
+/** How a backup, a verification or a prune has ended. */
+export interface Outcome {
+  message: string;
+  /** What changes in the records, by their ids. */
+  records?: Map<string, Partial<BackupRecord>>;
+  /** It has failed, though it may have done a part. */
+  error?: unknown;
+  /** Further writes. */
+  writes?(): ObjectWrite[];
+}
+
+/** A failure that another attempt would not mend. */
+export function failure(message: string): CreelError {
+  return new CreelError("operation_failed", { message });
+}
+
+/** The leader's work on one operation in one phase. It ends when the operation leaves the phase, by whatever cause. */
+export class Work {
+  readonly context: ControllerContext;
+  readonly phase: Phase;
+  readonly signal: AbortSignal;
+  readonly peers: NodeConnector;
+  readonly #id: string;
+  readonly #abort = new AbortController();
+  #reportedAt = 0;
+
+  constructor(
+    context: ControllerContext,
+    peers: NodeConnector,
+    { id, phase }: Operation,
+    signal: AbortSignal,
+  ) {
+    this.context = context;
+    this.phase = phase;
+    this.signal = AbortSignal.any([signal, this.#abort.signal]);
+    this.peers = peers;
+    this.#id = id;
+  }
+
+  get view(): StoreView {
+    return this.context.view();
+  }
+
+  /** As it is now; throws once it has left the phase. */
+  get operation(): Operation {
+    const operation = this.view.of(OPERATIONS).get(this.#id);
+    if (operation?.phase !== this.phase)
+      this.#abort.abort(new CreelError("stopped", { what: "the operation" }));
+    this.signal.throwIfAborted();
+    return operation!;
+  }
+
+  /** Stores a change of the operation, and other writes with it. */
+  async update(
+    change: (operation: Operation) => Operation,
+    more: () => ObjectWrite[] = () => [],
+  ): Promise<void> {
+    for (;;) {
+      const { operation } = this;
+      try {
+        return await this.context.propose([
+          write([OPERATIONS.put(change(operation), operation.meta?.version), ...more()]),
+        ]);
+      } catch (error) {
+        if (!isCreelError(error, "out_of_sequence")) throw error;
+      }
+    }
+  }
+
+  /** Has a node do a step, once. `repository`: instead of the cluster's. */
+  async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
+    const node = await this.#awaitNode(nodeId);
+    const { id, meta, volumes } = this.operation;
+    const step = {
+      // numbers come again in a cluster that was restored
+      operationId: `${id}-${(meta?.createdAt ?? 0).toString(36)}`,
+      version: meta?.version ?? 0,
+      repository:
+        repository ??
+        (NEED_REPOSITORY.includes(kind.$case) ? requireConfig(this.view).repository : undefined),
+      waitsForLocks: this.view.of(LOG_STREAMS).size > 0,
+      kind,
+    };
+    return await doStep(this.peers, node, step, {
+      signal: this.signal,
+      onProgress: (text) => this.#report(text),
+    }).catch((error: unknown) =>
+      Promise.reject(withoutValues(error, valuesOfOperation(this.view, { volumes }))),
+    );
+  }
+
+  /** Repeats `work` after failures that may pass, such as a lost connection. */
+  async persist<T>(work: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await work();
+      } catch (error) {
+        const isFinal = FINAL.some((code) => isCreelError(error, code));
+        if (isFinal || attempt === ATTEMPTS || this.signal.aborted) throw error;
+        this.context.logger.info(
+          { operation: this.#id, error: messageOf(error) },
+          "a step has failed; trying again",
+        );
+        await sleep(this.context.clock, RETRY_MS, this.signal);
+      }
+    }
+  }
+
+  async #awaitNode(id: string): Promise<Node> {
+    const { clock } = this.context;
+    const down = `${nodeName(this.view, id)} is down`;
+    const waiting = `${down}; waiting for it to come back`;
+    for (; ; await sleep(clock, RETRY_MS, this.signal)) {
+      const [node, { operation }] = [this.view.node(id), this];
+      if (node && !isDown(node)) {
+        if (operation.message === waiting) await this.update((old) => ({ ...old, message: "" }));
+        return node;
+      }
+      if (!isActive(operation) || clock.now() >= giveUpAt(this.view, operation, id)) throw failure(down);
+      if (operation.message !== waiting) await this.update((old) => ({ ...old, message: waiting }));
+    }
+  }
+
+  #report(message: string): void {
+    const now = this.context.clock.now();
+    if (now - this.#reportedAt < PROGRESS_MS) return;
+    this.#reportedAt = now;
+    // only a message of progress, which the next one replaces
+    this.update((operation) => ({ ...operation, message })).catch(() => {});
+  }
+}

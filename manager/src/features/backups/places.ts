@@ -1,0 +1,150 @@
+// Every place that tasks write to, the paths of nodes that they read, and whether it is backed up.
+
+import type { BackupPlace } from "@creel/shared/api/backups";
+import { isWithin } from "@creel/shared/data-files";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { policyOf } from "@creel/shared/policy";
+import { factsIn } from "@creel/shared/service-facts";
+import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
+import { isPerNode, type StoreView } from "../../state/store/mod.ts";
+import { folderHoldings, foreignReason, isNodeInterface, type Reason } from "./folders.ts";
+import type { Holding } from "./holding.ts";
+import { isLost } from "./holding.ts";
+import { allHoldings } from "./inventory.ts";
+import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
+import { resultOf } from "./results.ts";
+import { STATE_SERIES } from "./settings.ts";
+
+const chosen = (text: string): Reason => ({ text, isChosen: true });
+const gap = (text: string): Reason => ({ text, isChosen: false });
+
+/** `anonymous`: as the nodes report them; default: as they did at the last backup. */
+export function placesOf(
+  view: StoreView,
+  anonymous: AnonymousVolume[] = storedAnonymous(view),
+): BackupPlace[] {
+  const holdings = allHoldings(view).filter(({ services }) => services.length > 0);
+  const byService = Map.groupBy(anonymous, ({ serviceId }) => serviceId);
+  const others = view
+    .services()
+    .filter(({ spec }) => factsIn(spec.labels).runOf === undefined)
+    .flatMap((service) => otherPlaces(view, service, holdings, byService.get(service.id) ?? []));
+  return [...holdings.map((holding) => placeOf(view, holding)), ...others];
+}
+
+/** The anonymous volumes that the nodes have reported at the last backup of the cluster's state. */
+export function storedAnonymous(view: StoreView): AnonymousVolume[] {
+  return view.of(BACKUP_RECORDS).get(STATE_SERIES)?.anonymous ?? [];
+}
+
+function placeOf(view: StoreView, holding: Holding): BackupPlace {
+  const { name, services, included } = holding;
+  const label = exclusionBy(services, name);
+  let reason: Reason | undefined;
+  if (!included) reason = chosen(label ? `excluded by the label ${label}` : "its node was removed");
+  return {
+    ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
+    Node: holding.hostname,
+    State: holding.state,
+    ...(holding.state === "present" && isLost(view, holding) && { DiskFailed: true }),
+    PerNode: services.some(isPerNode),
+    Backup: resultOf(view, holding.series),
+  };
+}
+
+/** What a service writes to, or reads from its node, beside its holdings. */
+function otherPlaces(
+  view: StoreView,
+  service: Service,
+  holdings: Holding[],
+  anonymous: AnonymousVolume[],
+): BackupPlace[] {
+  const { mounts = [], sent } = service.spec?.task?.container ?? {};
+  const own = holdings.filter(({ services }) => services.includes(service));
+  const isHeld = (mount: Mount) => own.some(({ name }) => mountsOf(service, name).includes(mount));
+  const row = (name: string, kind: BackupPlace["Kind"], mount: Pick<Mount, "target">, reason: Reason) => {
+    const label = reason.isChosen ? "" : exclusionOf(service, mount);
+    return {
+      ...place(name, kind, [service], label ? chosen(`excluded by the label ${label}`) : reason),
+      Target: mount.target,
+    };
+  };
+  const isUnnamed = (mount: Mount) => mount.type === "volume" && !isNamedVolume(mount);
+  const isMounted = ({ target }: { target: string }) => mounts.some((mount) => mount.target === target);
+  const isListed = (mount: Mount) => {
+    const path = hostPathOf(mount);
+    return !mount.readOnly || (path !== undefined && !isNodeInterface(path));
+  };
+  const unnamed = new Set([
+    ...mounts.filter((mount) => isUnnamed(mount) && !mount.readOnly).map(({ target }) => target),
+    ...anonymous.filter((each) => !isMounted(each)).map(({ target }) => target),
+  ]);
+  return [
+    ...mounts
+      .filter((mount) => isListed(mount) && mount.type !== "image" && !isUnnamed(mount) && !isHeld(mount))
+      .map((mount) => {
+        const path = hostPathOf(mount);
+        const kind = path ? "folder" : mount.type === "tmpfs" ? "memory" : "volume";
+        return row(path ?? (mount.source || mount.target), kind, mount, mountReason(view, service, mount));
+      }),
+    ...[...unnamed].map((target) => {
+      const hasContent = anonymous.some((each) => each.target === target && each.hasContent);
+      return row(target, "anonymous", { target }, anonymousReason(mounts, target, hasContent));
+    }),
+    ...(sent?.files ?? [])
+      .filter((files) => !files.readOnly && !isMounted(files))
+      .map((files) =>
+        row(files.source, "copy", files, chosen("each task gets a new copy of it from the stack")),
+      ),
+  ];
+}
+
+function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
+  const unused = chosen("no task has used it yet");
+  const path = hostPathOf(mount);
+  if (path !== undefined)
+    return (
+      foreignReason(view, service, mount, path) ??
+      (isAroundData(view, mount, path)
+        ? chosen("its tasks only read it; the folders in it that tasks write to are listed on their own")
+        : unused)
+    );
+  if (mount.type === "tmpfs" || mount.volumeOptions.type === "tmpfs") return chosen("it is in memory");
+  if (policyOf(service.spec).data.isCache) return chosen("its service has creel.volumes=anywhere");
+  if (policyOf(service.spec).data.volumes.includes(mount)) return unused;
+  if (!["", "local"].includes(mount.volumeDriver))
+    return gap(`the plugin ${mount.volumeDriver} has its data`);
+  const { device } = mount.volumeOptions;
+  return gap(device === undefined ? "its name differs for each task or node" : `its data is on ${device}`);
+}
+
+function isAroundData(view: StoreView, { readOnly }: Mount, path: string): boolean {
+  return readOnly && folderHoldings(view).some(({ name }) => isWithin(path, name));
+}
+
+function anonymousReason(mounts: Mount[], target: string, hasContent: boolean): Reason {
+  if (!hasContent) return chosen("it is an anonymous volume, and empty");
+  const above = mounts.find((mount) => mount.source !== "" && isWithin(mount.target, target));
+  return gap(
+    above
+      ? `the image has a VOLUME here, so these files are not in ${above.source}; mount a named volume at ${target}`
+      : `it is an anonymous volume; mount a named volume at ${target}`,
+  );
+}
+
+function place(
+  Name: string,
+  Kind: BackupPlace["Kind"],
+  services: Service[],
+  reason: Reason | undefined,
+): BackupPlace {
+  return {
+    ...{ Name, Kind, Node: "", PerNode: false },
+    Services: services.map(({ spec }) => spec.name).sort(),
+    NotBackedUp: reason?.text ?? "",
+    Gap: reason?.isChosen === false,
+  };
+}

@@ -1,0 +1,95 @@
+// Collects what a restore can read, and the evidence of how new the data was.
+import { type Clock, elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
+import { type Feature, nodesWithout } from "@creel/shared/features";
+import type { LogPiece, LogStream, Receiver } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
+import type { StreamNodes } from "../continuous/nodes.ts";
+import { receiversOf, streamsIn } from "../continuous/points.ts";
+import { writerOf } from "../recovery.ts";
+
+const UNREACHABLE_MS = 90_000;
+const TAILS: Feature = { what: "reading the WAL from its receiver", level: 4, everywhere: true };
+
+/** How a receiver has answered the request to store its log. */
+export type ReceiverReport = { volume: string; receiver: Receiver } & (
+  | { state: "stored" | "readable"; piece: LogPiece }
+  | { state: "failed"; error: string }
+  | { state: "down"; since: Millis }
+  | { state: "gone" }
+);
+
+/** The content of the repository. */
+export interface Listing {
+  snapshots: RepositorySnapshot[];
+  pieces: LogPiece[];
+}
+
+/** All that restores are planned from. */
+export interface Catalog extends Listing {
+  /** From before the listing, so the repository must have all that this has recorded. */
+  view: StoreView;
+  receivers: ReceiverReport[];
+}
+
+/** Where a catalog is read from. */
+export interface CatalogSources {
+  view(): StoreView;
+  clock: Clock;
+  nodes: Pick<StreamNodes, "ask">;
+  list(): Promise<Listing>;
+}
+
+/** Has the receivers of these volumes store their logs, up to `until` if the database still runs, and lists the repository. */
+export async function readCatalog(
+  sources: CatalogSources,
+  volumes: string[],
+  until: Millis,
+): Promise<Catalog> {
+  const view = sources.view();
+  const receivers = await Promise.all(
+    streamsIn(view)
+      .filter(({ volume }) => volumes.includes(volume))
+      .flatMap((stream) =>
+        receiversOf(stream)
+          .filter(({ discards }) => !discards)
+          .map((receiver) => flush(sources, stream, receiver, until)),
+      ),
+  );
+  const { snapshots, pieces } = await sources.list();
+  return { view, snapshots, pieces, receivers };
+}
+
+async function flush(
+  { view, clock, nodes }: CatalogSources,
+  stream: LogStream,
+  receiver: Receiver,
+  until: Millis,
+): Promise<ReceiverReport> {
+  const about = { volume: stream.volume, receiver };
+  const isInherited = (view().of(BACKUP_RECORDS).get(stream.id)?.last?.writer ?? "") !== writerOf(view());
+  // a node that does not answer either comes back, or counts as down
+  for (const end = elapsed(clock) + UNREACHABLE_MS; ; await sleep(clock, 1_000)) {
+    const node = view().node(receiver.nodeId);
+    const isLostToo = isInherited || receiver.nodeId === stream.nodeId;
+    if (!node || (isLostToo && isDown(node))) return { ...about, state: "gone" };
+    if (isDown(node)) return { ...about, state: "down", since: node.status?.since ?? 0 };
+    try {
+      const catchUp = isReady(view().node(stream.nodeId)) ? until : 0;
+      const { piece, stored, storedUntil } = await nodes.ask(view(), receiver, "store", catchUp);
+      if (!piece) return { ...about, state: "gone" };
+      return { ...about, state: "stored", piece: { ...piece, to: stored, until: storedUntil } };
+    } catch (error) {
+      if (isInherited && !isReady(node)) return { ...about, state: "gone" };
+      if (isCreelError(error, "remote_unreachable") && elapsed(clock) < end) continue;
+      const failed = { ...about, state: "failed", error: messageOf(error) } as const;
+      if (nodesWithout(TAILS, view().nodes()).length > 0) return failed;
+      // a repository that is locked or full can still be read
+      return await nodes.ask(view(), receiver, "look").then(
+        ({ piece }): ReceiverReport => (piece ? { ...about, state: "readable", piece } : failed),
+        () => failed,
+      );
+    }
+  }
+}

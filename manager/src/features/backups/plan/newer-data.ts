@@ -1,0 +1,125 @@
+// Finds the evidence that a volume had newer data than a restore can reach.
+
+import { type Millis, maxOf } from "@creel/shared";
+import type { LogPiece, Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import { standbyOf } from "../../../state/locations/mod.ts";
+import type { StoreView } from "../../../state/store/mod.ts";
+import { holdingText } from "../holding.ts";
+import { holdingsNamed } from "../inventory.ts";
+import { isOwn, recoveryIn, writerOf } from "../recovery.ts";
+import type { Catalog } from "./catalog.ts";
+
+/** The newest point that can be restored. */
+interface Reach {
+  snapshot: RepositorySnapshot;
+  replay: Replay | undefined;
+  at: Millis;
+}
+
+/** Data that is out of reach. */
+interface Newer {
+  /** 0: unknown. */
+  at: Millis;
+  cause: string;
+}
+
+const MISSING_LOG = "the repository lacks a part of its WAL";
+
+/** Empty if nothing newer is known. */
+export function newerData(catalog: Catalog, reach: Reach): Newer[] {
+  return [missingBackup, missingLog, silentReceivers, laterVolumes, laterStandby].flatMap((find) =>
+    find(catalog, reach),
+  );
+}
+
+/**
+ * Whether the lost cluster used the snapshot's volume after the recovered state, in which no service does, and it is not restored yet.
+ * `until`: the end of the snapshot's log.
+ */
+export function isAfterState(view: StoreView, snapshot: RepositorySnapshot, until: Millis = 0): boolean {
+  const { volume, writer, time } = snapshot;
+  const lost = recoveryIn(view)?.ancestors.at(-1);
+  if (volume === "" || writer !== lost?.writer || !isOwn(view, snapshot)) return false;
+  return (
+    Math.max(time, until) > (lost.stateTime ?? Number.POSITIVE_INFINITY) &&
+    !holdingsNamed(view, volume).some(({ services, state }) => services.length > 0 || state === "present")
+  );
+}
+
+function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: Reach): Newer[] {
+  const last = view.of(BACKUP_RECORDS).get(snapshot.series)?.last;
+  if (!last || last.time <= at || snapshots.some(({ id }) => id.startsWith(last.id))) return [];
+  return [{ at: last.time, cause: `its backup ${last.id.slice(0, 8)} is missing in the repository` }];
+}
+
+function missingLog({ view, pieces, receivers }: Catalog, { snapshot, replay, at }: Reach): Newer[] {
+  const { base, volume, series } = snapshot;
+  const stream = view.of(LOG_STREAMS).get(series);
+  // positions are exact, but can be compared only within a chain
+  const beyond = (
+    { chainId, to, until }: Pick<LogPiece, "chainId" | "to" | "until">,
+    cause: string,
+  ): Newer[] => {
+    if (chainId === base?.chainId) return to > (replay?.to ?? base.end) ? [{ at: until, cause }] : [];
+    return until > at ? [{ at: until, cause: "its later WAL has no base backup" }] : [];
+  };
+  const stored = [
+    ...pieces.filter(
+      ({ origin, until }) => origin?.series === series && isOwn(view, { ...origin, time: until }),
+    ),
+    ...receivers.flatMap((each) => (each.volume === volume && "piece" in each ? each.piece : [])),
+    ...(stream ? [{ chainId: stream.chain.id, to: stream.stored, until: stream.storedUntil }] : []),
+  ];
+  const isBare = base?.chainId && !replay && !pieces.some(({ chainId }) => chainId === base.chainId);
+  return [
+    ...stored.flatMap((piece) => beyond(piece, MISSING_LOG)),
+    ...(stream?.seen ? beyond(stream.seen, "no node has received the end of its WAL") : []),
+    ...(isBare ? [{ at: 0, cause: MISSING_LOG }] : []),
+  ];
+}
+
+function silentReceivers({ view, receivers }: Catalog, { snapshot, at }: Reach): Newer[] {
+  return receivers.flatMap((report) => {
+    if (report.receiver.chainId !== snapshot.base?.chainId) return [];
+    const node = nodeName(view, report.receiver.nodeId);
+    if (report.state === "failed")
+      return { at: 0, cause: `${node} cannot upload the end of its WAL (${report.error})` };
+    // a receiver that has taken over has all that the former one had
+    return report.state === "down" && at < report.since
+      ? { at: 0, cause: `the end of its WAL is on ${node}, which is down` }
+      : [];
+  });
+}
+
+/** A stream that ends before that of an unused volume suggests that the service had switched to that volume. */
+function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: Reach): Newer[] {
+  if (!snapshot.base || snapshot.writer === writerOf(view) || isAfterState(view, snapshot, at)) return [];
+  const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
+  return snapshots.flatMap((each) => {
+    if (!each.base) return [];
+    const end = maxOf(
+      (byChain.get(each.base.chainId) ?? []).map(({ until }) => until),
+      each.time,
+    );
+    const cause = `${holdingText(each.volume)} is newer than the recovered state, and may have replaced it`;
+    return end > at && isAfterState(view, each, end) ? { at: end, cause } : [];
+  });
+}
+
+/** After a recovery, the standby's node is lost too. */
+function laterStandby({ view }: Catalog, { snapshot, at }: Reach): Newer[] {
+  const lost = holdingsNamed(view, snapshot.volume).find(
+    ({ series, state }) => series === snapshot.series && state !== "present",
+  );
+  const copy = lost && standbyOf(view, lost);
+  if (!copy || copy.time <= Math.max(at, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0)) return [];
+  return [
+    {
+      at: copy.time,
+      cause: `its standby copy is newer, but can only be restored on ${nodeName(view, copy.nodeId)} while that is up, and not with --to`,
+    },
+  ];
+}

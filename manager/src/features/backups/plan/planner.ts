@@ -1,0 +1,105 @@
+// Plans the restore of one volume. Restores, recoveries, verifications and previews' copies all use this.
+import { CreelError, type Millis, maxOf } from "@creel/shared";
+import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { RepositorySnapshot, RestorePoints } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { isFolder } from "@creel/shared/volume-mounts";
+import type { StoreView } from "../../../state/store/mod.ts";
+import { pointFor, recordedPieces, secondText } from "../continuous/points.ts";
+import { holdingText } from "../holding.ts";
+import { holdingsNamed } from "../inventory.ts";
+import { isOwn } from "../recovery.ts";
+import { refusal } from "../requests.ts";
+import type { Catalog } from "./catalog.ts";
+import { newerData } from "./newer-data.ts";
+
+/** What a volume is restored from, and how new that is. */
+export interface VolumePlan {
+  snapshot: RepositorySnapshot;
+  replay: Replay | undefined;
+  points: RestorePoints;
+}
+
+/** The plan for the request's snapshot, for a time, or else for the newest data. */
+export function planVolume(catalog: Catalog, request: RestoreVolumeRequest, time: Millis = 0): VolumePlan {
+  const wanted = choose(catalog, request, time);
+  const isChosen = Boolean(request.Snapshot || time);
+  const best = isChosen ? choose(catalog, sourceOf(wanted.snapshot), 0) : wanted;
+  const newer = newerData(catalog, best).sort((a, b) => b.at - a.at);
+  const newest = maxOf([wanted, best, ...newer].map(({ at }) => at));
+  const shortfall = isChosen ? "" : [...new Set(newer.map(({ cause }) => cause))].join(", and ");
+  return {
+    snapshot: wanted.snapshot,
+    replay: wanted.replay,
+    points: { reached: wanted.at, newest, shortfall },
+  };
+}
+
+/** The request for the newest data of the volume that a snapshot is of. */
+export function sourceOf({ volume, series, hostname }: RepositorySnapshot): RestoreVolumeRequest {
+  return { Volume: volume, From: series === volume ? undefined : hostname };
+}
+
+/** Throws if a plan falls short of the newest data. */
+export function requireNewest(plans: VolumePlan[], advice = ""): void {
+  const texts = plans
+    .filter(({ points }) => points.shortfall)
+    .map(({ snapshot, points: { reached, newest, shortfall } }) => {
+      const known = newest > reached ? `, but there was data of ${secondText(newest)}` : "";
+      return `${holdingText(snapshot.volume)} can be restored only to ${secondText(reached)}${known}: ${shortfall}`;
+    });
+  if (texts.length > 0) throw refusal([...texts, advice].filter(Boolean).join("; "));
+}
+
+function choose(
+  { view, snapshots, pieces, receivers }: Catalog,
+  request: RestoreVolumeRequest,
+  time: Millis,
+): Omit<VolumePlan, "points"> & { at: Millis } {
+  // of a stored log, a receiver knows only better for how long nothing followed it
+  const received = receivers.flatMap((each) =>
+    each.state === "readable"
+      ? each.piece
+      : each.state === "stored"
+        ? { ...each.piece, from: each.piece.to }
+        : [],
+  );
+  const point = pointFor(view, request, snapshots, {
+    pieces: [...pieces, ...recordedPieces(view), ...received],
+    time,
+  });
+  // also with a point, since it refuses a name that several nodes have had
+  const last = snapshotFor(view, request, snapshots);
+  if (!point) return { snapshot: last, replay: undefined, at: last.time };
+  const ofChain = receivers.filter(({ receiver }) => receiver.chainId === point.snapshot.base?.chainId);
+  const tails = ofChain.filter(({ state }) => state === "readable").map(({ receiver }) => receiver);
+  const isTailLost = !time && ofChain.length > 0 && ofChain.every(({ state }) => state === "gone");
+  const note = isTailLost ? "what its lost receiver had not yet uploaded is missing" : "";
+  return { snapshot: point.snapshot, replay: { ...point.replay, tails, note }, at: point.replay.until };
+}
+
+/** The snapshot with the requested id, or else the volume's last one; of this cluster if it has made any. */
+function snapshotFor(
+  view: StoreView,
+  request: RestoreVolumeRequest,
+  all: RepositorySnapshot[],
+): RepositorySnapshot {
+  const { Volume: name, Snapshot: id, From: from } = request;
+  const missing = (message: string) => new CreelError("no_such_backup", { message });
+  const ofVolume = all.filter(({ volume, hostname }) => volume === name && (!from || hostname === from));
+  if (id) {
+    const [found, ...others] = ofVolume.filter((snapshot) => snapshot.id.startsWith(id));
+    if (!found || others.length > 0)
+      throw missing(`${holdingText(name)} has ${found ? "several backups" : "no backup"} ${id}`);
+    return found;
+  }
+  const own = ofVolume.filter((snapshot) => isOwn(view, snapshot));
+  const last = (own.length > 0 ? own : ofVolume).at(-1);
+  if (!last)
+    throw missing(`the repository has no backup of ${holdingText(name)}${from ? ` from ${from}` : ""}`);
+  if (!from && (isFolder(name) ? holdingsNamed(view, name).length > 1 : last.series !== name))
+    throw refusal(
+      `several nodes have had ${isFolder(name) ? name : `a volume ${name}`}: choose one with --from`,
+    );
+  return last;
+}

@@ -1,0 +1,92 @@
+// The standby copy as a source of a restore.
+
+import type { Millis } from "@creel/shared";
+import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { isCopyOf, standbyOf } from "../../../state/locations/mod.ts";
+import { isReady, type StoreView } from "../../../state/store/mod.ts";
+import { type Holding, isLost } from "../holding.ts";
+import { allHoldings, holdingsNamed } from "../inventory.ts";
+import { isOwn } from "../recovery.ts";
+import type { Catalog } from "./catalog.ts";
+import { newerData } from "./newer-data.ts";
+import { planVolume, sourceOf, type VolumePlan } from "./planner.ts";
+
+/** A lost volume's copy, with all the lost volumes in it. */
+export interface StandbySource {
+  copy: StandbyCopy;
+  holdings: Holding[];
+  /** Those for which the repository or a WAL receiver may have newer data. */
+  contested: string[];
+}
+
+/** Undefined unless the request is for the copy or for the newest data of a lost volume, and a node can restore the copy. */
+export function standbyFor(
+  view: StoreView,
+  request: RestoreVolumeRequest,
+  time: Millis,
+): StandbySource | undefined {
+  const { Volume: name, To, Snapshot, From, Node: nodeId } = request;
+  const isChosen = Snapshot === "standby";
+  if ((Snapshot && !isChosen) || time || (To && To !== name)) return undefined;
+  const [lost, other] = holdingsNamed(view, name).filter(
+    (each) => !From || From === each.hostname || From === each.nodeId,
+  );
+  const copy = lost && !other && (isChosen || isLost(view, lost)) ? standbyOf(view, lost) : undefined;
+  if (!copy || !isReady(view.node(copy.nodeId)) || (nodeId && nodeId !== copy.nodeId)) return undefined;
+  const all = allHoldings(view).filter((each) => isCopyOf(copy, each));
+  const holdings = all.filter((each) => !request.Only || each.name === name);
+  if (isChosen) return { copy, holdings, contested: [] };
+  // the others would have to leave their node, and lose their newer data
+  if (!all.every((each) => isLost(view, each))) return undefined;
+  const mayBeNewer = ({ series, included }: Holding): boolean => {
+    const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
+    // WAL is of no use before the first backup
+    return last ? last.time > copy.time || view.of(LOG_STREAMS).get(series) !== undefined : false;
+  };
+  return { copy, holdings, contested: holdings.filter(mayBeNewer).map((each) => each.name) };
+}
+
+/** The plan that restores a volume from the copy's recorded generation. */
+export function planOfCopy(
+  { generation: id, time }: StandbyCopy,
+  { name, series, hostname }: Holding,
+): VolumePlan & { name: string } {
+  const snapshot = RepositorySnapshot.fromPartial({
+    id,
+    time,
+    series,
+    hostname,
+    volume: name,
+    method: "standby",
+  });
+  return { name, snapshot, replay: undefined, points: { reached: time, newest: time, shortfall: "" } };
+}
+
+/** For each volume, the newer of its standby copy and its backup. */
+export function planWithStandby(
+  catalog: Catalog,
+  { copy, holdings, contested }: StandbySource,
+): (VolumePlan & { name: string })[] {
+  const { time } = copy;
+  return holdings.map((holding) => {
+    const own = planOfCopy(copy, holding);
+    const { name, snapshot } = own;
+    if (!contested.includes(name)) return own;
+    if (!catalog.snapshots.some((each) => each.volume === name && isOwn(catalog.view, each)))
+      return {
+        ...own,
+        points: {
+          ...own.points,
+          shortfall: "its backup may be newer than the standby copy, but cannot be read",
+        },
+      };
+    const backup = planVolume(catalog, sourceOf(snapshot));
+    if (backup.points.reached >= time) return { name, ...backup };
+    const newer = newerData(catalog, { ...backup, at: time }).filter(({ at }) => at === 0 || at > time);
+    const shortfall = [...new Set(newer.map(({ cause }) => cause))].join(", and ");
+    return { ...own, points: { reached: time, newest: Math.max(time, backup.points.newest), shortfall } };
+  });
+}

@@ -1,0 +1,91 @@
+// What is wrong with the backups.
+import type { Millis } from "@creel/shared";
+import { humanSize } from "@creel/shared/amounts";
+import type { BackupPlace } from "@creel/shared/api/backups";
+import { timeText } from "@creel/shared/cron";
+import type { Failure } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import type { StoreView } from "../../state/store/mod.ts";
+import { type Holding, holdingText } from "./holding.ts";
+import { includedHoldings } from "./inventory.ts";
+import { isRehearsal } from "./recovery.ts";
+import { overdueAt } from "./schedule.ts";
+import { configIn, PRUNE_RECORD, STATE_SERIES } from "./settings.ts";
+
+/** Something that is wrong with the backups of a volume or folder, or of the cluster. */
+export interface BackupProblem {
+  /** Undefined if it concerns the cluster. */
+  holding: Holding | undefined;
+  at: Millis;
+  text: string;
+}
+
+const minuteText = (time: Millis): string => `${timeText(time).slice(0, 16).replace("T", " ")} UTC`;
+const subjectOf = (holding: Holding | undefined): string =>
+  holding ? holdingText(holding.name) : "the cluster's state";
+
+/** What has failed at its last attempt, of all that is backed up regularly. */
+export function failures(view: StoreView): BackupProblem[] {
+  const records = view.of(BACKUP_RECORDS);
+  if (!records.list().some(({ failure, verifyFailure }) => failure || verifyFailure)) return [];
+  const problem = (holding: Holding | undefined, failure: Failure | undefined, text: string) =>
+    failure ? [{ holding, at: failure.at, text: `${text}: ${failure.message}` }] : [];
+  return [
+    ...[...includedHoldings(view), undefined].flatMap((holding) => {
+      const record = records.get(holding?.series ?? STATE_SERIES);
+      const subject = subjectOf(holding);
+      return [
+        ...problem(holding, record?.failure, `the last backup of ${subject} failed`),
+        ...problem(holding, record?.verifyFailure, `the backup of ${subject} failed its restore test`),
+      ];
+    }),
+    ...problem(undefined, records.get(PRUNE_RECORD)?.failure, "old backups could not be removed"),
+  ];
+}
+
+/** What a recovery would lack although nothing has failed: gaps that nobody has chosen, overdue backups, emptied volumes, lost images. */
+export function gaps(view: StoreView, places: BackupPlace[], now: Millis): BackupProblem[] {
+  const config = configIn(view);
+  if (!config || isRehearsal(view)) return [];
+  const records = view.of(BACKUP_RECORDS);
+  const state = records.get(STATE_SERIES);
+  const ofPlaces = places
+    .filter(({ Gap }) => Gap)
+    .map(({ Name, Services, NotBackedUp }) => ({
+      holding: undefined,
+      at: Math.max(config.meta?.createdAt ?? 0, view.serviceByName(Services[0] ?? "")?.meta?.updatedAt ?? 0),
+      text: `${Name} of ${Services.join(", ")} is not backed up: ${NotBackedUp}`,
+    }));
+  const ofSeries = [...includedHoldings(view), undefined].flatMap((holding) => {
+    const { last, failure, shrink } = records.get(holding?.series ?? STATE_SERIES) ?? {};
+    const [subject, late] = [subjectOf(holding), failure ? undefined : overdueAt(view, config, holding)];
+    const found: BackupProblem[] = [];
+    if (late !== undefined && late <= now) {
+      const age = last ? `the last one is from ${minuteText(last.time)}` : "it has none";
+      found.push({ holding, at: late, text: `the backup of ${subject} is overdue: ${age}` });
+    }
+    if (holding && shrink?.from) {
+      const sizes = `${humanSize(shrink.from.bytes)} on ${minuteText(shrink.from.time)}, and has ${humanSize(last?.bytes ?? 0)}`;
+      const ways = `restore it with creel backup restore ${holding.name} --snapshot ${shrink.from.id.slice(0, 8)}, or confirm the new size with creel backup run --accept ${holding.name}`;
+      found.push({ holding, at: shrink.at, text: `${subject} is nearly empty: it had ${sizes}; ${ways}` });
+    }
+    return found;
+  });
+  const used = new Set(view.services().map(({ spec }) => spec?.task?.container?.image));
+  const ofImages = (state?.lostImages ?? [])
+    .filter((image) => used.has(image))
+    .map((image) => ({
+      holding: undefined,
+      at: state?.last?.time ?? 0,
+      text: `image ${image} is not in the last backup, because no reachable node has it: build or pull it again`,
+    }));
+  return [...ofPlaces, ...ofSeries, ...ofImages];
+}
+
+/** That another live cluster has this one's id. */
+export function twins(view: StoreView): BackupProblem[] {
+  const twin = view.of(BACKUP_RECORDS).get(PRUNE_RECORD)?.twin;
+  if (!twin) return [];
+  const text = `the repository has ${twin.message}: one of the two was restored from the other's backup, and should be shut down; for a recovery drill, use creel cluster restore --rehearse`;
+  return [{ holding: undefined, at: twin.at, text }];
+}

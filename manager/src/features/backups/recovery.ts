@@ -1,0 +1,73 @@
+// A cluster that was restored from a backup has the id of the first one, which may still be alive.
+import { CreelError, type Millis } from "@creel/shared";
+import { timeText } from "@creel/shared/cron";
+import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
+import type { Failure, Recovery, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
+import type { StoreView } from "../../state/store/mod.ts";
+
+/** Another cluster counts as alive for so long after its last backup. */
+const TWIN_MS = 3 * 24 * 3_600_000;
+
+/** Undefined unless the cluster was restored. */
+export function recoveryIn(view: StoreView): Recovery | undefined {
+  return view.of(RECOVERIES).get(BACKUP_CONFIG_ID);
+}
+
+/** Whether the cluster was restored only for practice. */
+export function isRehearsal(view: StoreView): boolean {
+  return recoveryIn(view)?.rehearsal === true;
+}
+
+/** Throws if the cluster must not change the repository. */
+export function requireWriting(view: StoreView): void {
+  if (isRehearsal(view))
+    throw new CreelError("conflict", {
+      message: "this cluster is a rehearsal, and only reads the repository",
+    });
+}
+
+/** What this cluster's snapshots are marked with. */
+export function writerOf(view: StoreView): string {
+  return recoveryIn(view)?.writer ?? "";
+}
+
+/** Whether this cluster has made the snapshot, or one that it was restored from, before that. */
+export function isOwn(
+  view: StoreView,
+  { clusterId, writer, time }: Pick<RepositorySnapshot, "clusterId" | "writer" | "time">,
+): boolean {
+  const isOfAncestor = recoveryIn(view)?.ancestors.some(
+    (each) => each.writer === writer && time <= each.until,
+  );
+  return clusterId === view.cluster().id && (writer === writerOf(view) || isOfAncestor === true);
+}
+
+/** "backup 4f2a91c0 of 2026-01-31T03:00:00Z, made on node1", and by which cluster if not by this one, and how far its log is replayed. */
+export function snapshotText(view: StoreView, snapshot: RepositorySnapshot, replay?: Replay): string {
+  const { id, time, hostname, clusterId } = snapshot;
+  if (snapshot.method === "standby") return `the standby copy of ${timeText(time).slice(0, 19)}Z`;
+  const other = clusterId === view.cluster().id ? "another cluster with this id" : `cluster ${clusterId}`;
+  const former = isRehearsal(view)
+    ? "the cluster that this one rehearses"
+    : "this cluster before its recovery";
+  const own = snapshot.writer === writerOf(view) ? "this cluster" : former;
+  const whose = isOwn(view, snapshot) ? own : other;
+  const log = replay
+    ? `, with its WAL up to ${timeText(replay.until).slice(0, 19)}Z${replay.note && ` (${replay.note})`}`
+    : "";
+  return `backup ${id.slice(0, 8)} of ${timeText(time).slice(0, 19)}Z, made on ${hostname} by ${whose}${log}`;
+}
+
+/** The last sign of another live cluster with this id. */
+export function twinAmong(
+  view: StoreView,
+  snapshots: RepositorySnapshot[],
+  now: Millis,
+): Failure | undefined {
+  const since = Math.max(now - TWIN_MS, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0);
+  const last = snapshots.findLast(
+    (each) => each.clusterId === view.cluster().id && each.time > since && !isOwn(view, each),
+  );
+  return last && { at: last.time, message: snapshotText(view, last), count: 0, damaged: false };
+}

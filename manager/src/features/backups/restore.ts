@@ -1,0 +1,262 @@
+// Chooses the snapshots and the node of a restore, and checks them for the leader.
+
+import { posix } from "node:path";
+import { CreelError, type Millis } from "@creel/shared";
+import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import {
+  type Feature,
+  nodesWithout,
+  PROMOTION,
+  requireFeatures,
+  requireSupported,
+} from "@creel/shared/features";
+import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
+import { mountsData } from "../../state/locations/directories.ts";
+import { concerns, failsOver, Locations, replacementOf } from "../../state/locations/mod.ts";
+import { placeBlockingRestore } from "../../state/locations/places.ts";
+import { acceptsTasks, isReady, type StoreView } from "../../state/store/mod.ts";
+import { isSystemPath } from "./folders.ts";
+import { type Holding, holdingText, isLost } from "./holding.ts";
+import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
+import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
+import { momentsOf } from "./moments.ts";
+import type { Catalog } from "./plan/catalog.ts";
+import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
+import { planWithStandby, standbyFor } from "./plan/standby.ts";
+import { isOwn } from "./recovery.ts";
+import { oneOf, refusal, requireIdle } from "./requests.ts";
+import { chooseTarget, requireTarget } from "./targets.ts";
+
+const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
+
+/** Older managers replay a log only into the first volume of a restore. */
+const SEVERAL_REPLAYS: Feature = { what: "restoring several databases together", level: 4 };
+
+/** `promotes`: the operator wants the service on its standby node, with its latest data. */
+export type RestoreRequest = RestoreVolumeRequest & { promotes?: boolean };
+
+type Planned = VolumePlan & { name: string };
+
+/** The restore of a volume, and of those that go with it. `request.Node` is a node's id. `time`: 0 for the newest data. */
+export function restoreOf(
+  view: StoreView,
+  request: RestoreRequest,
+  catalog: Catalog,
+  now: Millis,
+  time: Millis = 0,
+): Operation {
+  const name = request.To || request.Volume;
+  checkRestoredName(name);
+  requireIdle(view, name);
+  const standby = standbyFor(view, request, time);
+  if (standby)
+    return operationOf(
+      view,
+      request,
+      planWithStandby(catalog, standby),
+      standby.copy.sourceNodeId,
+      standby.copy.nodeId,
+    );
+  if (request.promotes) throw refusal(`${holdingText(name)} has no standby copy on a node that is up`);
+  if (!request.Snapshot && !time && name === request.Volume) refuseExcluded(view, name);
+  const plan = planVolume(catalog, request, time);
+  const { snapshot } = plan;
+  const originals = holdingsNamed(view, request.Volume);
+  const existing = holdingsNamed(view, name);
+  const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
+  const toNodeId = request.Node || defaultTarget(view, name, replaced, originals, now);
+  const isAlone = !replaced || request.Only || name !== request.Volume;
+  const others = isAlone ? [] : plansBeside(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
+  return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId, time);
+}
+
+/** Prefers the node of the tasks' other data, then the data's own, then a new machine with that one's name. */
+function defaultTarget(
+  view: StoreView,
+  name: string,
+  replaced: Holding | undefined,
+  originals: Holding[],
+  now: Millis,
+): string {
+  const needs = replaced ?? newVolume(view, name);
+  const isUsable = (id: string | undefined): boolean =>
+    id !== undefined && isReady(view.node(id)) && !placeBlockingRestore(view.node(id), name);
+  if (!replaced) {
+    const besideOriginal = needs.services.length === 0 ? originals.map(({ nodeId }) => nodeId) : [];
+    return besideOriginal.find(isUsable) ?? chooseTarget(view, [needs], now);
+  }
+  return (
+    nodeOfAll(view, neighboursOf(view, replaced)) ??
+    [replaced.nodeId, replacementNode(view, replaced)].find(isUsable) ??
+    chooseTarget(view, [needs], now)
+  );
+}
+
+function operationOf(
+  view: StoreView,
+  request: RestoreRequest,
+  plans: Planned[],
+  fromNodeId: string | undefined,
+  toNodeId: string,
+  time: Millis = 0,
+): Operation {
+  const volumes = plans.toSorted((a, b) => Number(!a.replay) - Number(!b.replay));
+  if (volumes[1]?.replay) requireFeatures([SEVERAL_REPLAYS], view.nodes());
+  if (!request.AcceptLoss && fromNodeId) refuseServing(view, volumes, fromNodeId);
+  if (!request.AcceptLoss) requireNewest(volumes, "to restore it anyway, add --accept-loss");
+  return Operation.fromPartial({
+    kind: "restore",
+    volumes,
+    fromNodeId,
+    toNodeId,
+    snapshot: volumes[0]?.snapshot,
+    replay: volumes[0]?.replay,
+    onlyIfLost: request.OnlyIfLost ?? undefined,
+    lastCopy: time || fromNodeId === toNodeId ? undefined : lastCopyFor(view, request, fromNodeId),
+  });
+}
+
+/** A restore of lost data whose node still responds saves what can be read there. */
+function lastCopyFor(view: StoreView, request: RestoreRequest, fromNodeId = ""): Operation["lastCopy"] {
+  if (request.promotes) return request.AcceptLoss ? "tried" : "required";
+  const hasFailed = holdingsNamed(view, request.Volume).some(
+    (each) => each.nodeId === fromNodeId && each.state === "present" && isLost(view, each),
+  );
+  const wantsNewest = !request.Snapshot && !request.To;
+  return hasFailed && wantsNewest && nodesWithout(PROMOTION, view.nodes()).length === 0 ? "tried" : undefined;
+}
+
+/** A node that is marked down may still be serving the original, unless its failover lease stops the writers. */
+function refuseServing(view: StoreView, volumes: Planned[], nodeId: string): void {
+  const tasks = unmanagedTasks(view, nodeId);
+  const unfenced = volumes.filter(({ name }) => !failsOver(view, name, { nodeId }));
+  const used = unfenced.find(({ name }) => tasks.some((task) => mountsData(view, task, name)));
+  if (!used) return;
+  throw refusal(
+    `${nodeName(view, nodeId)} is still running, and has newer data in ${holdingText(used.name)}: restart creeld there; to give that data up, power the machine off or add --accept-loss`,
+  );
+}
+
+/** The volumes whose logs the request may replay. */
+export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeRequest): string[] {
+  const lost = holdingsNamed(view, Volume).filter((each) => isLost(view, each));
+  const others = momentsOf(view, lost)
+    .flat()
+    .map(({ name }) => name)
+    .filter((name) => name !== Volume);
+  return Snapshot ? others : [Volume, ...others];
+}
+
+/** A service that keeps its own replica, as with Litestream, would overwrite that with an old backup. */
+function refuseExcluded(view: StoreView, name: string): void {
+  const lost = holdingsNamed(view, name).find(({ state }) => state !== "present");
+  const label = lost && exclusionBy(lost.services, name);
+  if (!label) return;
+  const command = isFolder(name) ? `creel backup run --accept ${name}` : `creel volume adopt ${name} NODE`;
+  throw refusal(
+    `${holdingText(name)} is excluded from backups by ${label}, so any backup of it is outdated: start it empty with ${command}, or choose a backup with --snapshot`,
+  );
+}
+
+/** Throws unless the node of a restore can get its volumes, and their tasks can run there. */
+export function checkRestore(
+  view: StoreView,
+  operation: Operation,
+  snapshot: RepositorySnapshot,
+  now: Millis,
+): void {
+  const { volumes, fromNodeId, toNodeId } = operation;
+  const [name, original] = [volumes[0]?.name ?? "", snapshot.volume];
+  checkRestoredName(name);
+  const services = [
+    ...holdingsNamed(view, original).flatMap((each) => each.services),
+    ...Locations.of(view).servicesOf(original),
+  ];
+  // only those of release 0.3.0 lack their restore command
+  if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, original))
+    throw refusal(
+      `the backup of volume ${original} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
+    );
+  const replaced = holdingsNamed(view, name).find(({ nodeId }) => nodeId === fromNodeId);
+  const companions = replaced ? neighboursOf(view, replaced) : [];
+  const staying = companions.filter((each) => !concerns(operation, each.name));
+  if (staying.length > 0 && (nodeOfAll(view, companions) ?? toNodeId) !== toNodeId)
+    throw refusal(
+      `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
+    );
+  const node = view.node(toNodeId);
+  if (!node || !isReady(node) || placeBlockingRestore(node, name) || toNodeId !== replaced?.nodeId)
+    requireTarget(view, toNodeId, [replaced ?? newVolume(view, name)], now);
+  else requireSupported([node]);
+}
+
+/** Where these volumes are, or are being restored. */
+function nodeOfAll(view: StoreView, holdings: Holding[]): string | undefined {
+  return holdings
+    .map((each) => replacementOf(view, each.name)?.toNodeId ?? (isLost(view, each) ? "" : each.nodeId))
+    .find((id) => id !== "");
+}
+
+function newVolume(view: StoreView, name: string): Pick<Holding, "name" | "services" | "nodeId"> {
+  return { name, services: Locations.of(view).servicesOf(name), nodeId: "" };
+}
+
+/** Throws unless a restore may fill a volume or folder of this name. */
+function checkRestoredName(name: string): void {
+  const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
+  if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
+  if (isPath && isSystemPath(name))
+    throw refusal(`${name} is a system path of the node: restore into another directory`);
+}
+
+/** The other volumes and folders that have to be on the same node, because their tasks are the same. */
+function neighboursOf(view: StoreView, holding: Holding): Holding[] {
+  const sharesTasks = (other: Holding) =>
+    other.name !== holding.name &&
+    [other.name, holding.name].some(isFolder) &&
+    other.services.some((service) => holding.services.includes(service)) &&
+    (other.nodeId === holding.nodeId || holdingsNamed(view, other.name).length === 1);
+  return [
+    ...(isFolder(holding.name) ? [] : companionsOf(view, holding)),
+    ...allHoldings(view).filter(sharesTasks),
+  ];
+}
+
+/** The new machine that has the name of a folder's lost one. */
+function replacementNode(view: StoreView, { name, hostname }: Holding): string | undefined {
+  return isFolder(name)
+    ? view.nodes().find((node) => acceptsTasks(node) && hostnameOf(node) === hostname)?.id
+    : undefined;
+}
+
+/**
+ * The other volumes of the holding's tasks. Lost ones get their newest data, unless the user has chosen an earlier moment. A database
+ * with a log is never rewound for another volume's sake, nor another volume to the database's base backup.
+ */
+function plansBeside(
+  view: StoreView,
+  catalog: Catalog,
+  holding: Holding,
+  plan: VolumePlan,
+  isChosen: boolean,
+): Planned[] {
+  const isGone = isLost(view, holding);
+  if (!isGone && plan.snapshot.base && (plan.replay || !isChosen)) return [];
+  const { moment, hostname } = plan.snapshot;
+  const [, ...others] = momentsOf(view, [holding])[0] ?? [];
+  return others.flatMap(({ name, series, services }) => {
+    const all = catalog.snapshots.filter(({ volume }) => volume === name);
+    const same = all.find((each) => moment !== "" && each.moment === moment);
+    const isDatabase = continuousOf(services, name) !== undefined;
+    if (isGone && (isDatabase || !isChosen)) {
+      const last =
+        all.findLast((each) => isOwn(view, each) && (series === name || each.hostname === hostname)) ?? same;
+      return last ? { name, ...planVolume(catalog, sourceOf(last)) } : [];
+    }
+    return same && !isDatabase ? { name, ...planVolume(catalog, { Volume: name, Snapshot: same.id }) } : [];
+  });
+}

@@ -1,0 +1,23 @@
+import type { BackupMethod, BackupResult } from "@creel/shared/api/backups";
+import { timeText } from "@creel/shared/cron";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import type { StoreView } from "../../state/store/mod.ts";
+import { streamOf } from "./continuous/status.ts";
+
+/** How the backups of a series have gone, in the API's form. */
+export function resultOf(view: StoreView, series: string): BackupResult {
+  const record = view.of(BACKUP_RECORDS).get(series);
+  return {
+    ...streamOf(view, series),
+    ...(record?.last && { At: timeText(record.last.time), Method: record.last.method as BackupMethod }),
+    ...(record?.last && hasSize(record.last) && { Size: record.last.bytes }),
+    Error: record?.failure?.message ?? "",
+    ...(record?.verifiedAt && { VerifiedAt: timeText(record.verifiedAt) }),
+    VerifyError: record?.verifyFailure?.message ?? "",
+  };
+}
+
+/** Whether the size of a snapshot is known: release 0.3.0 did not store it. */
+export function hasSize({ bytes, moment }: { bytes: number; moment: string }): boolean {
+  return bytes > 0 || moment !== "";
+}

@@ -1,0 +1,87 @@
+// When backups are due: by the cluster's schedule, by a label, after a deployment, or because the last attempt has failed.
+
+import { createHash } from "node:crypto";
+import { backoff, type Millis, minOf } from "@creel/shared";
+import { nextTime } from "@creel/shared/cron";
+import type { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
+import { isPreview } from "../../state/feature-state/mod.ts";
+import { concerns, operationsIn } from "../../state/locations/mod.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import type { Holding } from "./holding.ts";
+import { includedHoldings } from "./inventory.ts";
+import { ownScheduleOf } from "./labels.ts";
+import { recoveryIn } from "./recovery.ts";
+import { OFF, STATE_SERIES } from "./settings.ts";
+
+/** The first and the longest wait after a failure. */
+const RETRY_MS = { first: 5 * 60_000, longest: 4 * 3_600_000 };
+/** A backup may wait for others, and take long itself. */
+const OVERDUE_MS = 3 * 3_600_000;
+/** Deployments in quick succession share a backup of the state. */
+const STATE_EVERY_MS = 60_000;
+
+/** Changes when a recovery needs a new backup of the state: a deployment has ended, or other data is to be restored. */
+export function stateDigest(view: StoreView): string {
+  const deployments = view
+    .of(DEPLOYMENTS)
+    .list()
+    .filter((each) => hasEnded(each) && !isPreview(view, each.stack));
+  const facts = [
+    ...deployments.map(({ id, content }) => `${id} ${content}`),
+    ...includedHoldings(view).map(({ series, nodeId }) => `${series} ${nodeId}`),
+  ];
+  return createHash("sha256").update(facts.sort().join("\n")).digest("hex");
+}
+
+/** When the next backup of a holding, or of the cluster's state, is due apart from the cluster's schedule. */
+export function extraTime(
+  view: StoreView,
+  config: BackupConfig,
+  holding: Holding | undefined,
+): Millis | undefined {
+  const own = holding && ownScheduleOf(holding.services, holding.name);
+  const { failure, covers } = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES) ?? {};
+  const isRetried = failure !== undefined && (own ?? config.schedule) !== OFF;
+  const isOutdated = !holding && !failure && config.schedule !== OFF && covers !== stateDigest(view);
+  if (own === undefined && !isRetried && !isOutdated) return undefined;
+  // also one that was cancelled counts
+  const last = operationsIn(view).findLast(
+    (each) =>
+      each.kind === "backup" &&
+      (holding
+        ? concerns(each, holding.name) && each.fromNodeId === holding.nodeId
+        : each.volumes.length === 0),
+  );
+  const triedAt = Math.max(last?.phaseSince ?? 0, failure?.at ?? 0);
+  const times: Millis[] = [];
+  if (isOutdated) times.push(Math.max(triedAt, config.meta?.createdAt ?? 0) + STATE_EVERY_MS);
+  if (isRetried) times.push(triedAt + backoff(RETRY_MS.first, RETRY_MS.longest, Math.max(1, failure.count)));
+  const after = Math.max(triedAt, coveredUntil(view, config, holding));
+  const next = own && nextTime({ pattern: own, timeZone: config.timeZone }, after);
+  if (next) times.push(next);
+  return times.length > 0 ? minOf(times) : undefined;
+}
+
+/** From when the last backup of a holding, or of the cluster's state, is too old; undefined without a schedule. */
+export function overdueAt(
+  view: StoreView,
+  config: BackupConfig,
+  holding: Holding | undefined,
+): Millis | undefined {
+  const pattern = (holding && ownScheduleOf(holding.services, holding.name)) ?? config.schedule;
+  if (pattern === OFF) return undefined;
+  const after = Math.max(coveredUntil(view, config, holding), recoveryIn(view)?.ancestors.at(-1)?.until ?? 0);
+  const due = nextTime({ pattern, timeZone: config.timeZone }, after);
+  return due && due + OVERDUE_MS;
+}
+
+/** The time of the last backup, or else since when there could be one. */
+function coveredUntil(view: StoreView, config: BackupConfig, holding: Holding | undefined): Millis {
+  const last = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES)?.last;
+  const changes = [config, ...(holding?.services ?? [])].map(({ meta }) => meta?.createdAt ?? 0);
+  // a folder has no time of creation, so the last change of its service stands for that
+  const created = holding && (holding.copy ? holding.createdAt * 1000 : holding.services[0]?.meta?.updatedAt);
+  return last?.time ?? changes.reduce((a, b) => Math.max(a, b), created ?? 0);
+}

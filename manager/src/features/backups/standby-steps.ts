@@ -1,0 +1,100 @@
+// The steps that update a standby copy, for a refresh or a promotion. Storing the new generation in Raft is what makes it count.
+
+import { CreelError, invalid, type NonEmpty, sleep } from "@creel/shared";
+import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { StandbyStep, type StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
+import type { NodeConnector } from "@creel/shared/tls";
+import { nodeAddress } from "../../cluster/grpc/addresses.ts";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { isDown } from "../../state/store/mod.ts";
+import type { Holding } from "./holding.ts";
+import { writerOf } from "./recovery.ts";
+import { doStep } from "./steps.ts";
+
+const WATCH_MS = 1_000;
+const PREFETCH_MS = 10 * 60_000;
+
+/** What a refresh works with. */
+export type Refreshing = ControllerContext & { peers: NodeConnector };
+
+const randomId = ({ random }: Refreshing): string => Buffer.from(random.bytes(6)).toString("hex");
+
+/** Has a node do a step. It ends an earlier step of the same copy, and is refused after one for a later version of the record. */
+export async function ask(
+  { view, peers, signal, clock }: Refreshing,
+  nodeId: string,
+  step: Pick<StandbyStep, "action" | "copy"> & Partial<StandbyStep>,
+): Promise<StepResult> {
+  const node = view().node(nodeId);
+  if (!node || isDown(node)) throw invalid(`${nodeName(view(), nodeId)} is down`);
+  const { id, meta } = step.copy;
+  const kind = { $case: "standby", value: StandbyStep.fromPartial(step) } as const;
+  const limit = step.action === "prefetch" && { timeoutMs: PREFETCH_MS };
+  // The connection to a dead node takes minutes to fail, and no other refresh could begin when the node is back.
+  const over = new AbortController();
+  const either = AbortSignal.any([signal, over.signal]);
+  const lost = async (): Promise<never> => {
+    while (!either.aborted && !isDown(view().node(nodeId))) await sleep(clock, WATCH_MS, either);
+    throw invalid(`${nodeName(view(), nodeId)} is down`);
+  };
+  const request = { kind, operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 };
+  return await Promise.race([doStep(peers, node, request, { signal: either, ...limit }), lost()]).finally(
+    () => over.abort(),
+  );
+}
+
+/** Fails if the record has changed meanwhile. */
+export async function store(
+  { view, propose }: Refreshing,
+  copy: StandbyCopy,
+  change: Partial<StandbyCopy>,
+): Promise<StandbyCopy> {
+  await propose([write([STANDBY_COPIES.put({ ...copy, ...change }, copy.meta?.version ?? ABSENT)])]);
+  const stored = view().of(STANDBY_COPIES).get(copy.id);
+  if (!stored) throw new CreelError("out_of_sequence");
+  return stored;
+}
+
+/** The record of a copy that has no node yet. */
+export function blankCopy(context: Refreshing, holdings: NonEmpty<Holding>): StandbyCopy {
+  const sources = holdings.map(({ name, createdAt }) => ({ name, createdAt }));
+  return StandbyCopy.fromPartial({ id: randomId(context), sourceNodeId: holdings[0].nodeId, sources });
+}
+
+/** Removes unfinished generations, and forgets one that the node has lost. `room` is the node's free space. */
+export async function prepare(
+  context: Refreshing,
+  copy: StandbyCopy,
+): Promise<{ copy: StandbyCopy; room: number | undefined }> {
+  const { ready, numbers } = await ask(context, copy.nodeId, { action: "prune", copy });
+  const emptied = { generation: "", time: 0, offeredAt: 0, fingerprint: "" };
+  return { copy: !ready && copy.generation ? await store(context, copy, emptied) : copy, room: numbers.room };
+}
+
+/** Makes the next generation, and returns what to store. */
+export async function transfer(
+  context: Refreshing,
+  copy: StandbyCopy,
+  { room, last }: Pick<StandbyStep, "room" | "last">,
+): Promise<Partial<StandbyCopy>> {
+  const began = Math.floor(context.clock.now());
+  const source = context.view().node(copy.sourceNodeId);
+  const { captured } = await ask(context, copy.sourceNodeId, { action: "capture", copy, room, last });
+  if (!captured || !source) throw invalid("its node has captured nothing");
+  const { offers, fingerprint, delay, version, pausedFor } = captured;
+  if (!offers[0]) return { time: began };
+  const generation = randomId(context);
+  await ask(context, copy.nodeId, {
+    action: "receive",
+    copy,
+    generation,
+    offers,
+    fromAddr: nodeAddress(source),
+  });
+  if ((await ask(context, source.id, { action: "version", copy, last })).message !== version)
+    throw invalid("the local copy changed during the transfer");
+  return { generation, fingerprint, pausedFor, time: began + delay, offeredAt: offers[0].at };
+}

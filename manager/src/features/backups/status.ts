@@ -1,0 +1,93 @@
+import { type Millis, minOf } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { ProblemKind, Risk } from "@creel/shared/api/status";
+import type { Finding } from "../../diagnostics/causes/finding.ts";
+import type { ServiceHold } from "../../diagnostics/status/services.ts";
+import {
+  isActive,
+  operationsIn,
+  replacementOf,
+  replacementText,
+  replacesData,
+} from "../../state/locations/mod.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { streamProblems, waitingCommits } from "./continuous/status.ts";
+import { allHoldings, allRecordedHoldings } from "./inventory.ts";
+import { placesOf } from "./places.ts";
+import { type BackupProblem, failures, gaps, twins } from "./problems.ts";
+import { configIn } from "./settings.ts";
+
+const MAX_CAUSES = 8;
+const NAMED_VOLUMES = 3;
+/** Backups that fail for one reason do so one after the other. */
+const ALERT_DELAY_MS = 10_000;
+
+/** All failed backups are one problem, as a repository that is away lets each of them fail; so are all gaps. */
+export function backupFindings(view: StoreView, now: Millis): Finding[] {
+  if (!configIn(view)) return [];
+  const [failed, missing] = [failures(view), gaps(view, placesOf(view), now)];
+  const count = failed.length === 1 ? "a backup has" : `${failed.length} backups have`;
+  return [
+    ...waitingCommits(view),
+    ...findingOf(failed, "backups", "backup-failed", `${count} failed`),
+    ...findingOf(
+      missing,
+      "backups/missing",
+      "backup-missing",
+      `the backups have ${plural(missing.length, "gap")}`,
+    ),
+    ...findingOf(
+      streamProblems(view),
+      "backups/stream",
+      "backup-stream",
+      "a continuous backup lags or has a gap",
+    ),
+    ...findingOf(
+      twins(view),
+      "backups/twin",
+      "cluster-twin",
+      "another cluster with this one's id makes backups",
+    ),
+  ];
+}
+
+function findingOf(problems: BackupProblem[], ID: string, Kind: ProblemKind, Summary: string): Finding[] {
+  if (problems.length === 0) return [];
+  const more = problems.length > MAX_CAUSES ? [`and ${problems.length - MAX_CAUSES} more`] : [];
+  return [
+    {
+      ...{ ID, Kind, Summary },
+      Severity: "warning",
+      Subject: { Kind: "backups", ID: "", Name: "backups" },
+      since: minOf(problems.map(({ at }) => at)),
+      alertDelay: ALERT_DELAY_MS,
+      causes: () => [...problems.slice(0, MAX_CAUSES).map(({ text }) => text), ...more],
+    },
+  ];
+}
+
+/** The services that may be stopped because a user moves or restores their volumes. */
+export function servicesOnHold(view: StoreView): ServiceHold[] {
+  if (!operationsIn(view).some((operation) => isActive(operation) && replacesData(operation))) return [];
+  return allHoldings(view).flatMap(({ name, services }) => {
+    const operation = replacementOf(view, name);
+    return operation ? services.map(({ id }): ServiceHold => [id, replacementText(view, operation)]) : [];
+  });
+}
+
+/** The risk that volumes have data, and backups are not set up. */
+export function dataWithoutBackups(view: StoreView): Risk[] {
+  if (configIn(view)?.repository) return [];
+  const holdings = allRecordedHoldings(view).filter(({ included }) => included);
+  const names = [...new Set(holdings.map(({ name }) => name))];
+  if (names.length === 0) return [];
+  const more = names.length > NAMED_VOLUMES ? ` and ${names.length - NAMED_VOLUMES} more` : "";
+  return [
+    {
+      Kind: "no-backups",
+      Subject: { Kind: "backups", ID: "", Name: "backups" },
+      Summary: `there are no backups of ${plural(names.length, "volume")}: ${names.slice(0, NAMED_VOLUMES).join(", ")}${more}`,
+      Advice: "set up backups: creel backup init REPOSITORY",
+    },
+  ];
+}

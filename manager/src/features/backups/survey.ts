@@ -1,0 +1,33 @@
+import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { NodeConnector } from "@creel/shared/tls";
+import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { storedAnonymous } from "./places.ts";
+import { doStep } from "./steps.ts";
+
+const TIMEOUT_MS = 15_000;
+
+/** Asks the nodes for the anonymous volumes of their tasks. Of a `silent` node, the last answer counts. */
+export async function surveyNodes(
+  peers: NodeConnector,
+  view: StoreView,
+): Promise<{ anonymous: AnonymousVolume[]; silent: string[] }> {
+  const silent: string[] = [];
+  const step = { kind: { $case: "listAnonymous", value: {} } } as const;
+  const answers = await Promise.all(
+    view.nodes().map(async (node) => {
+      const stored = () => storedAnonymous(view).filter(({ nodeId }) => nodeId === node.id);
+      if (!isReady(node)) return stored();
+      return await doStep(peers, node, step, { timeoutMs: TIMEOUT_MS }).then(
+        ({ anonymous }) => anonymous.map((each) => ({ ...each, nodeId: node.id })),
+        () => {
+          silent.push(hostnameOf(node));
+          return stored();
+        },
+      );
+    }),
+  );
+  const key = ({ serviceId, nodeId, target, hasContent }: AnonymousVolume) =>
+    [serviceId, nodeId, target, hasContent].join();
+  return { silent, anonymous: [...new Map(answers.flat().map((each) => [key(each), each])).values()] };
+}

@@ -1,0 +1,32 @@
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { BackupRecord, type Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { hostnameOf } from "@creel/shared/node-name";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { retieNodePath } from "../../state/locations/directories.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { folderHoldings, folderSeries, homeOn } from "./folders.ts";
+
+/** The actions that record the node as the home of the operation's next folder; none once all have it. Two at once would conflict in their stack's record. */
+export function switchFolders(view: StoreView, operation: Operation, node: Node): Action[] {
+  const records = view.of(BACKUP_RECORDS);
+  const home = homeOn(node);
+  const switches = operation.volumes.map(({ name, snapshot = operation.snapshot }): Action[] => {
+    const holdings = isFolder(name) ? folderHoldings(view).filter((each) => each.name === name) : [];
+    const id = folderSeries(name, hostnameOf(node));
+    const now = records.get(id)?.home;
+    const old = holdings.find(({ nodeId, series }) => nodeId === operation.fromNodeId && series !== id);
+    const former = old && records.get(old.series);
+    const isSwitched = now?.nodeId === home.nodeId && now.engineId === home.engineId && !former;
+    if (!snapshot || holdings.length === 0) return [];
+    const retied = retieNodePath(view, name, operation.fromNodeId, node.id);
+    if (isSwitched) return retied;
+    const before = former ?? records.get(id) ?? BackupRecord.fromPartial({});
+    const last = before.last ?? (snapshot.method === "standby" ? undefined : { ...snapshot, volume: name });
+    const put = BACKUP_RECORDS.put({ ...before, id, home, last, failure: undefined });
+    return [write([put, ...(former ? [BACKUP_RECORDS.remove(former.id)] : [])]), ...retied];
+  });
+  return switches.find((actions) => actions.length > 0) ?? [];
+}

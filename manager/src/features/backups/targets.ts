@@ -1,0 +1,71 @@
+// Which nodes can get a volume.
+
+import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
+import { isTooOld } from "@creel/shared/features";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { placeText } from "@creel/shared/places";
+import { joinedServices } from "@creel/shared/stack";
+import { explainTask } from "../../orchestration/scheduler/mod.ts";
+import { isActive, Locations, operationsIn } from "../../state/locations/mod.ts";
+import { placeBlockingRestore } from "../../state/locations/places.ts";
+import { acceptsTasks, isLive, isReady, type StoreView } from "../../state/store/mod.ts";
+import type { Holding } from "./holding.ts";
+
+type Needs = Pick<Holding, "name" | "services" | "nodeId">;
+
+/** Throws unless the node can get these volumes, and run their services. */
+export function requireTarget(view: StoreView, nodeId: string, volumes: NonEmpty<Needs>, now: Millis): void {
+  const node = view.node(nodeId);
+  if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  const message = obstacle(view, node, volumes, now);
+  if (message) throw new CreelError("conflict", { message });
+}
+
+/** Of the other nodes that can get these volumes, the one with the least to do. */
+export function chooseTarget(view: StoreView, volumes: NonEmpty<Needs>, now: Millis): string {
+  const arriving = operationsIn(view).filter(isActive);
+  const load = ({ id }: Node) =>
+    view.recordsOnNode(id).filter(isLive).length + arriving.filter(({ toNodeId }) => toNodeId === id).length;
+  const nodes = view.nodes().filter((node) => acceptsTasks(node) && node.id !== volumes[0].nodeId);
+  const obstacles: string[] = [];
+  for (const node of nodes.sort((a, b) => load(a) - load(b))) {
+    const text = obstacle(view, node, volumes, now);
+    if (!text) return node.id;
+    obstacles.push(text);
+  }
+  const cause = obstacles.slice(0, 3).join("; ") || "no other node is active";
+  throw new CreelError("conflict", { message: `no node can get volume ${volumes[0].name}: ${cause}` });
+}
+
+function obstacle(view: StoreView, node: Node, volumes: NonEmpty<Needs>, now: Millis): string | undefined {
+  const name = hostnameOf(node);
+  if (!isReady(node)) return `${name} is down`;
+  if (isTooOld(node)) return `${name} needs a newer release of Creel`;
+  const [place] = volumes.flatMap((volume) => placeBlockingRestore(node, volume.name) ?? []);
+  if (place) return placeText(place, name);
+  const taken = volumes.find((volume) =>
+    Locations.of(view)
+      .copiesOf(volume.name)
+      .some(({ nodeId }) => nodeId === node.id),
+  );
+  if (taken) return `${name} has a volume ${taken.name} with the data of other tasks`;
+  const services = new Set(volumes.flatMap((volume) => volume.services));
+  const staysAway = (other: Service | undefined) =>
+    other &&
+    !services.has(other) &&
+    !view.recordsOfService(other.id).some((task) => isLive(task) && task.nodeId === node.id);
+  for (const { id, spec, ports } of services) {
+    const joined = joinedServices(spec.task?.container).find((other) => staysAway(view.serviceByName(other)));
+    // of a node that is gone, the other service moves by itself
+    if (joined && isReady(view.node(volumes[0].nodeId)))
+      return `service ${spec.name} must run on the same node as ${joined}, which is not on ${name}`;
+    if (!acceptsTasks(node))
+      return `${name} is drained or paused, so service ${spec.name} could not run there`;
+    const task = { ...Task.fromPartial({ serviceId: id, nodeId: node.id }), spec: spec.task, ports };
+    const [refused] = explainTask(view, task, now).refused;
+    if (refused) return `service ${spec.name} could not run on ${name}: ${refused.text}`;
+  }
+  return undefined;
+}

@@ -1,0 +1,74 @@
+import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import { concerns, operationsIn } from "../../state/locations/mod.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { holdingText } from "./holding.ts";
+import { holdingsNamed } from "./inventory.ts";
+import { refusal, requireIdle } from "./requests.ts";
+
+/**
+ * The operation that gives the volumes of a restore back what they had before it. `name` is one of them, which means its last
+ * restore, or the place where a certain restore has kept what it replaced.
+ */
+export function undoOf(view: StoreView, name: string): Operation {
+  requireIdle(view, name);
+  const restores = operationsIn(view).filter(
+    (each) => each.kind === "restore" && each.volumes.some(isInstalled),
+  );
+  const last =
+    restores.findLast((each) => concerns(each, name)) ??
+    restores.findLast(({ volumes }) => volumes.some(({ kept }) => kept === name));
+  if (!last) throw refusal(`there is no restore of ${holdingText(name)} to undo`);
+  if (takenIn(restores).has(name)) throw refusal(`${holdingText(name)} has been brought back already`);
+  const { toNodeId } = last;
+  const kept = last.volumes.filter((volume) => volume.kept !== "");
+  const [node, left] = [nodeName(view, toNodeId), nodeLeftBy(view, last)];
+  const restore = `the last restore of ${holdingText(name)}`;
+  const former = left ? `: the former data is on ${left}` : "";
+  if (!kept[0]) throw refusal(`${restore} has replaced nothing on ${node}${former}`);
+  if (left && concerns(last, name))
+    throw refusal(
+      `${restore} has replaced only an older copy on ${node}${former}; for that copy, run creel backup undo ${kept[0].kept}`,
+    );
+  const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
+  return Operation.fromPartial({ kind: "restore", volumes, fromNodeId: toNodeId, toNodeId });
+}
+
+/** The name of the node that had the data before a restore on another one, if it is still in the cluster. */
+export function nodeLeftBy(view: StoreView, { fromNodeId, toNodeId }: Operation): string | undefined {
+  return fromNodeId !== toNodeId && view.node(fromNodeId) ? nodeName(view, fromNodeId) : undefined;
+}
+
+/** Where the restore before the one that `undo` undoes has kept the volume's data, unless that has been brought back. */
+export function keptEarlier(view: StoreView, undo: Operation): string | undefined {
+  const [{ name = "", take = "" } = {}] = undo.volumes;
+  const operations = operationsIn(view).filter(({ toNodeId }) => toNodeId === undo.toNodeId);
+  const kept = operations.flatMap(({ kind, volumes }) =>
+    volumes.flatMap((each) => (kind === "restore" && each.name === name && each.kept ? each.kept : [])),
+  );
+  const taken = takenIn(operations);
+  return kept.slice(0, Math.max(0, kept.indexOf(take))).findLast((each) => !taken.has(each));
+}
+
+function takenIn(operations: Operation[]): Set<string> {
+  return new Set(
+    operations.flatMap(({ volumes }) => volumes.filter(isInstalled).flatMap(({ take }) => take || [])),
+  );
+}
+
+/** Throws unless the node still has each volume, and a restore has kept there what the undo takes. */
+export function checkUndo(view: StoreView, { volumes, toNodeId }: Operation): void {
+  const node = nodeName(view, toNodeId);
+  const restored = operationsIn(view).flatMap((each) => (each.toNodeId === toNodeId ? each.volumes : []));
+  for (const { name, take } of volumes) {
+    if (!take || !restored.some((each) => each.name === name && each.kept === take))
+      throw refusal(`there is no restore of ${holdingText(name)} on ${node} to undo`);
+    const holdings = holdingsNamed(view, name);
+    if (holdings.length > 0 && !holdings.some(({ nodeId }) => nodeId === toNodeId))
+      throw refusal(`${holdingText(name)} has left ${node}, where ${take} has its former data`);
+  }
+}
+
+function isInstalled({ toCreatedAt, kept }: Operation["volumes"][number]): boolean {
+  return toCreatedAt !== 0 || kept !== "";
+}

@@ -1,0 +1,38 @@
+import type { WhyCause } from "@creel/shared";
+import { BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { newCause } from "../../diagnostics/causes/format.ts";
+import { failsOver, replacementOf, replacementText, restoreOffer } from "../../state/locations/mod.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { streamProblems } from "./continuous/status.ts";
+import { describeOperation } from "./describe.ts";
+import type { Holding } from "./holding.ts";
+import { allHoldings } from "./inventory.ts";
+import { failures } from "./problems.ts";
+
+/** Of the volumes that `isMeant` accepts: moves and restores under way, failed backups, and the backups of those that are lost. */
+export function volumeCauses(
+  view: StoreView,
+  isMeant: (holding: Holding | undefined) => boolean,
+): WhyCause[] {
+  if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size + view.of(LOG_STREAMS).size === 0) return [];
+  const holdings = allHoldings(view).filter(isMeant);
+  const operations = new Set(holdings.flatMap(({ name }) => replacementOf(view, name) ?? []));
+  const lost = holdings.filter(
+    ({ name, state }) => state !== "present" && state !== "unknown" && !replacementOf(view, name),
+  );
+  return [
+    ...[...operations].map((operation) => {
+      const text = `${replacementText(view, operation)}: ${describeOperation(view, operation).Message}`;
+      return newCause("volume-operation", operation.phaseSince, text);
+    }),
+    ...lost.flatMap(({ name, copy }) => {
+      const offer = copy && !failsOver(view, name, copy) && restoreOffer(view, name, copy);
+      return offer
+        ? newCause("volume-lost", 0, `if the data of volume ${name} is permanently lost, ${offer}`)
+        : [];
+    }),
+    ...[...failures(view), ...streamProblems(view)]
+      .filter(({ holding }) => isMeant(holding))
+      .map(({ at, text }) => newCause("backup-failed", at, text)),
+  ];
+}

@@ -1,0 +1,200 @@
+// From the nodes' reports to faults, and from faults to the nodes that are to blame.
+
+import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isOfMachine, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import type { RaftServer, RaftStatus } from "node-raft-server";
+import { successors } from "../../cluster/membership/leave.ts";
+import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { claimsOf } from "../sites/claims.ts";
+import type { Report, Survey } from "./survey.ts";
+
+/** Something that has failed once: a path to `nodeId` from `peerId`, or without a peer the node itself. */
+export interface Fault {
+  kind: SymptomKind;
+  nodeId: string;
+  peerId?: string;
+  /** As in `Symptom`. */
+  seconds?: number | undefined;
+}
+
+/** More than a report can be under way. */
+const MAX_CLOCK_OFFSET_MS = 30_000;
+/** Managers adapt to shorter stalls without a word. */
+const REPORTED_STALL_MS = 1_500;
+
+/** The same fault as the node at the other end of the path has it. */
+const REVERSED: Partial<Record<SymptomKind, SymptomKind>> = {
+  [SymptomKind.SYMPTOM_CLUSTER_PORT_IN]: SymptomKind.SYMPTOM_CLUSTER_PORT_OUT,
+  [SymptomKind.SYMPTOM_PROXY_PORT_IN]: SymptomKind.SYMPTOM_PROXY_PORT_OUT,
+};
+
+export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderId: string): Fault[] {
+  const hasRoutes = claimsOf(view).served.size > 0;
+  const from = (peerId: string, kind: SymptomKind, nodeIds: string[]) =>
+    nodeIds.map((nodeId): Fault => ({ kind, nodeId, peerId }));
+  // behind NAT, a node need not reach its own address
+  const unanswered = silent.filter((id) => id !== leaderId);
+  // the kernel accepts connections for a process that does not get to run
+  const isOpen = (id: string): boolean =>
+    reports.some(({ connected }) => connected.includes(id)) &&
+    !reports.some(({ unconnected }) => unconnected.includes(id));
+  const isLeaderStarved = unanswered.length > 0 && reports.length === 0 && silent.includes(leaderId);
+  const tunnels = new Map(reports.map(({ nodeId, encrypted }) => [nodeId, encrypted]));
+  // a node accepts nothing from one that has no container on its encrypted networks
+  const knowing = (nodeId: string, ids: string[]) => ids.filter((id) => tunnels.get(id)?.includes(nodeId));
+  return [
+    ...(isLeaderStarved ? [leaderId] : unanswered.filter(isOpen)).map((nodeId) => ({
+      kind: SymptomKind.SYMPTOM_STARVED,
+      nodeId,
+    })),
+    ...from(
+      leaderId,
+      SymptomKind.SYMPTOM_CLUSTER_PORT_IN,
+      isLeaderStarved ? [] : unanswered.filter((id) => !isOpen(id)),
+    ),
+    ...reports.flatMap(({ nodeId, clockOffsetMs = 0 }) =>
+      nodeId !== leaderId && Math.abs(clockOffsetMs) >= MAX_CLOCK_OFFSET_MS
+        ? {
+            kind: SymptomKind.SYMPTOM_CLOCK,
+            nodeId,
+            peerId: leaderId,
+            seconds: Math.round(clockOffsetMs / 10_000) * 10,
+          }
+        : [],
+    ),
+    ...reports.flatMap(({ nodeId, ...report }) => [
+      ...from(nodeId, SymptomKind.SYMPTOM_OVERLAY, report.overlayBlocked),
+      ...from(nodeId, SymptomKind.SYMPTOM_LARGE_PACKETS, report.largeLost),
+      ...from(nodeId, SymptomKind.SYMPTOM_PINGS, report.pingsLost),
+      ...from(nodeId, SymptomKind.SYMPTOM_ENCRYPTED, knowing(nodeId, report.encryptedBlocked)),
+      ...(report.lacksEngine ? [{ kind: SymptomKind.SYMPTOM_ENGINE, nodeId }] : []),
+      ...from(nodeId, SymptomKind.SYMPTOM_CLUSTER_PORT_IN, report.unconnected),
+      ...from(nodeId, SymptomKind.SYMPTOM_PROXY_PORT_IN, hasRoutes ? report.proxyBlocked : []),
+    ]),
+  ];
+}
+
+/** Nodes whose part in the Raft group is not what their role asks for. `earlierCommit`: what every member should have by now. */
+export function raftFaults(view: StoreView, raft: RaftStatus, earlierCommit: number): Fault[] {
+  const keepsUp = (raftId: number) =>
+    raftId === raft.id ||
+    raft.progress.some(({ id, active, matched }) => id === raftId && active && matched >= earlierCommit);
+  return view
+    .nodes()
+    .filter(({ spec, manager }) =>
+      spec?.role === NodeRole.NODE_ROLE_MANAGER
+        ? !manager || !raft.voters.includes(manager.raftId) || !keepsUp(manager.raftId)
+        : manager !== undefined,
+    )
+    .map(({ id }) => ({ kind: SymptomKind.SYMPTOM_RAFT, nodeId: id }));
+}
+
+/** Managers that report a slow disk or a lack of CPU. */
+export function stallFaults(view: StoreView, stalls: ReturnType<RaftServer["stalls"]>): Fault[] {
+  return stalls.flatMap(({ id, diskMs, cpuMs }): Fault[] => {
+    const nodeId = view.nodeOfMember(id)?.id;
+    if (!nodeId || Math.max(diskMs, cpuMs) < REPORTED_STALL_MS) return [];
+    // Each delays the other too. A starved process measures long writes, and a few small files are synced on the main thread.
+    return 2 * diskMs >= cpuMs && diskMs >= REPORTED_STALL_MS
+      ? [{ kind: SymptomKind.SYMPTOM_SLOW_DISK, nodeId, seconds: Math.round(diskMs / 1000) }]
+      : [{ kind: SymptomKind.SYMPTOM_STARVED, nodeId }];
+  });
+}
+
+/** A manager without any trouble, by its Raft id, if the leader is slow or has a wrong clock. */
+export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: string): number | undefined {
+  const troubles = view.of(NODE_TROUBLES);
+  const own = troubles.get(leaderId);
+  if (!own?.confirmed || !own.symptoms.some(isOfMachine)) return undefined;
+  return successors(raft).find((id) => {
+    const node = view.nodeOfMember(id);
+    return node?.spec.role === NodeRole.NODE_ROLE_MANAGER && isReady(node) && !troubles.get(node.id);
+  });
+}
+
+/** Nodes that the leader has lost, with each node that still connects to them; and those that it loses for their engine. */
+export function cutOffNodes(view: StoreView, { reports, silent }: Survey): Fault[] {
+  const lackingEngine = reports.flatMap(({ nodeId, lacksEngine }) => (lacksEngine ? nodeId : []));
+  return [
+    ...lackingEngine.map((nodeId) => ({ kind: SymptomKind.SYMPTOM_ENGINE, nodeId })),
+    ...reports.flatMap(({ nodeId: peerId, connected }) =>
+      connected
+        .filter((id) => (silent.includes(id) || !isReady(view.node(id))) && !lackingEngine.includes(id))
+        .map((nodeId) => ({ kind: SymptomKind.SYMPTOM_CUT_OFF, nodeId, peerId })),
+    ),
+  ];
+}
+
+/**
+ * Gives each fault to one end of its path, so that few nodes explain all: first the node with most faulty paths. Of equals,
+ * `preference` decides, and then which one could not be reached.
+ */
+export function blame<F extends Fault>(
+  faults: F[],
+  preference: (nodeId: string) => number,
+): Map<string, F[]> {
+  const blamed = new Map<string, F[]>();
+  for (let rest = faults; rest.length > 0; ) {
+    const [culprit = ""] = suspects(rest, preference);
+    const isOwn = ({ nodeId, peerId }: Fault) => nodeId === culprit || peerId === culprit;
+    const turned = (fault: F): F =>
+      fault.nodeId === culprit
+        ? fault
+        : {
+            ...fault,
+            kind: REVERSED[fault.kind] ?? fault.kind,
+            nodeId: culprit,
+            peerId: fault.nodeId,
+            ...(fault.seconds && { seconds: -fault.seconds }),
+          };
+    blamed.set(culprit, rest.filter(isOwn).map(turned));
+    rest = rest.filter((fault) => !isOwn(fault));
+  }
+  return blamed;
+}
+
+function suspects(faults: Fault[], preference: (nodeId: string) => number): string[] {
+  const peers = new Map<string, Set<string>>();
+  const unreached = new Set<string>();
+  const add = (id: string, peerId: string) => peers.set(id, (peers.get(id) ?? new Set<string>()).add(peerId));
+  for (const { kind, nodeId, peerId } of faults) {
+    add(nodeId, peerId ?? nodeId);
+    if (peerId !== undefined) add(peerId, nodeId);
+    if (REVERSED[kind] !== undefined) unreached.add(nodeId);
+  }
+  return [...peers]
+    .sort(
+      ([a, ofA], [b, ofB]) =>
+        ofB.size - ofA.size ||
+        preference(b) - preference(a) ||
+        Number(unreached.has(b)) - Number(unreached.has(a)) ||
+        (a < b ? -1 : 1),
+    )
+    .map(([id]) => id);
+}
+
+/**
+ * A manager that should lead instead, by its Raft id: the leader has no connection to or from a node that runs, and this manager has
+ * all of them.
+ */
+export function betterLeader(
+  view: StoreView,
+  reports: Report[],
+  raft: RaftStatus,
+  leaderId: string,
+): number | undefined {
+  const running = new Set(reports.flatMap(({ nodeId, connected }) => [nodeId, ...connected]));
+  const hasBrokenPath = (id: string) =>
+    reports.some(({ nodeId, unconnected }) =>
+      nodeId === id ? unconnected.some((other) => running.has(other)) : unconnected.includes(id),
+    );
+  if (!hasBrokenPath(leaderId)) return undefined;
+  const isFit = ({ nodeId }: Report) => {
+    const { spec, manager } = view.node(nodeId) ?? {};
+    const isActive = raft.progress.some(({ id, active }) => id === manager?.raftId && active);
+    const isVoter = spec?.role === NodeRole.NODE_ROLE_MANAGER && raft.voters.includes(manager?.raftId ?? 0);
+    return isVoter && isActive && !hasBrokenPath(nodeId);
+  };
+  return view.node(reports.find(isFit)?.nodeId ?? "")?.manager?.raftId;
+}

@@ -1,0 +1,56 @@
+import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { isOfMachine, isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { Facts, Finding } from "../../diagnostics/causes/finding.ts";
+import { lostAddressId } from "../../diagnostics/status/addresses.ts";
+import { nodeDownId, nodeSubject } from "../../diagnostics/status/nodes.ts";
+import type { ManagerFeature } from "../../feature.ts";
+import { isReady } from "../../state/store/mod.ts";
+import { PathController } from "./controller.ts";
+import { openPortsAdvice, quorumWarning, troubleCauses } from "./describe.ts";
+import { tryPaths } from "./try.ts";
+
+/** The network paths between the nodes. */
+export const paths = {
+  controllers: ({ peers, raft }) => ({ paths: new PathController(peers, raft) }),
+  nodeCauses: troubleCauses,
+  firstFindings: halfThereFindings,
+  serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),
+} satisfies ManagerFeature;
+
+/** Nodes that are ready, but only half there. The id is that of a node that is down: one turning into the other is no new alert. */
+function halfThereFindings({ view }: Facts): Finding[] {
+  return view
+    .of(NODE_TROUBLES)
+    .list()
+    .flatMap(({ id, since, confirmed, symptoms }): Finding[] => {
+      const node = view.node(id);
+      if (!node || !isReady(node) || symptoms.length === 0) return [];
+      const severity = symptoms.some(isOnOverlay) ? "critical" : "warning";
+      return [
+        {
+          ID: nodeDownId(id),
+          Kind: "node-unreachable",
+          Severity: confirmed ? severity : "pending",
+          Subject: nodeSubject(node),
+          Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
+          ...(confirmed && symptoms.every(isOfMachine) && machineProblem(hostnameOf(node), symptoms)),
+          since,
+          alertDelay: 0,
+          ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
+          causes: () => [
+            ...troubleCauses(view, node).map(({ text }) => text),
+            ...quorumWarning(view, node),
+            ...openPortsAdvice(view, node),
+          ],
+        },
+      ];
+    });
+}
+
+function machineProblem(name: string, [first]: Symptom[]): Pick<Finding, "Kind" | "Summary"> {
+  if (first?.kind === SymptomKind.SYMPTOM_CLOCK)
+    return { Kind: "wrong-clock", Summary: `the clock of ${name} differs from the others` };
+  const isDisk = first?.kind === SymptomKind.SYMPTOM_SLOW_DISK;
+  return { Kind: "node-slow", Summary: isDisk ? `the disk of ${name} is slow` : `${name} is short of CPU` };
+}

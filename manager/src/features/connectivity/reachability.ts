@@ -1,0 +1,37 @@
+// Tells a machine that has failed from one that has only lost its creeld, or its connection to the leader.
+import type { Millis } from "@creel/shared";
+import { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
+import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
+import type { Survey } from "./survey.ts";
+
+/** Adds to the records whether each lost node responds to pings. `view` is from the start of the survey, at time `at`. */
+export function withReachability(
+  troubles: NodeTrouble[],
+  view: StoreView,
+  survey: Survey,
+  at: Millis,
+): NodeTrouble[] {
+  const byId = new Map(troubles.map((trouble) => [trouble.id, trouble]));
+  for (const node of view.nodes()) {
+    const result = pingResult(view, node, survey);
+    if (result === undefined) continue;
+    const trouble = byId.get(node.id) ?? NodeTrouble.fromPartial({ id: node.id, since: at });
+    byId.set(node.id, { ...trouble, answersPings: result, testedStatus: node.status?.since });
+  }
+  return [...byId.values()];
+}
+
+function pingResult(view: StoreView, node: Node, { reports, silent }: Survey): boolean | undefined {
+  if (hasLeft(node) || (isReady(node) && !silent.includes(node.id))) return undefined;
+  if (reports.every(({ lacksEngine }) => lacksEngine)) {
+    const known = nodeCondition(view, node.id);
+    return known === "reachable" || known === "unreachable" ? known === "reachable" : undefined;
+  }
+  if (!reports.some(({ overlayReached }) => overlayReached.includes(node.id))) return false;
+  // it may have failed during this round, just after the pings
+  if (isReady(node)) return undefined;
+  // a reinstalled machine joins as a new node with the same address
+  return !view.nodes().some((other) => isReady(other) && other.dataPathAddr === node.dataPathAddr);
+}

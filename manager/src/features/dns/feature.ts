@@ -1,0 +1,23 @@
+import { DNS_RECORDS } from "@creel/shared/kinds/dns";
+import type { ManagerFeature } from "../../feature.ts";
+import { DnsController } from "./controller.ts";
+import { dnsFindings, explainRecords } from "./describe.ts";
+import { holdDowns } from "./health.ts";
+import type { OpenDnsProvider } from "./providers/choice.ts";
+import { DnsQueries } from "./queries.ts";
+import { publishHost, unpublishHost } from "./requests.ts";
+import { holdForDns } from "./withdrawal.ts";
+
+/** A and AAAA records that follow the healthy nodes. */
+export const dns = {
+  requests: {
+    publishHost: { propose: publishHost, needs: DNS_RECORDS, retries: true },
+    unpublishHost: { propose: unpublishHost },
+  },
+  holdStep: holdForDns,
+  loops: ({ planning }) => (planning ? [] : [{ name: "DNS hold-downs", run: holdDowns }]),
+  controllers: ({ openDnsProvider }) => ({ "DNS records": new DnsController(openDnsProvider) }),
+  findings: dnsFindings,
+  explainHost: explainRecords,
+  serve: (parts) => new DnsQueries(parts),
+} satisfies ManagerFeature<{ openDnsProvider: OpenDnsProvider }>;

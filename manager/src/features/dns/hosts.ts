@@ -1,0 +1,43 @@
+// Which host names follow the healthy nodes.
+import type { PublishedHost } from "@creel/shared/gen/cluster/v1/dns.ts";
+import type { WithMeta } from "@creel/shared/kind";
+import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
+import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
+import type { StoreView } from "../../state/store/mod.ts";
+
+/** Changes when the cluster is restored from a backup. */
+export const writerOf = (view: StoreView): string => view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer ?? "";
+
+/** Whether the cluster is only the rehearsal of a recovery. */
+export const isRehearsal = (view: StoreView): boolean =>
+  view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.rehearsal === true;
+
+/** A restored cluster leaves the names in its backup alone: the original may be alive. */
+export function activeHosts(view: StoreView): WithMeta<PublishedHost>[] {
+  return view
+    .of(PUBLISHED_HOSTS)
+    .list()
+    .filter(({ writer }) => writer === writerOf(view));
+}
+
+/** The name itself, and then each of its parents. */
+export function suffixesOf(name: string): string[] {
+  return name.split(".").map((_, i, labels) => labels.slice(i).join("."));
+}
+
+/** The published name or closest wildcard that covers a host name. */
+export function coveringHost(view: StoreView, name: string): WithMeta<PublishedHost> | undefined {
+  const wildcards = suffixesOf(name)
+    .slice(1)
+    .map((parent) => `*.${parent}`);
+  return [name, ...wildcards].map((id) => view.of(PUBLISHED_HOSTS).get(id)).find(Boolean);
+}
+
+/** Undefined unless the host name follows the healthy nodes. `ttl` is in seconds; `error` is not empty while its provider fails. */
+export function followedHost(
+  view: StoreView,
+  name: string,
+): Pick<PublishedHost, "id" | "ttl" | "addresses" | "error"> | undefined {
+  const host = coveringHost(view, name);
+  return host?.writer === writerOf(view) ? host : undefined;
+}

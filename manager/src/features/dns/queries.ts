@@ -1,0 +1,51 @@
+import { CreelError, invalid } from "@creel/shared";
+import type { DnsWithdrawal, PublishedHost } from "@creel/shared/api/dns";
+import type { PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
+import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
+import type { ManagerParts } from "../../feature.ts";
+import { addressSet, ownAddresses } from "./addresses.ts";
+import { foreignText, hostStatus } from "./describe.ts";
+import { nodeHealth } from "./health.ts";
+import { failureText, type OpenDnsProvider } from "./providers/choice.ts";
+import { requestedHost } from "./requests.ts";
+import { withdrawalOf } from "./withdrawal.ts";
+
+type Parts = Pick<ManagerParts, "replica" | "clock" | "stopped"> & { openDnsProvider: OpenDnsProvider };
+
+/** Serves the REST routes about DNS records. */
+export class DnsQueries {
+  readonly #parts: Parts;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  async list(): Promise<PublishedHost[]> {
+    const view = await this.#parts.replica.linearizableView();
+    const health = nodeHealth(view, this.#parts.clock.now());
+    return view
+      .of(PUBLISHED_HOSTS)
+      .list()
+      .map((host) => hostStatus(view, host, health))
+      .sort((a, b) => (a.Name < b.Name ? -1 : 1));
+  }
+
+  async withdrawal(nodeId: string): Promise<DnsWithdrawal> {
+    return withdrawalOf(await this.#parts.replica.linearizableView(), nodeId, this.#parts.clock.now());
+  }
+
+  /** Refuses a name whose records cannot be read, or lead elsewhere. */
+  async checkExisting(request: PublishHost): Promise<void> {
+    const { replica, clock, stopped, openDnsProvider } = this.#parts;
+    const view = await replica.linearizableView();
+    const { host, domain } = requestedHost(request, view);
+    const read = async () => await openDnsProvider(domain, { clock, signal: stopped }).read(host.id);
+    const { records = [] } = await read().catch((error: unknown) => {
+      throw invalid(`cannot publish ${host.id}: ${failureText(error, domain)}`);
+    });
+    const own = ownAddresses(view, host);
+    const foreign = records.map(({ address }) => address).filter((address) => !own.has(address));
+    if (foreign.length > 0)
+      throw new CreelError("conflict", { message: foreignText(host.id, addressSet(foreign)) });
+  }
+}

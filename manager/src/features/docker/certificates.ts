@@ -1,0 +1,123 @@
+// The certificates that a project's own reverse proxy serves.
+
+import { backoff, type Millis } from "@creel/shared";
+import { levelOf } from "@creel/shared/features";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { CertificateSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { AcmeCertificate, type SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { write } from "@creel/shared/kind";
+import { DOCKER_ORIGINS, MIGRATING_GROUPS } from "@creel/shared/kinds/docker";
+import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
+import { policyOf } from "@creel/shared/policy";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { Controller } from "../../orchestration/controllers/controller.ts";
+import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
+import { hostsWithHttps } from "../sites/certificates.ts";
+import { HTTPS_PORT, publisherOf, publishes, routesChanged } from "../sites/claims.ts";
+import { parseCertificate } from "../sites/secrets.ts";
+import { askDocker } from "./nodes.ts";
+import type { Draft } from "./plan/draft.ts";
+
+const TIMEOUT_MS = 120_000;
+/** The proxy may still be starting or ordering at first. Later, it only renews. */
+const LOOK_AGAIN_MS = { first: 2_000, longest: 3_600_000 };
+
+/** By host, those that are valid and whose key was found. */
+export async function servedCertificates(
+  peers: NodeConnector,
+  view: StoreView,
+  byNode: Record<string, CertificateSearch>,
+  now: Millis,
+): Promise<Map<string, SignedCertificate>> {
+  const found = new Map<string, SignedCertificate>();
+  for (const [nodeId, value] of Object.entries(byNode)) {
+    const node = view.node(nodeId);
+    const answer =
+      node && (await askDocker(peers, node, { $case: "findCertificates", value }, { timeoutMs: TIMEOUT_MS }));
+    for (const host of value.hosts) {
+      try {
+        const signed = parseCertificate(answer?.certificates[host] ?? "", host);
+        if (signed.notAfter > (found.get(host)?.notAfter ?? now)) found.set(host, signed);
+      } catch {
+        // none, or a default certificate for another name; the plan says that the host has none
+      }
+    }
+  }
+  return found;
+}
+
+/**
+ * While a service has port 443, Creel cannot order certificates. So it keeps copies of those that the service has for routed and
+ * migrated hosts, and serves them once it gets the port.
+ */
+export function adoptCertificates(peers: NodeConnector): Controller {
+  let looks = 0;
+  return {
+    concerns(changes) {
+      const isDue =
+        routesChanged(changes) ||
+        changes.services.values().some(({ after }) => publishes(after?.spec, HTTPS_PORT));
+      if (isDue) looks = 0;
+      return isDue;
+    },
+    async run({ view, propose, clock }) {
+      const proxy = publisherOf(view(), HTTPS_PORT);
+      if (!proxy) return undefined;
+      const migrated = view()
+        .of(DOCKER_ORIGINS)
+        .list()
+        .flatMap(({ plan }) => plan?.sites ?? []);
+      const hosts = [...new Set([...hostsWithHttps(view()), ...migrated.flatMap(({ host }) => host || [])])];
+      if (hosts.length === 0) return undefined;
+      const task = view().recordsOfService(proxy.id).find(acceptsTraffic);
+      const node = view().node(task?.nodeId ?? "");
+      const search =
+        node && levelOf(node) >= MIGRATING_GROUPS.level
+          ? { [node.id]: { hosts, containerIds: [], taskId: task?.id } }
+          : {};
+      const writes = certificateWrites(await servedCertificates(peers, view(), search, clock.now()), view());
+      if (writes.length > 0) await propose([write(writes)]);
+      return clock.now() + backoff(LOOK_AGAIN_MS.first, LOOK_AGAIN_MS.longest, ++looks);
+    },
+  };
+}
+
+/** They are stored as those of another CA, so ACME replaces them as soon as it can. They never replace one that Creel has ordered. */
+export function certificateWrites(found: Map<string, SignedCertificate>, view: StoreView): ObjectWrite[] {
+  return [...found].flatMap(([id, signed]) => {
+    const stored = view.of(ACME_CERTIFICATES).get(id);
+    if (stored?.signed && (stored.directory !== "" || stored.signed.chain === signed.chain)) return [];
+    return ACME_CERTIFICATES.put(AcmeCertificate.fromPartial({ ...stored, id, signed, directory: "" }));
+  });
+}
+
+/** Says for each host which certificate it will have. */
+export function planCertificates(
+  { view, plan, lines, risks, specs }: Draft,
+  found: Map<string, SignedCertificate>,
+): void {
+  const hasAcme = httpSettings(view).acmeEmail !== "";
+  const advice = "run creel swarm update --acme-email ADDRESS";
+  for (const host of new Set(Object.values(plan.certificates).flatMap(({ hosts }) => hosts))) {
+    if (view.of(ACME_CERTIFICATES).get(host)?.signed) continue;
+    const signed = found.get(host);
+    if (signed)
+      lines.add(
+        `copy the certificate of ${host}, valid until ${new Date(signed.notAfter).toISOString().slice(0, 10)}${hasAcme ? "" : `; to have it renewed, ${advice}`}`,
+      );
+    else if (plan.ports.includes("443/tcp"))
+      risks.add(
+        `the certificate and key of ${host} were not found, so browsers warn until ${hasAcme ? "a new one is issued" : `you ${advice}`}`,
+      );
+    else if (
+      !hasAcme &&
+      plan.ports.includes("80/tcp") &&
+      specs.some((spec) =>
+        policyOf(spec).routes.some((route) => route.host === host && route.https === "redirect"),
+      )
+    )
+      risks.add(
+        `${host} has plain HTTP, and Creel would redirect it to HTTPS without a trusted certificate: ${advice}, or set the label creel.http.https=off`,
+      );
+  }
+}

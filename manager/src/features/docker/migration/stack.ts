@@ -1,0 +1,204 @@
+// Creel's side of a migration: its images, certificates, deployment and services.
+
+import { isWithin } from "@creel/shared/data-files";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import {
+  contentOf,
+  contentValue,
+  DEPLOYMENTS,
+  deploymentsOf,
+  hasEnded,
+  STACK_VALUES,
+} from "@creel/shared/kinds/deployment";
+import { HOST_NAMES } from "@creel/shared/kinds/host-names";
+import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { policyOf } from "@creel/shared/policy";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import { defaultHostname } from "../../../orchestration/loops/identity/host-names.ts";
+import { isOnEachNode, newCopy, putVolume } from "../../../state/locations/mod.ts";
+import { isDown, isIngress, listenersOn, occupiesNode, portName, stackOf } from "../../../state/store/mod.ts";
+import type { StepIo } from "../../procedures/procedure.ts";
+import { certificateWrites, servedCertificates } from "../certificates.ts";
+import { stackTurns } from "./group.ts";
+import { inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
+
+const PORTS_FREE_MS = 30_000;
+
+const servicesOf = (turn: MigrationTurn): Service[] =>
+  stackTurns(turn).flatMap(({ view, procedure }) =>
+    view.services().filter((each) => stackOf(each) === procedure.subject),
+  );
+
+/** One image in each turn. */
+export async function importImages(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const { plan } = turn.data;
+  const [value, following] = plan.images.filter((each) => each.digest === "");
+  if (!value) return {};
+  if (turn.procedure.message === "") return { waiting: `copying image ${value.name}` };
+  const { digest } = await inDocker(turn, io, value.nodeId, { $case: "importImage", value });
+  return {
+    data: { plan: { ...plan, images: plan.images.with(plan.images.indexOf(value), { ...value, digest }) } },
+    notes: [`Copied image ${value.name}`],
+    ...(following && { waiting: `copying image ${following.name}` }),
+  };
+}
+
+/** Gives the queued deployment the digests of the imported images. */
+export function pinImages({ view, data }: MigrationTurn): MigrationProgress {
+  const deployment = view.of(DEPLOYMENTS).get(data.deploymentId);
+  if (!deployment) return {};
+  const content = structuredClone(contentOf(view, deployment.content));
+  for (const { spec } of content.services) {
+    const image = data.plan.images.find(({ services }) => services.includes(spec.name));
+    if (image) spec.task.container.image = `${image.name}@${image.digest}`;
+  }
+  const value = contentValue(deployment.stack, content);
+  return {
+    writes: [
+      STACK_VALUES.put(value),
+      DEPLOYMENTS.put({ ...deployment, content: value.id }, deployment.meta.version),
+    ],
+  };
+}
+
+/** Those of the proxy that routes replace. */
+export async function importCertificates(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const { view, now, data } = turn;
+  const found = await servedCertificates(io.peers, view, data.plan.certificates, now);
+  return { writes: certificateWrites(found, view) };
+}
+
+/** Ties each replica to the node with its data, and waits until the nodes report Docker's ports as free. */
+export function recordPlaces({
+  view,
+  procedure,
+  data: { plan, deploymentId },
+  now,
+}: MigrationTurn): MigrationProgress {
+  const actions = [...Map.groupBy(plan.volumes, ({ name }) => name)].flatMap(([name, volumes]) => {
+    const copies = volumes.flatMap(({ nodeId, users }) => {
+      const node = view.node(nodeId);
+      return node
+        ? { ...newCopy(node), settled: true, users: Object.fromEntries(users.map((user) => [user, ""])) }
+        : [];
+    });
+    const key = (all: VolumeCopy[] = []): string =>
+      all.map(({ nodeId, users }) => `${nodeId} ${Object.entries(users).sort()}`).join();
+    return key(view.volume(name)?.copies) === key(copies) ? [] : putVolume(name, copies);
+  });
+  if (actions.length > 0) return { actions };
+  const { services } = contentOf(view, view.of(DEPLOYMENTS).get(deploymentId)?.content ?? "");
+  const taken = services
+    .flatMap(({ spec }) => spec.endpoint?.ports ?? [])
+    .find((port) => listenersOn(view, port).length > 0);
+  // after that, the deployment fails and names the program
+  if (taken && now < procedure.stepSince + PORTS_FREE_MS)
+    return { waiting: `waiting for port ${portName(taken)}` };
+  const record = view.of(STACK_RECORDS).get(procedure.subject);
+  const paths = record?.paths.map((path) => {
+    const folders = isNodeData(path) ? plan.folders.filter((each) => isWithin(path.nodePath, each.path)) : [];
+    const users = folders.flatMap(({ users: names, nodeId }) =>
+      names.filter((user) => !isOnEachNode(user)).map((user) => [user, nodeId]),
+    );
+    return users.length > 0 ? { ...path, users: Object.fromEntries(users) } : path;
+  });
+  const writes = record && paths ? [STACK_RECORDS.put({ ...record, paths }, record.meta.version)] : [];
+  // the data may contain the host names of Docker's containers; a slot's running one comes last, and wins
+  const containers = plan.containers.toSorted((a, b) => Number(a.running) - Number(b.running));
+  for (const [key, own] of Map.groupBy(containers, ({ service }) => service)) {
+    const inherited = Object.fromEntries(
+      own.map(({ slot, nodeId, id }) => [slot || nodeId, defaultHostname(id)]),
+    );
+    writes.push(HOST_NAMES.put({ id: `${procedure.subject}_${key}`, meta: undefined, inherited }));
+  }
+  return { writes };
+}
+
+/** Whether a task has run that anything outside its stack can reach. */
+export function hasServed(turn: MigrationTurn): boolean {
+  const { view, data } = turn;
+  return (
+    data.hasWrites ||
+    servicesOf(turn).some(({ id, spec }) => {
+      const ports = spec.endpoint?.ports ?? [];
+      // these need no load balancer, which would wait until the task is ready
+      const isDirect =
+        !ports.every(isIngress) ||
+        spec.task.networks.some(({ target }) => stackOf(view.network(target)) !== stackOf({ spec }));
+      const isBalanced = ports.length + policyOf(spec).routes.length > 0;
+      return view
+        .recordsOfService(id)
+        .some(({ nodeId, runningSince }) => (isDirect ? nodeId !== "" : isBalanced && runningSince > 0));
+    })
+  );
+}
+
+/** The deployments begin with this step. */
+export function awaitDeployment(turn: MigrationTurn): MigrationProgress {
+  const isDone = stackTurns(turn).every(
+    ({ view, data }) => view.of(DEPLOYMENTS).get(data.deploymentId)?.state === "completed",
+  );
+  return { data: { hasWrites: hasServed(turn) }, ...(!isDone && { waiting: "deploying" }) };
+}
+
+/** Removes the services, and waits until their tasks have ended. That includes nodes that are down, whose tasks may still write. */
+export function stopStacks(turn: MigrationTurn): MigrationProgress {
+  const { view, data } = turn;
+  const stacks = stackTurns(turn);
+  const open = stacks
+    .flatMap(({ procedure }) => deploymentsOf(view, procedure.subject))
+    .filter((each) => !hasEnded(each));
+  const ids = servicesOf(turn).map(({ id }) => id);
+  if (open.length + ids.length > 0)
+    return {
+      waiting: "stopping Creel's tasks",
+      data: { hasWrites: hasServed(turn), serviceIds: [...new Set([...data.serviceIds, ...ids])] },
+      writes: open.map(({ id }) => DEPLOYMENTS.remove(id)),
+      // only once their ids are stored
+      actions: ids
+        .filter((id) => data.serviceIds.includes(id))
+        .map((value): Action => ({ kind: { $case: "removeService", value } })),
+    };
+  const hasData = (id: string): boolean =>
+    stacks
+      .flatMap(({ data: { plan } }) => [...plan.volumes, ...plan.folders])
+      .some(({ nodeId }) => nodeId === id);
+  const task = data.serviceIds
+    .flatMap((id) => view.recordsOfService(id))
+    .find(
+      (each) =>
+        occupiesNode(each) &&
+        view.node(each.nodeId) &&
+        (hasData(each.nodeId) || !isDown(view.node(each.nodeId))),
+    );
+  return task
+    ? { waiting: `waiting for ${task.group.serviceName} to stop on ${nodeName(view, task.nodeId)}` }
+    : {};
+}
+
+/** After a way back that has failed. */
+export async function redeploy(
+  { view, procedure: { subject: stack } }: MigrationTurn,
+  { control }: StepIo,
+): Promise<MigrationProgress> {
+  const last = deploymentsOf(view, stack).findLast(({ state }) => state === "completed");
+  if (!last) return {};
+  await control({
+    kind: { $case: "deploy", value: Deploy.fromPartial({ stack, rollbackTo: last.number, skipJobs: true }) },
+  });
+  return { notes: [`Deploying stack ${stack} on Creel again`] };
+}
+
+/** Removes the stack's networks, secrets and history. */
+export async function removeRest(
+  { procedure }: MigrationTurn,
+  { control }: StepIo,
+): Promise<MigrationProgress> {
+  await control({
+    kind: { $case: "removeStack", value: RemoveStack.fromPartial({ stack: procedure.subject }) },
+  });
+  return {};
+}

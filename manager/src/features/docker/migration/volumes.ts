@@ -1,0 +1,119 @@
+// Copies volumes in either direction, with the steps of a volume move: passes while the application runs, a last one, and the exchange.
+
+import { messageOf } from "@creel/shared";
+import type { MigratedVolume, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import { repeatPasses, replacedAt } from "../../backups/operations/replacements.ts";
+import type { StepIo } from "../../procedures/procedure.ts";
+import { allEnded, inDocker, type MigrationProgress, type MigrationTurn, onNode, withPlans } from "./work.ts";
+
+const laneOf = (direction: Migration["direction"], index: number): string => `${direction}${index}`;
+const targetOf = ({ direction }: Migration, { name, path }: MigratedVolume): string =>
+  direction === "forward" ? name : path;
+const isSame = (a: MigratedVolume, b: MigratedVolume): boolean => a.nodeId === b.nodeId && a.name === b.name;
+
+/** Those of all stacks. One that they share is listed once. */
+function volumesOf({ data }: MigrationTurn): MigratedVolume[] {
+  const all = [data, ...data.connected].flatMap(({ plan }) => plan.volumes);
+  return all.filter((volume) => all.find((each) => isSame(each, volume)) === volume);
+}
+
+function withVolumes({ data }: MigrationTurn, copied: MigratedVolume[]): MigrationProgress {
+  const current = (volume: MigratedVolume): MigratedVolume =>
+    copied.find((each) => isSame(each, volume)) ?? volume;
+  return { data: withPlans(data, (plan) => ({ ...plan, volumes: plan.volumes.map(current) })) };
+}
+
+async function pass(
+  turn: MigrationTurn,
+  io: StepIo,
+  volume: MigratedVolume,
+  index: number,
+  last: boolean,
+): Promise<MigratedVolume> {
+  const { name, path, nodeId, copiedAt: changedSince } = volume;
+  const { direction } = turn.data;
+  const ends =
+    direction === "forward"
+      ? { from: path, to: name, labels: volume.labels }
+      : { from: name, to: path, labels: {} };
+  const { copiedAt } = await inDocker(
+    turn,
+    io,
+    nodeId,
+    { $case: "copy", value: { ...ends, changedSince, last } },
+    laneOf(direction, index),
+  );
+  return { ...volume, copiedAt };
+}
+
+/** The first pass, for one volume in each turn. */
+export async function copyVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const volumes = volumesOf(turn);
+  const [next, following] = volumes.filter(({ copiedAt }) => copiedAt === 0);
+  if (!next) return {};
+  if (turn.procedure.message === "") return { waiting: `copying volume ${next.name}` };
+  return {
+    ...withVolumes(turn, [await pass(turn, io, next, volumes.indexOf(next), false)]),
+    notes: [
+      `Copied volume ${next.name} on ${nodeName(turn.view, next.nodeId)}${turn.data.direction === "back" ? " to Docker" : ""}`,
+    ],
+    ...(following && { waiting: `copying volume ${following.name}` }),
+  };
+}
+
+/** Further passes, until little is left. */
+export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  let volumes = volumesOf(turn);
+  await repeatPasses(io.clock, async () => {
+    volumes = await allEnded(volumes.map((volume, i) => pass(turn, io, volume, i, false)));
+  });
+  return withVolumes(turn, volumes);
+}
+
+/** Fails if anything still writes to a volume. */
+export async function lastPass(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  return withVolumes(
+    turn,
+    await allEnded(volumesOf(turn).map((volume, i) => pass(turn, io, volume, i, true))),
+  );
+}
+
+/** Puts the copies in place, and keeps what was there. */
+export async function installVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const { data, procedure, view } = turn;
+  const suffix = replacedAt(procedure.meta?.createdAt ?? 0);
+  const notes = await allEnded(
+    volumesOf(turn).map(async (volume, i) => {
+      const value = { volumes: [targetOf(data, volume)], suffix, labels: {}, take: {} };
+      const { message } = await onNode(
+        turn,
+        io,
+        volume.nodeId,
+        { $case: "install", value },
+        laneOf(data.direction, i),
+      );
+      return message
+        ? [`The former content of ${volume.name} is kept in ${message} on ${nodeName(view, volume.nodeId)}`]
+        : [];
+    }),
+  );
+  return { notes: notes.flat() };
+}
+
+/** Removes the scratch copies. */
+export async function removeScratch(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+  const warnings = new Set<string>();
+  const remove = async ({ nodeId }: MigratedVolume, index: number): Promise<void> => {
+    try {
+      for (const direction of ["forward", "back"] as const)
+        await onNode(turn, io, nodeId, { $case: "tidy", value: { uninstall: [] } }, laneOf(direction, index));
+    } catch (error) {
+      warnings.add(
+        `${nodeName(turn.view, nodeId)} may have kept a scratch volume (${messageOf(error)}): see creel volume ls there`,
+      );
+    }
+  };
+  await Promise.all(volumesOf(turn).map(remove));
+  return { warnings: [...warnings] };
+}

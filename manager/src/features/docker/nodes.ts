@@ -1,0 +1,64 @@
+// Asks the nodes about the dockerd that runs beside them.
+import { invalid, messageOf } from "@creel/shared";
+import { levelOf } from "@creel/shared/features";
+import {
+  DockerQuery,
+  DockerResult,
+  type DockerStep,
+  type DockerSurvey,
+} from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { MIGRATING } from "@creel/shared/kinds/docker";
+import type { NodeConnector } from "@creel/shared/tls";
+import { isDown } from "../../state/store/mod.ts";
+import { doStep, type StepOptions } from "../backups/steps.ts";
+
+/** Details include the sizes of volumes. */
+const TIMEOUT_MS = { quick: 15_000, details: 15 * 60_000 };
+
+/** What the nodes have answered. */
+export interface Surveys {
+  /** By the ids of the nodes that have Docker. */
+  byNode: Map<string, DockerSurvey>;
+  /** By the ids of the nodes that could not tell: why. */
+  errors: Map<string, string>;
+}
+
+/** Has a node do a step with its Docker. */
+export async function askDocker(
+  peers: NodeConnector,
+  node: Node,
+  kind: DockerStep["kind"],
+  options?: StepOptions,
+): Promise<DockerResult> {
+  const { docker } = await doStep(peers, node, { kind: { $case: "docker", value: { kind } } }, options);
+  return docker ?? DockerResult.fromPartial({});
+}
+
+/** Nodes of older releases are left out. */
+export async function surveyNodes(
+  peers: NodeConnector,
+  nodes: Node[],
+  query: Partial<DockerQuery>,
+  signal: AbortSignal,
+): Promise<Surveys> {
+  const errors = new Map<string, string>();
+  const options = { signal, timeoutMs: query.details ? TIMEOUT_MS.details : TIMEOUT_MS.quick };
+  const ask = async (node: Node): Promise<[string, DockerSurvey][]> => {
+    try {
+      if (isDown(node)) throw invalid("it is down");
+      const { survey } = await askDocker(
+        peers,
+        node,
+        { $case: "survey", value: DockerQuery.fromPartial(query) },
+        options,
+      );
+      return survey ? [[node.id, survey]] : [];
+    } catch (error) {
+      errors.set(node.id, messageOf(error));
+      return [];
+    }
+  };
+  const answers = await Promise.all(nodes.filter((node) => levelOf(node) >= MIGRATING.level).map(ask));
+  return { byNode: new Map(answers.flat()), errors };
+}

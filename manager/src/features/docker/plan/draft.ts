@@ -1,0 +1,114 @@
+// What the parts of a migration's plan work on.
+
+import {
+  type DockerContainer,
+  type DockerSwarm,
+  type DockerVolume,
+  type FromDocker,
+  MigrationPlan,
+} from "@creel/shared/gen/cluster/v1/docker.ts";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { nodeName } from "../../../diagnostics/task-texts.ts";
+import type { StoreView } from "../../../state/store/mod.ts";
+import type { Surveys } from "../nodes.ts";
+
+/** A container of Docker, with the node that has it. */
+export type Located = DockerContainer & { nodeId: string };
+
+/** The container that counts for each replica: the running one, or else the newest. Swarm keeps those of earlier tasks too. */
+export function replicasIn({ byNode }: Surveys): Located[] {
+  const all = [...byNode].flatMap(([nodeId, { containers }]) =>
+    containers.map((each) => ({ ...each, nodeId })),
+  );
+  const services = Map.groupBy(
+    all.filter(({ service }) => service),
+    ({ service }) => service,
+  );
+  return [...services.values()].flatMap((containers) => {
+    const hasTasks = containers.some(({ isTask, running }) => isTask && running);
+    const slots = Map.groupBy(
+      containers.filter(({ running }) => running || !hasTasks),
+      ({ nodeId, slot }) => `${nodeId} ${slot}`,
+    );
+    return [...slots.values()]
+      .flatMap((slot) =>
+        slot.some(({ running }) => running) ? slot.filter(({ running }) => running) : slot.slice(0, 1),
+      )
+      .sort((a, b) => a.slot - b.slot);
+  });
+}
+
+/** A plan while it is made. */
+export class Draft {
+  readonly view: StoreView;
+  readonly stack: string;
+  readonly content: StackContent;
+  readonly surveys: Surveys;
+  readonly plan: MigrationPlan;
+  readonly replicas: Located[];
+  readonly swarm: DockerSwarm | undefined;
+  /** What will be done, for people. */
+  readonly lines = new Set<string>();
+  /** What may break the application. The user has to accept these. */
+  readonly risks = new Set<string>();
+  readonly blockers = new Set<string>();
+
+  constructor(view: StoreView, stack: string, content: StackContent, source: FromDocker, surveys: Surveys) {
+    this.view = view;
+    this.stack = stack;
+    this.content = content;
+    this.surveys = surveys;
+    this.replicas = replicasIn(surveys);
+    const [swarmManagerId, survey] =
+      [...surveys.byNode].find(([, { swarm }]) => swarm?.services.length) ?? [];
+    this.swarm = survey?.swarm;
+    this.plan = MigrationPlan.fromPartial({ source, swarmManagerId });
+  }
+
+  get specs(): ServiceSpec[] {
+    return this.content.services.map(({ spec }) => spec);
+  }
+
+  /** The running containers that are no replicas of the project. */
+  get others(): Located[] {
+    return [...this.surveys.byNode].flatMap(([nodeId, { containers }]) =>
+      containers.flatMap((each) => (each.service ? [] : { ...each, nodeId })),
+    );
+  }
+
+  /** The spec of the service with this key in the compose file. */
+  specOf(key: string): ServiceSpec | undefined {
+    return this.specs.find(({ name }) => this.plan.source.services[name] === key);
+  }
+
+  replicasOf({ name }: ServiceSpec): Located[] {
+    return this.replicas.filter(({ service }) => service === this.plan.source.services[name]);
+  }
+
+  /** Whether the deployment has a service with this key. */
+  deploys(key: string): boolean {
+    return Object.values(this.plan.source.services).includes(key);
+  }
+
+  volumeOn(nodeId: string, name: string): DockerVolume | undefined {
+    return this.surveys.byNode.get(nodeId)?.volumes.find((each) => each.name === name);
+  }
+
+  /** Creel's id of a Swarm node. */
+  nodeOfSwarm(id: string): string | undefined {
+    return [...this.surveys.byNode].find(([, { swarmNodeId }]) => swarmNodeId === id)?.[0];
+  }
+
+  hostname(nodeId: string): string {
+    return nodeName(this.view, nodeId);
+  }
+}
+
+/** Rounded up. */
+export const megabytes = (bytes: number): string => `${Math.ceil(bytes / 1e6)} MB`;
+
+/** What Docker calls an object of the stack, if its project has another name. */
+export function nameInDocker(name: string, stack: string, { project }: FromDocker): string {
+  return name.startsWith(`${stack}_`) ? project + name.slice(stack.length) : name;
+}

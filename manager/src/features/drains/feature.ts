@@ -1,0 +1,12 @@
+import { RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
+import type { ManagerFeature } from "../../feature.ts";
+import { procedureController, procedureLoop } from "../procedures/workflow.ts";
+import { drainNode } from "./requests.ts";
+import { DRAIN } from "./steps.ts";
+
+/** Drains and retirements of nodes. */
+export const drains = {
+  requests: { drainNode: { propose: drainNode, needs: RUNNING_PROCEDURES, retries: true } },
+  loops: ({ planning, checks }) => (planning ? [] : [{ name: "drains", run: procedureLoop(DRAIN, checks) }]),
+  controllers: (parts) => ({ retirements: procedureController(DRAIN, parts) }),
+} satisfies ManagerFeature;

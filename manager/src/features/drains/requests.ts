@@ -1,0 +1,53 @@
+import { isDeepStrictEqual } from "node:util";
+import { CreelError, invalid } from "@creel/shared";
+import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type DrainNode, NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { PROCEDURES } from "@creel/shared/kinds/procedures";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
+import { movableVolumes, tiedFolder } from "./data.ts";
+import { DRAIN, MAX_BALANCER_WAIT_MS } from "./steps.ts";
+
+/** Starts a drain or a retirement. Returns the one under way if it does the same. */
+export function drainNode(request: DrainNode, { view }: RequestContext): Proposal {
+  const node = view.node(request.nodeId);
+  if (!node) throw new CreelError("no_such_node", { id: request.nodeId });
+  if (request.balancerWait > MAX_BALANCER_WAIT_MS)
+    throw invalid("the wait for a load balancer can be at most 24h");
+  if ((request.dnsWait ?? 0) > MAX_BALANCER_WAIT_MS) throw invalid("the wait for DNS can be at most 24h");
+  const isSame = (other: DrainNode) =>
+    request.retire ? other.retire && other.nodeId === node.id : isDeepStrictEqual(other, request);
+  const same = runningProcedures(view).find(
+    ({ drain, cancelled }) => drain && !cancelled && isSame(drain.request),
+  );
+  if (same) return { actions: [], id: same.id, warnings: [] };
+  if (request.retire) checkRetirement(view, node, request.successorId);
+  const procedure = newProcedure(view, DRAIN, {
+    kind: request.retire ? "retirement" : "drain",
+    subject: hostnameOf(node),
+    cancellable: true,
+    drain: NodeDrain.fromPartial({ request }),
+  });
+  return { actions: [write([PROCEDURES.put(procedure, ABSENT)])], id: procedure.id, warnings: [] };
+}
+
+function checkRetirement(view: StoreView, node: Node, successorId: string): void {
+  const leaving = runningProcedures(view).flatMap(({ drain }) =>
+    drain?.request.retire ? drain.request.nodeId : [],
+  );
+  const others = view.nodes().filter(({ id }) => id !== node.id && !leaving.includes(id));
+  const [volume] = movableVolumes(view, node.id);
+  const problem =
+    (successorId !== "" &&
+      !others.some(({ id }) => id === successorId) &&
+      "its successor does not stay in the cluster") ||
+    (!others.some(({ id, spec }) => id === successorId || spec.role === NodeRole.NODE_ROLE_MANAGER) &&
+      "it is the last manager, and has no successor") ||
+    (volume && !isReady(node) && `it is not ready, and has the data of ${volume}`) ||
+    tiedFolder(view, node.id);
+  if (problem)
+    throw new CreelError("conflict", { message: `${hostnameOf(node)} cannot be retired: ${problem}` });
+}

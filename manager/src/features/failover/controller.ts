@@ -1,0 +1,187 @@
+import {
+  backoff,
+  elapsed,
+  invalid,
+  type Millis,
+  messageOf,
+  newId,
+  retryOutOfSequence,
+  unless,
+} from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
+import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
+import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
+import type { ManagerParts } from "../../feature.ts";
+import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { ended, isActive } from "../../state/locations/mod.ts";
+import {
+  type ChangeSet,
+  changesOf,
+  isReady,
+  isShuttingDown,
+  occupiesNode,
+  type StoreView,
+} from "../../state/store/mod.ts";
+import { VolumeAdmin } from "../backups/admin.ts";
+import { holdingText } from "../backups/holding.ts";
+import { numbered } from "../backups/requests.ts";
+import { checkRestore } from "../backups/restore.ts";
+import { Grants } from "./grants.ts";
+import { hasSourceFailed, isFailoverOn, isLeaseOf, leaseOf, type Protected, protectedIn } from "./policy.ts";
+import { bestSource, hasRecentCopies, setupBlocker } from "./readiness.ts";
+import { changed, recordWrites, restoreUnder } from "./records.ts";
+import { excessLoss, requestFor } from "./restore.ts";
+import { revocationOf, tasksUnder } from "./revocation.ts";
+
+const TICK_MS = 1_000;
+/** A failing disk may break the copies before its node reports it. */
+const STALE_COPY_MS = 15_000;
+const RETRY_MS = { first: 5_000, max: 60_000 };
+
+/** Keeps a lease for each protected group of volumes, and restores the group elsewhere once its lease has expired. */
+export class FailoverController implements Controller {
+  readonly #parts: ManagerParts;
+  #grants: Grants | undefined;
+  #hasBegun = false;
+  /** By lease. `nextAt` is infinite during an attempt. */
+  readonly #attempts = new Map<string, { count: number; nextAt: number }>();
+
+  /** Since when each lease could not have led to a failover, on the monotonic clock. */
+  readonly #uselessSince = new Map<string, number>();
+
+  constructor(parts: ManagerParts) {
+    this.#parts = parts;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    const isLabelled = changes.services.values().some(({ after }) => after && policyOf(after.spec).failover);
+    // the operator may have removed the obstacle
+    if (isLabelled || changes.nodes.values().some(({ before, after }) => !isReady(before) && isReady(after)))
+      for (const attempt of this.#attempts.values())
+        if (attempt.nextAt < Infinity) attempt.nextAt = -Infinity;
+    return isLabelled || changesOf(LEASES, changes).length > 0;
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    const { view, clock, random } = context;
+    this.#grants ??= new Grants(this.#parts, context);
+    const commit = async (writes: ObjectWrite[]): Promise<void> => {
+      // a node's report was faster: the next round looks again
+      if (writes.length > 0) await context.propose([write(writes)]).catch(unless("out_of_sequence"));
+    };
+    // After all machines were off, one that boots slowly gets as long as for a reboot.
+    if (!this.#hasBegun && this.#parts.leadsAfterOutage())
+      for (const lease of view().of(LEASES).list())
+        if (lease.state === "held") await commit([changed(lease, { extended: true })]);
+    this.#hasBegun = true;
+
+    const grants = this.#grants;
+    const leased = activeGroups(view()).filter((group) => this.#needsLease(context, grants, group));
+    await commit(recordWrites(view(), leased, () => newId(random)));
+    for (const byLease of [this.#attempts, this.#uselessSince])
+      for (const id of byLease.keys()) if (!view().of(LEASES).get(id)) byLease.delete(id);
+    await commit(
+      view()
+        .of(LEASES)
+        .list()
+        .flatMap((lease) => this.#attend(context, lease, grants.hasExpired(lease)) ?? []),
+    );
+    const isInUse =
+      view().of(LEASES).size + view().of(FAILOVERS).size > 0 ||
+      view()
+        .services()
+        .some(({ spec }) => policyOf(spec).failover);
+    return isInUse ? clock.now() + TICK_MS : undefined;
+  }
+
+  /** A lease that cannot lead to a failover could only stop the service. */
+  #needsLease({ view, clock }: ControllerContext, grants: Grants, group: Protected): boolean {
+    const [lease, blocker] = [leaseOf(view(), group), setupBlocker(view(), group)];
+    const canFailOver = !blocker && hasRecentCopies(view(), group, clock.now());
+    if (!lease) return canFailOver;
+    if (canFailOver || hasSourceFailed(view(), group) || isShuttingDown(view().node(group.nodeId))) {
+      this.#uselessSince.delete(lease.id);
+      return true;
+    }
+    // only a later renewal shows that the node has outlived the cause
+    const since = this.#uselessSince.getOrInsert(lease.id, elapsed(clock));
+    return grants.lastAt(lease) <= since + (blocker ? 0 : STALE_COPY_MS);
+  }
+
+  #attend(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite | undefined {
+    const [view, now] = [context.view(), context.clock.now()];
+    const [node, restore] = [view.node(lease.nodeId), restoreUnder(view, lease)];
+    if (!node || lease.recorded) return undefined;
+    if (restore && isActive(restore)) {
+      if (!isReady(node) || hasSourceFailed(view, lease) || restore.phase > Phase.PHASE_FINISHING)
+        return undefined;
+      return OPERATIONS.put(
+        ended(restore, false, `${hostnameOf(node)} is back with newer data; the data is unchanged`, now),
+        restore.meta?.version,
+      );
+    }
+    if (!hasSourceFailed(view, lease)) return undefined;
+    if (lease.state === "held") {
+      const revocation = revocationOf(view, lease, hasExpired, now);
+      return revocation && changed(lease, { ...revocation, problem: "" });
+    }
+    const hasStopped = hasExpired || (isReady(node) && !tasksUnder(view, lease).some(occupiesNode));
+    if (lease.state === "revoked" && hasStopped && !restore?.cancelled) this.#attemptIfDue(context, lease);
+    return undefined;
+  }
+
+  #attemptIfDue(context: ControllerContext, lease: Lease): void {
+    const { clock, logger, signal } = context;
+    const attempt = this.#attempts.getOrInsert(lease.id, { count: 0, nextAt: -Infinity });
+    if (elapsed(clock) < attempt.nextAt) return;
+    attempt.nextAt = Infinity;
+    void this.#restore(context, lease)
+      .catch(async (error: unknown) => {
+        const problem = messageOf(error);
+        if (problem !== lease.problem) await context.propose([write([changed(lease, { problem })])]);
+      })
+      .catch(
+        (error: unknown) =>
+          signal.aborted ||
+          logger.warn({ error: messageOf(error) }, "cannot record why a failover has failed"),
+      )
+      .finally(() => {
+        attempt.nextAt = elapsed(clock) + backoff(RETRY_MS.first, RETRY_MS.max, ++attempt.count);
+      });
+  }
+
+  async #restore({ view, clock, propose, logger }: ControllerContext, lease: Lease): Promise<void> {
+    const lostGroup = (): Protected | undefined =>
+      activeGroups(view()).find((group) => isLeaseOf(lease, group) && hasSourceFailed(view(), lease));
+    const before = lostGroup();
+    if (!before) return;
+    const bare = before.holdings.find((each) => !bestSource(view(), each, clock.now()));
+    if (bare)
+      throw invalid(`${holdingText(bare.name)} has no backup, and no standby copy on a node that is up`);
+    const plan = await new VolumeAdmin(this.#parts).planRestore(requestFor(before));
+    await retryOutOfSequence(async () => {
+      const group = lostGroup();
+      if (!group) return;
+      const [operation, now] = [plan(view()), clock.now()];
+      const excess = excessLoss(view(), group, lease, operation, now);
+      if (excess && !operation.lastCopy) throw invalid(excess);
+      if (excess) operation.lastCopy = "required";
+      if (operation.snapshot) checkRestore(view(), operation, operation.snapshot, now);
+      const {
+        ids: [operationId = ""],
+        writes,
+      } = numbered(view(), [operation], now);
+      await propose([write([...writes, changed(lease, { operationId, problem: "" })])]);
+      logger.warn({ volumes: lease.volumes, node: lease.nodeId, operation: operationId }, "failing over");
+    });
+  }
+}
+
+function activeGroups(view: StoreView): Protected[] {
+  return isFailoverOn(view) ? protectedIn(view) : [];
+}

@@ -1,0 +1,114 @@
+import { elapsed, type Millis, messageOf } from "@creel/shared";
+import { nodesWithout, PROMOTION } from "@creel/shared/features";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import {
+  type GrantedLeases,
+  type Lease,
+  type LeasesServer,
+  LeasesService,
+  type RenewLeases,
+} from "@creel/shared/gen/cluster/v1/failover.ts";
+import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { write } from "@creel/shared/kind";
+import { LEASES } from "@creel/shared/kinds/failover";
+import { leaseTermMs } from "@creel/shared/leases";
+import { unaryMethod } from "../../cluster/grpc/unary-method.ts";
+import type { ManagerParts } from "../../feature.ts";
+import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { leasesOn } from "../../state/locations/mod.ts";
+import { isDown } from "../../state/store/mod.ts";
+import { changed } from "./records.ts";
+
+/** For the kill to take effect, and for clocks that run at different rates. */
+const MARGIN_MS = 5_000;
+/** A busy node may lose its session for a moment, and still renew its leases. */
+const DOWN_GRACE_MS = 30_000;
+/** A renewal is stored this often, so that a leader after a power cut knows until when the node ran. */
+const ACTIVE_MS = 15_000;
+const MAX_ERROR_LENGTH = 300;
+
+/** Renews the nodes' leases during one term of leadership, and knows when each has surely expired. */
+export class Grants {
+  readonly #parts: ManagerParts;
+  readonly #context: ControllerContext;
+  /** An earlier leader may have granted leases until then. */
+  readonly #since: number;
+  /** By lease. */
+  readonly #last = new Map<string, number>();
+
+  constructor(parts: ManagerParts, context: ControllerContext) {
+    this.#parts = parts;
+    this.#context = context;
+    this.#since = elapsed(context.clock);
+    const { server, replica } = parts;
+    const service: LeasesServer = {
+      renew: unaryMethod(
+        () => replica.leaderAddr(),
+        (request, call) => this.#renew(server.identityOf(call).nodeId, request),
+      ),
+    };
+    context.signal.throwIfAborted();
+    server.add(LeasesService, service, { renew: [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER] });
+    context.signal.addEventListener("abort", () => server.remove(LeasesService));
+  }
+
+  /** Whether no container can run under the lease any more. Only for a revoked one does that last. */
+  hasExpired(lease: Lease): boolean {
+    return elapsed(this.#context.clock) >= this.lastAt(lease) + leaseTermMs(lease.extended) + MARGIN_MS;
+  }
+
+  /** When the lease may last have been granted, on the monotonic clock. */
+  lastAt({ id }: Lease): number {
+    return this.#last.get(id) ?? this.#since;
+  }
+
+  async #renew(nodeId: string, { extend, reports }: RenewLeases): Promise<GrantedLeases> {
+    const { view, propose, signal, clock, logger } = this.#context;
+    const open = (): Lease[] =>
+      isGivenUp(view().node(nodeId), clock.now())
+        ? []
+        : leasesOn(view(), nodeId).filter(({ state }) => state !== "revoked");
+    // an older leader would leave the time as it is
+    const isRecorded = nodesWithout(PROMOTION, view().nodes()).length === 0;
+    const activeUntil = isRecorded
+      ? Math.floor(clock.now()) + (extend ? leaseTermMs(true) : ACTIVE_MS)
+      : undefined;
+    // Also for one that is extended already: its new version voids the reports that are still on their way.
+    if (extend)
+      await propose([write(open().map((lease) => changed(lease, { extended: true, activeUntil })))]);
+    await this.#parts.replica.linearizableView();
+    this.#parts.replica.requireLeader();
+    signal.throwIfAborted();
+
+    const granted = open().filter(({ extended }) => extended || !extend);
+    for (const id of this.#last.keys()) if (!view().of(LEASES).get(id)) this.#last.delete(id);
+    for (const { id } of granted) this.#last.set(id, elapsed(clock));
+    const writes = extend ? [] : granted.flatMap((lease) => renewed(lease, reports, activeUntil) ?? []);
+    // a slow disk must not delay the grant
+    if (writes.length > 0)
+      propose([write(writes)]).catch((error: unknown) =>
+        logger.debug({ error: messageOf(error) }, "cannot store a node's report of its leases"),
+      );
+    return { versions: Object.fromEntries(granted.map(({ id, meta }) => [id, meta?.version ?? 0])) };
+  }
+}
+
+function isGivenUp(node: Node | undefined, now: Millis): boolean {
+  return isDown(node) && Math.abs(now - (node?.status?.since ?? 0)) > DOWN_GRACE_MS;
+}
+
+function renewed(
+  lease: Lease,
+  reports: RenewLeases["reports"],
+  activeUntil: Millis | undefined,
+): ObjectWrite | undefined {
+  if (lease.state === "held" && !lease.extended)
+    return Math.abs((activeUntil ?? 0) - (lease.activeUntil ?? 0)) >= ACTIVE_MS
+      ? changed(lease, { activeUntil })
+      : undefined;
+  const report = reports.find(({ id, version }) => id === lease.id && version === lease.meta?.version);
+  if (!report) return undefined;
+  const problem = report.error.slice(0, MAX_ERROR_LENGTH);
+  if (problem === "") return changed(lease, { state: "held", extended: false, activeUntil, problem });
+  return problem !== lease.problem ? changed(lease, { problem, activeUntil: undefined }) : undefined;
+}

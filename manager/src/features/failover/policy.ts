@@ -1,0 +1,75 @@
+// The label creel.failover: which data fails over, and how much of it may be lost.
+
+import type { NonEmpty } from "@creel/shared";
+import { FAILOVER, nodesWithout } from "@creel/shared/features";
+import type { Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { LEASES } from "@creel/shared/kinds/failover";
+import { policyOf } from "@creel/shared/policy";
+import { failedDiskOf } from "../../state/locations/places.ts";
+import { isDown, type StoreView } from "../../state/store/mod.ts";
+import type { Holding } from "../backups/holding.ts";
+import { sharingTasks } from "../standby/groups.ts";
+
+/** Volumes of one node that fail over together. */
+export interface Protected {
+  holdings: NonEmpty<Holding>;
+  nodeId: string;
+  /** Sorted. */
+  volumes: string[];
+  /** The one whose label allows the least loss. */
+  service: Service;
+  maxLossMs: number;
+}
+
+/** With fewer managers, the loss of one would end all leases, and nobody could fail over. */
+export function hasEnoughManagers(view: StoreView): boolean {
+  return view.nodes().filter(({ manager }) => manager).length >= 3;
+}
+
+/** Whether leases may exist. */
+export function isFailoverOn(view: StoreView): boolean {
+  return hasEnoughManagers(view) && nodesWithout(FAILOVER, view.nodes()).length === 0;
+}
+
+/** Also those whose node is down. */
+export function protectedIn(view: StoreView): Protected[] {
+  if (!view.services().some(({ spec }) => policyOf(spec).failover)) return [];
+  return sharingTasks(view).flatMap(({ holdings, services }) => {
+    const labelled = services.flatMap((service) => {
+      const maxLossMs = policyOf(service.spec).failover?.maxLossMs;
+      return maxLossMs ? { service, maxLossMs } : [];
+    });
+    const [strictest] = labelled.sort((a, b) => a.maxLossMs - b.maxLossMs);
+    return strictest
+      ? {
+          ...strictest,
+          holdings,
+          nodeId: holdings[0].nodeId,
+          volumes: holdings.map(({ name }) => name).sort(),
+        }
+      : [];
+  });
+}
+
+/** Whether the node is down, or the disk of one of these volumes has failed. */
+export function hasSourceFailed(
+  view: StoreView,
+  { nodeId, volumes }: Pick<Lease, "nodeId" | "volumes">,
+): boolean {
+  const node = view.node(nodeId);
+  return isDown(node) || volumes.some((name) => failedDiskOf(node, name));
+}
+
+/** Whether the lease is for exactly these volumes. */
+export function isLeaseOf(lease: Lease, { nodeId, volumes }: Protected): boolean {
+  return lease.nodeId === nodeId && lease.volumes.join("\0") === volumes.join("\0");
+}
+
+/** The lease of a group, if it has one. */
+export function leaseOf(view: StoreView, group: Protected): Lease | undefined {
+  return view
+    .of(LEASES)
+    .list()
+    .find((lease) => isLeaseOf(lease, group));
+}

@@ -1,0 +1,165 @@
+// What a restore would have if a node died now, and whether a failover would make it.
+
+import type { Millis } from "@creel/shared";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
+import { hostnameOf } from "@creel/shared/node-name";
+import { isOftenEnough } from "@creel/shared/policy";
+import { restartConditionOf } from "@creel/shared/stack";
+import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
+import { standbyOf } from "../../state/locations/mod.ts";
+import {
+  acceptsTasks,
+  hasFailedDisk,
+  isDown,
+  isJob,
+  isReady,
+  type StoreView,
+} from "../../state/store/mod.ts";
+import { streamOf } from "../backups/continuous/status.ts";
+import { type Holding, holdingText } from "../backups/holding.ts";
+import { allHoldings } from "../backups/inventory.ts";
+import { continuousOf } from "../backups/labels.ts";
+import { currentCopy, groupsIn } from "../standby/groups.ts";
+import { hasEnoughManagers, isFailoverOn, leaseOf, type Protected } from "./policy.ts";
+
+/** docs/data/point-in-time-recovery.md */
+const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };
+/** What a refresh usually takes. If it takes longer, the copy's age shows that. */
+const REFRESH_MS = 30_000;
+
+/** A copy that outlives a volume's node. */
+export interface Source {
+  kind: "wal" | "standby" | "backup";
+  /** How much of the last writes it may lack. */
+  lossMs: number;
+}
+
+/** Why there would be no failover, and what to do about it. */
+export interface Blocker {
+  cause: string;
+  fix: string;
+}
+
+/** The one that loses the least. */
+export function bestSource(view: StoreView, holding: Holding, now: Millis): Source | undefined {
+  const { series, included, nodeId } = holding;
+  const sources: Source[] = [];
+  const stream = view.of(LOG_STREAMS).get(series);
+  if (stream && streamOf(view, series).Stream && !stream.trouble) {
+    const lossMs = stream.synchronous ? 0 : WAL_LOSS_MS.otherNode;
+    sources.push({ kind: "wal", lossMs: stream.receiverId === nodeId ? WAL_LOSS_MS.ownNode : lossMs });
+  }
+  const copy = standbyOf(view, holding);
+  const intervalMs = groupsIn(view).find(({ holdings }) => holdings.includes(holding))?.intervalMs ?? 0;
+  if (copy && isReady(view.node(copy.nodeId)))
+    sources.push({
+      kind: "standby",
+      lossMs: REFRESH_MS + (now - copy.time > intervalMs + REFRESH_MS / 2 ? now - copy.time : intervalMs),
+    });
+  const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
+  if (last) sources.push({ kind: "backup", lossMs: Math.max(now - last.time, 0) });
+  // a backup that has only just been made says nothing about tonight
+  const rank = ({ kind, lossMs }: Source): number =>
+    kind === "backup" ? Math.max(lossMs, 2 * intervalMs + WAL_LOSS_MS.ownNode) : lossMs;
+  return sources.sort((a, b) => rank(a) - rank(b))[0];
+}
+
+/** What keeps a service with this spec from running on another node. */
+export function specBlocker(view: StoreView, spec: ServiceSpec): Blocker | undefined {
+  if (view.nodes().filter((node) => fitsSpec(spec.task, node)).length < 2)
+    return { cause: `no second node meets the placement constraints of ${spec.name}`, fix: "loosen them" };
+  if (!isJob({ spec }) && restartConditionOf(spec) === "none")
+    return { cause: `${spec.name} is never restarted`, fix: "give it restart: unless-stopped" };
+  return undefined;
+}
+
+/** What keeps the managers from reacting to the next failure. */
+export function clusterBlocker(view: StoreView): Blocker | undefined {
+  if (!hasEnoughManagers(view))
+    return {
+      cause: "the cluster has fewer than three managers",
+      fix: "add managers: creel node promote, or creel node add --role manager",
+    };
+  if (!isFailoverOn(view)) return { cause: "a node has an older release", fix: "run creel cluster upgrade" };
+  const managers = view.nodes().filter(({ manager }) => manager);
+  const lost = managers.filter((node) => isDown(node) || hasFailedDisk(node));
+  if (2 * (managers.length - lost.length - 1) > managers.length) return undefined;
+  return {
+    cause: "the managers would lose their quorum with the next failure",
+    fix: `repair or replace ${lost.map(hostnameOf).join(", ")}`,
+  };
+}
+
+/** What rules a failover out, whatever the age of the copies. */
+export function setupBlocker(view: StoreView, { holdings, service, nodeId }: Protected): Blocker | undefined {
+  // a one-off task beside the service, such as a migration, need not run again
+  const services = holdings
+    .flatMap((each) => each.services)
+    .filter((each) => each === service || restartConditionOf(each.spec) !== "none");
+  const blocker = clusterBlocker(view) ?? services.map(({ spec }) => specBlocker(view, spec)).find(Boolean);
+  if (blocker) return blocker;
+  const foreign = allHoldings(view).find(
+    (each) => each.nodeId === nodeId && each.services.includes(service) && !holdings.includes(each),
+  );
+  if (foreign)
+    return {
+      cause: `it also needs ${holdingText(foreign.name)}, which stays on its node`,
+      fix: "add the label creel.standby to the service that writes there",
+    };
+  const spare = view.node(standbyOf(view, holdings[0])?.nodeId ?? "");
+  if (!spare || !isReady(spare) || acceptsTasks(spare)) return undefined;
+  return {
+    cause: `its standby copy is on ${hostnameOf(spare)}, which takes no tasks`,
+    fix: "activate that node, or drain it and wait for a new copy",
+  };
+}
+
+/** Whether a failover at this moment would stay within the allowed loss, even if that is not assured for later. */
+export function hasRecentCopies(view: StoreView, { holdings, maxLossMs }: Protected, now: Millis): boolean {
+  return holdings.every(
+    (each) => (bestSource(view, each, now)?.lossMs ?? Infinity) <= maxLossMs + REFRESH_MS,
+  );
+}
+
+/** Undefined if the group would fail over. */
+export function blockerOf(view: StoreView, group: Protected, now: Millis): Blocker | undefined {
+  const blocker = setupBlocker(view, group) ?? copyBlocker(view, group, now);
+  const lease = leaseOf(view, group);
+  if (blocker || lease?.state === "held") return blocker;
+  return { cause: "its tasks have no lease yet", fix: lease?.problem || "wait a few seconds" };
+}
+
+function copyBlocker(
+  view: StoreView,
+  { holdings, service, maxLossMs }: Protected,
+  now: Millis,
+): Blocker | undefined {
+  const standby = groupsIn(view).find((each) => each.holdings.includes(holdings[0]));
+  for (const holding of holdings) {
+    if (holding.state === "missing")
+      return {
+        cause: `${holdingText(holding.name)} is missing`,
+        fix: "mount its disk, or run creel backup restore --lost",
+      };
+    const source = bestSource(view, holding, now);
+    if (source?.kind !== "wal" && continuousOf(holding.services, holding.name)?.synchronous)
+      return {
+        cause: `the WAL of ${holdingText(holding.name)} cannot be restored`,
+        fix: "check its WAL stream: creel backup status",
+      };
+    if (source && source.kind !== "backup" && source.lossMs <= maxLossMs) continue;
+    const cause = `${holdingText(holding.name)} has no ${source ? "copy that is refreshed often enough" : "copy on another node"}`;
+    if (standby && !isOftenEnough(standby.intervalMs, maxLossMs))
+      return { cause, fix: "shorten creel.standby, or raise creel.failover" };
+    if (standby) return { cause, fix: currentCopy(view, standby)?.error || "wait for its standby copy" };
+    const hasWal = continuousOf(holding.services, holding.name);
+    return {
+      cause,
+      fix: hasWal
+        ? "check its WAL stream: creel backup status"
+        : `add the label creel.standby to ${service.spec.name}`,
+    };
+  }
+  return undefined;
+}

@@ -1,0 +1,113 @@
+// Keeps the stored leases and failovers in line with labels, volumes and restores.
+
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type Failover, Lease } from "@creel/shared/gen/cluster/v1/failover.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { ABSENT } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
+import { policyOf } from "@creel/shared/policy";
+import { isActive, isFenced, operationsIn } from "../../state/locations/mod.ts";
+import { isFinished, isReady, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
+import { allHoldings, recordedHoldings } from "../backups/inventory.ts";
+import { hasSourceFailed, isLeaseOf, type Protected } from "./policy.ts";
+
+/** A write that fails if the lease has changed meanwhile. */
+export function changed(lease: Lease, change: Partial<Lease>): ObjectWrite {
+  return LEASES.put({ ...lease, ...change }, lease.meta?.version);
+}
+
+/** The last restore that the lease's failover has begun. */
+export function restoreUnder(view: StoreView, { operationId }: Lease): Operation | undefined {
+  return view.of(OPERATIONS).get(operationId);
+}
+
+/** The writes that are due. They belong in one entry, so that a node never sees a gap between a lease and its successor. */
+export function recordWrites(view: StoreView, groups: Protected[], newId: () => string): ObjectWrite[] {
+  const writes: ObjectWrite[] = [];
+  const kept: Lease[] = [];
+  for (const lease of view.of(LEASES).list()) {
+    const failover = lease.recorded ? undefined : failoverOf(view, lease);
+    if (failover) writes.push(FAILOVERS.put(failover), changed(lease, { recorded: true, problem: "" }));
+    if (failover || isStillNeeded(view, lease, groups)) kept.push(lease);
+    else writes.push(LEASES.remove(lease.id, lease.meta.version));
+  }
+  for (const { nodeId, volumes } of groups) {
+    const isTaken = kept.some(
+      (lease) => lease.nodeId === nodeId && lease.volumes.some((name) => volumes.includes(name)),
+    );
+    if (!isTaken && isReady(view.node(nodeId)))
+      writes.push(LEASES.put(Lease.fromPartial({ id: newId(), nodeId, volumes, state: "pending" }), ABSENT));
+  }
+  return [
+    ...writes,
+    ...view
+      .of(FAILOVERS)
+      .list()
+      .flatMap((failover) => followKept(view, failover) ?? []),
+  ];
+}
+
+function isStillNeeded(view: StoreView, lease: Lease, groups: Protected[]): boolean {
+  const node = view.node(lease.nodeId);
+  if (lease.state !== "revoked") return node !== undefined && groups.some((group) => isLeaseOf(lease, group));
+  const restore = restoreUnder(view, lease);
+  if (restore && isActive(restore)) return true;
+  const isOld = (task: TaskRecord): boolean =>
+    !isFinished(task) && task.state >= TaskState.TASK_STATE_STARTING && isFenced(view, task);
+  return (
+    node !== undefined &&
+    (!isReady(node) || hasSourceFailed(view, lease) || view.recordsOnNode(node.id).some(isOld))
+  );
+}
+
+/** Once the lease's restore has switched over, whether or not the tasks then start. */
+function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
+  const restore = restoreUnder(view, lease);
+  if (
+    !restore ||
+    restore.phase <= Phase.PHASE_SWITCHING ||
+    restore.volumes.some(({ toCreatedAt }) => toCreatedAt === 0)
+  )
+    return undefined;
+  const holdings = allHoldings(view).filter(({ name }) => lease.volumes.includes(name));
+  const services = holdings
+    .filter(({ nodeId }) => nodeId === restore.toNodeId)
+    .flatMap((each) => each.services);
+  const service = services.find(({ spec }) => policyOf(spec).failover?.maxLossMs) ?? services[0];
+  return (
+    service && {
+      id: restore.id,
+      meta: undefined,
+      serviceId: service.id,
+      serviceName: service.spec.name,
+      fromNodeId: lease.nodeId,
+      toNodeId: restore.toNodeId,
+      stoppedAt: lease.stoppedAt,
+      volumes: restore.volumes.map(({ name, points }) => ({
+        name,
+        reached: points?.reached ?? 0,
+        kept: name,
+      })),
+    }
+  );
+}
+
+/** When the data comes back to the old node, what was there gets another name. If the operator adopts that instead, the failover is undone. */
+function followKept(view: StoreView, failover: Failover): ObjectWrite | undefined {
+  const arrivals = operationsIn(view)
+    .filter(({ id, toNodeId }) => Number(id) > Number(failover.id) && toNodeId === failover.fromNodeId)
+    .flatMap(({ volumes }) => volumes);
+  const isAdopted = ({ name }: { name: string }): boolean =>
+    !arrivals.some((each) => each.name === name) &&
+    recordedHoldings(view, name).some(({ nodeId }) => nodeId === failover.fromNodeId);
+  if (failover.volumes.every(isAdopted)) return FAILOVERS.remove(failover.id);
+  const volumes = failover.volumes.map((volume) => {
+    const kept = arrivals.find((each) => each.name === volume.kept && each.kept !== "")?.kept;
+    return kept ? { ...volume, kept } : volume;
+  });
+  return volumes.every((volume, i) => volume === failover.volumes[i])
+    ? undefined
+    : FAILOVERS.put({ ...failover, volumes }, failover.meta?.version);
+}

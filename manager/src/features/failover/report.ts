@@ -1,0 +1,149 @@
+// What users are told about failovers.
+
+import { type Millis, minOf, type WhyCause } from "@creel/shared";
+import type { FailoverState, FailoverStatus } from "@creel/shared/api/failover";
+import type { Risk } from "@creel/shared/api/status";
+import type { Failover } from "@creel/shared/gen/cluster/v1/failover.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { WithMeta } from "@creel/shared/kind";
+import { FAILOVERS } from "@creel/shared/kinds/failover";
+import { type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { newCause } from "../../diagnostics/causes/format.ts";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import { replacementOf, replacementText } from "../../state/locations/mod.ts";
+import {
+  isDown,
+  isReady,
+  isRebooting,
+  isShuttingDown,
+  type StoreView,
+  stackOf,
+} from "../../state/store/mod.ts";
+import { secondText } from "../backups/continuous/points.ts";
+import { holdingText } from "../backups/holding.ts";
+import { hasSourceFailed, isFailoverOn, leaseOf, type Protected, protectedIn } from "./policy.ts";
+import { blockerOf } from "./readiness.ts";
+import { restoreUnder } from "./records.ts";
+
+/** For `creel failover ls`. */
+export function statusOf(view: StoreView, group: Protected, now: Millis): FailoverStatus {
+  const [State, Message] = stateOf(view, group, now);
+  return {
+    Service: group.service.spec.name,
+    Volumes: group.volumes,
+    Node: nodeName(view, group.nodeId),
+    MaxLossSeconds: group.maxLossMs / 1000,
+    State,
+    Message,
+  };
+}
+
+function stateOf(view: StoreView, group: Protected, now: Millis): [FailoverState, string] {
+  const [node, lease] = [view.node(group.nodeId), leaseOf(view, group)];
+  if (!hasSourceFailed(view, group)) {
+    const blocker = blockerOf(view, group, now);
+    return blocker ? ["not ready", `${blocker.cause}: ${blocker.fix}`] : ["ready", ""];
+  }
+  const running = replacementOf(view, group.holdings[0].name);
+  if (running?.kind === "restore")
+    return ["restoring", `${replacementText(view, running)}, as operation ${running.id}`];
+  if (isRebooting(node, now) || (lease?.state === "held" && (lease.extended || isShuttingDown(node))))
+    return [
+      "waiting",
+      "its node has 10 minutes to come back; creel failover promote --accept-loss ends the wait",
+    ];
+  if (!isFailoverOn(view)) return ["blocked", blockerOf(view, group, now)?.cause ?? ""];
+  if (!lease || lease.state === "pending")
+    return ["blocked", "it was not ready to fail over, so its tasks had no lease and may still be running"];
+  const restore = restoreUnder(view, lease);
+  const problem = lease.problem || (restore && `its restore has failed: ${restore.message}`);
+  return problem ? ["blocked", problem] : ["waiting", "its lease has to expire first"];
+}
+
+function manualAdvice(view: StoreView, { nodeId }: Protected): string {
+  const node = nodeName(view, nodeId);
+  if (!isDown(view.node(nodeId))) return `repair the disk of ${node}, or run: creel backup restore --lost`;
+  return `wait for ${node}, or make sure that it is off and run: creel backup restore --lost`;
+}
+
+/** Failovers that have happened, and those that cannot. */
+export function failoverFindings(view: StoreView, now: Millis): Finding[] {
+  const lost = protectedIn(view).filter((group) => hasSourceFailed(view, group));
+  const blocked = lost.flatMap((group): Finding | [] => {
+    const { State, Message, Service, Node } = statusOf(view, group, now);
+    if (State !== "blocked") return [];
+    return {
+      ID: `failover/${group.nodeId}/${group.volumes[0]}`,
+      Kind: "failover-blocked",
+      Severity: "critical",
+      Subject: serviceSubject(group.service),
+      Summary: `${Service} cannot fail over from ${Node}`,
+      since: leaseOf(view, group)?.stoppedAt || (view.node(group.nodeId)?.status?.since ?? now),
+      alertDelay: 10_000,
+      silencedWith: [stackOf(group.service) ?? Service],
+      causes: () => [Message, manualAdvice(view, group)],
+    };
+  });
+  return [
+    ...blocked,
+    ...view
+      .of(FAILOVERS)
+      .list()
+      .map((each) => findingOf(view, each)),
+  ];
+}
+
+function findingOf(
+  view: StoreView,
+  { id, meta, serviceId, serviceName, fromNodeId, toNodeId, stoppedAt, volumes }: WithMeta<Failover>,
+): Finding {
+  const from = nodeName(view, fromNodeId);
+  const since = minOf(volumes.map(({ reached }) => reached));
+  const loss =
+    since >= stoppedAt
+      ? "no write was lost"
+      : `writes from ${secondText(since)} to ${secondText(stoppedAt)} may be missing`;
+  return {
+    ID: `failover/${id}`,
+    Kind: "failed-over",
+    Severity: "warning",
+    Subject: { Kind: "service", ID: serviceId, Name: serviceName },
+    Summary: `${serviceName} failed over from ${from} to ${nodeName(view, toNodeId)}: ${loss}`,
+    since: meta.createdAt,
+    alertDelay: 0,
+    causes: () => [
+      `the old data is on ${from}, in ${volumes.map(({ kept }) => holdingText(kept)).join(", ")}`,
+      `when you have recovered what you need, run: creel failover ack ${serviceName}`,
+    ],
+  };
+}
+
+/** The services that have the label, and would not fail over. */
+export function failoverRisks(view: StoreView): Risk[] {
+  return protectedIn(view).flatMap((group): Risk | [] => {
+    const blocker =
+      isReady(view.node(group.nodeId)) && !hasSourceFailed(view, group) && blockerOf(view, group, view.time);
+    if (!blocker) return [];
+    return {
+      Kind: "no-failover",
+      Subject: serviceSubject(group.service),
+      Summary: `${group.service.spec.name} would not fail over: ${blocker.cause}`,
+      Advice: blocker.fix,
+    };
+  });
+}
+
+/** For `creel why`, so that nobody restores by hand what is about to fail over. */
+export function failoverCauses(view: StoreView, service: Service): WhyCause[] {
+  return protectedIn(view)
+    .filter(
+      (group) =>
+        hasSourceFailed(view, group) && group.holdings.some(({ services }) => services.includes(service)),
+    )
+    .flatMap((group) => {
+      const { State, Message } = statusOf(view, group, view.time);
+      if (State === "restoring") return [];
+      const advice = State === "blocked" ? `; ${manualAdvice(view, group)}` : "";
+      return newCause("volume-lost", view.time, `its automatic failover is ${State}: ${Message}${advice}`);
+    });
+}

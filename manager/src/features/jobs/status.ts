@@ -1,0 +1,69 @@
+import type { Millis } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { ServiceState } from "@creel/shared/api/overview";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { factsIn } from "@creel/shared/service-facts";
+import { causeLines, type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { endText, taskName } from "../../diagnostics/causes/format.ts";
+import type { Replicas } from "../../diagnostics/causes/replicas.ts";
+import { START_MS } from "../../diagnostics/causes/shortfall.ts";
+import type { Verdict } from "../../diagnostics/causes/verdict.ts";
+import { nodeDownId } from "../../diagnostics/status/nodes.ts";
+import { whyService } from "../../diagnostics/why/service.ts";
+import { scheduleCauses } from "./describe.ts";
+import { openRun } from "./runs.ts";
+
+/** A failure lasts until a run succeeds. */
+export function jobFinding(
+  facts: Facts,
+  job: Service,
+  { replicas, shortfall }: Verdict,
+): Finding | undefined {
+  const { view, now } = facts;
+  const Subject = serviceSubject(job);
+  const finding = (what: string, since: Millis, causes: () => string[]): Finding => ({
+    ID: `service/${job.id}`,
+    Kind: "job-failed",
+    Severity: "warning",
+    Subject,
+    Summary: `job ${Subject.Name}${what}`,
+    since,
+    alertDelay: 0,
+    causes,
+  });
+  // the user of a one-off task sees how it ends
+  if (factsIn(job.spec.labels).runOf !== undefined || isResting(job)) return undefined;
+  if (hasSchedule(job.spec)) {
+    const [cause] = scheduleCauses(job);
+    if (cause) return finding(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);
+    if (!isInRun(job)) return undefined;
+  }
+  const { desired, completed } = replicas;
+  if (completed >= desired) return undefined;
+  if (shortfall?.code === "failing") {
+    const { task } = shortfall;
+    return finding(" has failed", task.updatedAt, () => [`${taskName(view, task)}: ${endText(view, task)}`]);
+  }
+  // a job's task may wait for its turn, or for its next attempt
+  if (shortfall && now - shortfall.since >= START_MS) {
+    const causes = () => causeLines(whyService(facts, job));
+    const { since } = shortfall;
+    const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
+    if (!lostNodeId) return finding(" does not start", since, causes);
+    return { ...finding(" waits for its node", since, causes), CausedBy: nodeDownId(lostNodeId) };
+  }
+  const progress = `: ${completed} of ${plural(desired, "task")} completed`;
+  return { ...finding(progress, job.jobStatus?.lastExecution ?? now, () => []), Severity: "pending" };
+}
+
+export function jobState(job: Service, { desired, completed }: Replicas, finding?: Finding): ServiceState {
+  if (finding && finding.Severity !== "pending") return "failed";
+  if (hasSchedule(job.spec)) return isInRun(job) ? "running" : "scheduled";
+  if (desired === 0 || isResting(job)) return "stopped";
+  return completed >= desired ? "completed" : "running";
+}
+
+function isInRun({ jobStatus }: Service): boolean {
+  return jobStatus !== undefined && Boolean(openRun(jobStatus));
+}

@@ -1,0 +1,90 @@
+// What `creel why` and `creel status` say about members.
+import { maxOf, type WhyCause } from "@creel/shared";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { newCause, nodeName, taskName } from "../../diagnostics/causes/format.ts";
+import { checkResults, lacksAddress, unaddressedText } from "../../diagnostics/causes/members.ts";
+import { memberNames, memberWaits, rosterOf } from "../../orchestration/loops/member-turns.ts";
+import { addressedTasks } from "../../state/feature-state/mod.ts";
+import { hasMemberCheck, hasMembers, passingMembers, type StoreView } from "../../state/store/mod.ts";
+
+/** An election takes its time. */
+const ALERT_DELAY_MS = 60_000;
+
+/** Which members wait, and which have the address. With `nodeId`, only the waits of those on that node. */
+export function memberCauses(view: StoreView, service: Service, nodeId?: string): WhyCause[] {
+  if (!hasMembers(service)) return [];
+  const waits = memberWaits(view, service)
+    .filter(({ task }) => nodeId === undefined || task.nodeId === nodeId)
+    .map(({ task, text }) =>
+      newCause("member-wait", view.time, text, { tasks: [taskName(view, task)], count: 1 }),
+    );
+  if (nodeId !== undefined || !hasMemberCheck(service)) return waits;
+  if (lacksAddress(view, service))
+    return [...waits, newCause("member-address", lastChange(view, service), unaddressedText(view, service))];
+  const addressed = addressedTasks(view, service).map((task) => {
+    const text = `${memberNames(service, [task.slot])} on ${nodeName(view, task.nodeId)} has the service's address`;
+    return newCause("member-address", task.updatedAt, text);
+  });
+  const rivals = rivalsText(view, service);
+  return [...waits, ...addressed, ...(rivals ? [newCause("member-address", 0, rivals)] : [])];
+}
+
+/** Changes that wait for a missing member, an address that leads nowhere, and several primaries. */
+export function memberFindings({ view }: Facts): Finding[] {
+  return view
+    .services()
+    .filter(hasMembers)
+    .flatMap((service) => {
+      const Subject = serviceSubject(service);
+      const since = lastChange(view, service);
+      const common = { Subject, since, alertDelay: ALERT_DELAY_MS };
+      const findings: Finding[] = [];
+      const waits = memberWaits(view, service);
+      if (waits[0])
+        findings.push({
+          ...common,
+          ID: `members/${service.id}`,
+          Kind: "member-waits",
+          // a member that stays away is a problem of its own
+          Severity: "pending",
+          Summary: `${Subject.Name}: ${waits[0].text}`,
+          causes: () => waits.slice(1).map(({ text }) => text),
+        });
+      const { healthy, missing } = rosterOf(view, service);
+      const rivals = rivalsText(view, service);
+      const ofAddress = { ...common, ID: `address/${service.id}`, Kind: "member-address" } as const;
+      if (lacksAddress(view, service) && healthy.length > 0)
+        findings.push({
+          ...ofAddress,
+          Severity: "critical",
+          Summary: `the address of ${Subject.Name} points to no member`,
+          causes: () => [
+            ...checkResults(view, service),
+            ...(missing.length > 0 ? [`missing: ${memberNames(service, missing)}`] : []),
+          ],
+        });
+      else if (rivals)
+        findings.push({
+          ...ofAddress,
+          Severity: "warning",
+          Summary: `${Subject.Name} has several primaries`,
+          causes: () => [rivals],
+        });
+      return findings;
+    });
+}
+
+function rivalsText(view: StoreView, service: Service): string | undefined {
+  const slots = passingMembers(view, service).map(({ slot }) => slot);
+  return service.spec.task.members?.hasPrimary && slots.length > 1
+    ? `${memberNames(service, slots)} pass the check for the primary; only the first of them gets connections`
+    : undefined;
+}
+
+function lastChange(view: StoreView, service: Service): number {
+  return maxOf(
+    view.recordsOfService(service.id).map(({ updatedAt }) => updatedAt),
+    service.meta?.updatedAt ?? 0,
+  );
+}

@@ -1,0 +1,30 @@
+import { minOf } from "@creel/shared";
+import type { ManagerFeature } from "../../feature.ts";
+import type { Loop } from "../../orchestration/loops/loop.ts";
+import { rosterOf } from "../../orchestration/loops/member-turns.ts";
+import { hasMembers } from "../../state/store/mod.ts";
+import { memberCauses, memberFindings } from "./describe.ts";
+
+/** Brings a round when a member has settled, in which the next one has its turn. */
+const turns: Loop = (view, _changed, { now }) => {
+  const rosters = view
+    .services()
+    .filter(hasMembers)
+    .map((service) => rosterOf(view, service))
+    .filter(({ turns, settledAt }) => turns.length > 0 && settledAt > now);
+  return rosters.length > 0
+    ? { actions: [], wakeAt: minOf(rosters.map(({ settledAt }) => settledAt)) }
+    : { actions: [] };
+};
+
+/** Replicas that form a cluster of their own. The rule that the core's loops obey is in loops/member-turns.ts. */
+export const members = {
+  checkService: ({ name, task }) =>
+    task.members && task.networks.length === 0
+      ? [`service ${name}: its members have no DNS names without an overlay network`]
+      : [],
+  loops: () => [{ name: "member turns", run: turns }],
+  serviceCauses: memberCauses,
+  nodeCauses: (view, node) => view.services().flatMap((service) => memberCauses(view, service, node.id)),
+  findings: memberFindings,
+} satisfies ManagerFeature;

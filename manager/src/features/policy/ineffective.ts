@@ -1,0 +1,155 @@
+// Finds the settings that cannot take effect.
+
+import type { Risk, Subject } from "@creel/shared/api/status";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { deployedServices } from "@creel/shared/kinds/deployment";
+import { type Labels, labelErrors } from "@creel/shared/labels";
+import { hostnameOf } from "@creel/shared/node-name";
+import { mountText, nameCandidates, policyOf, volumeBackupOf } from "@creel/shared/policy";
+import { hostPathOf } from "@creel/shared/volume-mounts";
+import { serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { clusterSubject, nodeSubject } from "../../diagnostics/status/nodes.ts";
+import { isPreview } from "../../state/feature-state/mod.ts";
+import { hasLeft, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { owningServices } from "../backups/labels.ts";
+import { configIn } from "../backups/settings.ts";
+import { hasEnoughManagers } from "../failover/policy.ts";
+import { clusterBlocker, specBlocker } from "../failover/readiness.ts";
+
+/** Leaves room for the other risks in the status. */
+const MAX_RISKS = 20;
+const NO_COPY = "creel.failover needs creel.standby or creel.backup.continuous";
+
+interface Named {
+  name: string;
+  labels: Labels;
+}
+
+const about = ({ name }: ServiceSpec, text: string): string =>
+  text.startsWith(`service ${name} `) ? text : `service ${name}: ${text}`;
+
+/** The warnings for a service that is created or updated. */
+export function ineffectiveInService(
+  view: StoreView,
+  spec: ServiceSpec,
+  inPreview: boolean = isPreview(view, stackOf({ spec })),
+): string[] {
+  return [...ownIssues(view, spec, inPreview), ...(inPreview ? [] : missingInCluster(view, spec))];
+}
+
+/** What `creel up` adds during an outage. `--strict` ignores it, so that a fix can still be deployed. */
+export function suspendedInDeployment(view: StoreView, { content, preview }: Deploy): string[] {
+  const blocker = !preview && hasEnoughManagers(view) && clusterBlocker(view);
+  if (!blocker || !content?.services.some(({ spec }) => policyOf(spec).failover)) return [];
+  return [`no service will fail over, because ${blocker.cause}: ${blocker.fix}`];
+}
+
+/** What `creel up` lists at its end. */
+export function ineffectiveInDeployment(
+  view: StoreView,
+  { stack, content, preview, partial }: Deploy,
+): string[] {
+  if (!content) return [];
+  const names = content.services.map(({ spec }) => spec.name);
+  // the label may be on another service that mounts the same data
+  const hasCopies = content.services
+    .map(({ spec }) => policyOf(spec))
+    .some(({ standby, backup }) => standby ?? backup.continuous);
+  const inPreview = preview !== undefined || isPreview(view, stack);
+  return [
+    ...content.services.flatMap(({ spec, ignored }) => [
+      ...ineffectiveInService(view, spec, inPreview),
+      ...(inPreview || partial ? [] : missingServices(view, spec, names)),
+      ...(inPreview || partial || hasCopies || !policyOf(spec).failover ? [] : [about(spec, NO_COPY)]),
+      ...ignored.map((text) => about(spec, text)),
+    ]),
+    ...content.networks.flatMap((spec) => objectIssues("network", spec)),
+    ...content.secrets.flatMap(({ spec }) => objectIssues("secret", spec)),
+    ...content.configs.flatMap(({ spec }) => objectIssues("config", spec)),
+  ];
+}
+
+/** Without what the cluster lacks: backups, standby copies and failover report that themselves. */
+export function ineffectiveRisks(view: StoreView): Risk[] {
+  const risks: Risk[] = [];
+  const add = (Subject: Subject, texts: string[]): void => {
+    for (const Summary of texts)
+      risks.push({ Kind: "ineffective-setting", Subject, Summary, Advice: "correct or remove the setting" });
+  };
+  for (const [stack, services] of Map.groupBy(view.services(), stackOf)) {
+    const ignored = new Map(deployedServices(view, stack).map((each) => [each.spec.name, each.ignored]));
+    for (const service of services) {
+      const { spec } = service;
+      const dropped = (ignored.get(spec.name) ?? []).map((text) => about(spec, text));
+      const missing = isPreview(view, stack) ? [] : missingServices(view, spec, [...ignored.keys()]);
+      add(serviceSubject(service), [
+        ...missing,
+        ...ownIssues(view, spec, isPreview(view, stack)),
+        ...dropped,
+      ]);
+    }
+  }
+  for (const kind of ["network", "secret", "config"] as const)
+    for (const object of view[`${kind}s`]()) {
+      const stack = stackOf(object);
+      add(
+        stack ? { Kind: "stack", ID: stack, Name: stack } : clusterSubject(view),
+        objectIssues(kind, object.spec),
+      );
+    }
+  for (const node of view.nodes())
+    add(nodeSubject(node), objectIssues("node", { ...node.spec, name: hostnameOf(node) }));
+  const cut = risks.splice(MAX_RISKS);
+  if (cut.length > 0) add(clusterSubject(view), [`further settings without effect: ${cut.length}`]);
+  return risks;
+}
+
+function objectIssues(kind: "network" | "secret" | "config" | "node", { name, labels }: Named): string[] {
+  return labelErrors(labels, kind).map((text) => `${kind} ${name}: ${text}`);
+}
+
+/** A preview lacks ports, backups and copies on purpose, so only its mistakes count. */
+function ownIssues(view: StoreView, spec: ServiceSpec, inPreview: boolean): string[] {
+  const issues = policyOf(spec).issues.filter(({ kind }) => !inPreview || kind !== "unused");
+  return [...issues.map(({ text }) => text), ...(inPreview ? [] : foreignData(view, spec))].map((text) =>
+    about(spec, text),
+  );
+}
+
+/** Labels that would apply to data of another owner. Those of a service with data of its own are taken to be meant for that. */
+function foreignData(view: StoreView, spec: ServiceSpec): string[] {
+  const { data, backup, standby, failover } = policyOf(spec);
+  const isForAll = data.written.length === 0 && (standby || failover || backup.schedule);
+  return spec.task.container.mounts.flatMap((mount) => {
+    const { isEnabled, schedule } = volumeBackupOf(mount);
+    const isLabelled = isForAll || backup.dump?.mount === mount || isEnabled === false || schedule;
+    if (!mount.readOnly || !isLabelled) return [];
+    const owners = owningServices([{ spec }, ...view.services()], hostPathOf(mount) ?? mount.source);
+    if (owners.some((each) => each.spec === spec)) return [];
+    return `its labels have no effect on ${mountText(mount)}, which it only reads: set them in the stack that writes to it`;
+  });
+}
+
+/** `planned`: the services that a deployment may yet create. */
+function missingServices(view: StoreView, spec: ServiceSpec, planned: string[]): string[] {
+  const exists = (name: string): boolean => planned.includes(name) || view.serviceByName(name) !== undefined;
+  return policyOf(spec)
+    .references.filter(({ name }) => !nameCandidates(spec, name).some(exists))
+    .map(({ label, name }) => about(spec, `the label ${label} names ${name}, but there is no such service`));
+}
+
+function missingInCluster(view: StoreView, spec: ServiceSpec): string[] {
+  const { backup, standby, failover } = policyOf(spec);
+  const wantsBackups = backup.isEnabled ?? backup.schedule ?? backup.dump ?? backup.continuous;
+  const blocker = failover && hasEnoughManagers(view) && specBlocker(view, spec);
+  const texts = [
+    blocker && `will not fail over, because ${blocker.cause}: ${blocker.fix}`,
+    wantsBackups && !configIn(view)?.repository && "is not backed up until you run creel backup init",
+    standby &&
+      view.nodes().filter((node) => !hasLeft(node)).length < 2 &&
+      "gets no standby copy until the cluster has a second node",
+    failover && !hasEnoughManagers(view) && "will not fail over until the cluster has three managers",
+  ];
+  return texts.flatMap((text) => (text ? `service ${spec.name} ${text}` : []));
+}

@@ -1,0 +1,36 @@
+import type { ManagerFeature } from "../../feature.ts";
+import { procedureController, procedureLoop } from "../procedures/workflow.ts";
+import { awaitsCopy } from "./copy.ts";
+import { previewExpiry } from "./expiry.ts";
+import { checkIsolation } from "./isolation.ts";
+import { checkTasks, fitContent, fitService } from "./limits.ts";
+import { PREVIEW_REMOVAL, previewRemovals } from "./removal.ts";
+import { openPreview, removePreview, withPreview } from "./requests.ts";
+import { PREVIEW_WRITES } from "./writes.ts";
+
+/** Stacks that show a branch for a while, within limits. */
+export const previews = {
+  requests: {
+    openPreview: { propose: openPreview, retries: true },
+    removePreview: { propose: removePreview, retries: true },
+  },
+  writes: PREVIEW_WRITES,
+  fitService,
+  fitDeployment: fitContent,
+  extendDeployment: withPreview,
+  holdDeployment: awaitsCopy,
+  checkService(spec, existing, { view }) {
+    checkTasks(spec, existing?.spec, view);
+    return checkIsolation(spec, existing?.spec, view);
+  },
+  loops: ({ planning }) => (planning ? [] : [{ name: "previews", run: previewExpiry }]),
+  // before the reaper, which deletes the tasks that tell of failed hooks
+  firstLoops: ({ planning, checks }) =>
+    planning
+      ? []
+      : [
+          { name: "preview removal steps", run: procedureLoop(PREVIEW_REMOVAL, checks) },
+          { name: "preview removals", run: previewRemovals },
+        ],
+  controllers: (parts) => ({ "preview removals from nodes": procedureController(PREVIEW_REMOVAL, parts) }),
+} satisfies ManagerFeature;

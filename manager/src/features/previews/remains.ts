@@ -1,0 +1,133 @@
+// The further steps of a preview's removal.
+import { isDeepStrictEqual } from "node:util";
+import { messageOf } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
+import type { StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import {
+  type PreviewRemains,
+  type StackResourcesServer,
+  StackResourcesService,
+} from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import { OWNERSHIPS } from "@creel/shared/kinds/owners";
+import { PREVIEWS, previewOf } from "@creel/shared/kinds/previews";
+import { envOf, STACK_ENV } from "@creel/shared/kinds/stack-env";
+import { ownershipId } from "@creel/shared/owners";
+import { openNode } from "../../cluster/grpc/addresses.ts";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import { Locations, putVolume } from "../../state/locations/mod.ts";
+import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
+import type { Progress, StepIo, Turn } from "../procedures/procedure.ts";
+import { imagesOf } from "./expiry.ts";
+
+const TIMEOUT_MS = 10 * 60_000;
+const MAX_OBSTACLE = 300;
+
+/** Has each node remove the preview's volumes, images and logs, also one that was down at the time. */
+export async function clearNodes(
+  { view, procedure }: Turn<StackRemoval>,
+  io: StepIo,
+): Promise<Progress<StackRemoval>> {
+  const preview = previewOf(view, procedure.subject);
+  if (!preview) return {};
+  const remains = remainsOf(view, preview);
+  const results = await Promise.all(
+    Object.entries(preview.nodes).map(async ([id, before]) => {
+      const node = view.node(id);
+      const obstacle = node && (isReady(node) ? await clear(io, node, remains) : before);
+      return obstacle === undefined ? [] : [[id, obstacle] as const];
+    }),
+  );
+  const nodes = Object.fromEntries(results.flat());
+  const writes = isDeepStrictEqual(nodes, { ...preview.nodes })
+    ? []
+    : [PREVIEWS.put({ ...preview, nodes }, preview.meta.version)];
+  const left = Object.keys(nodes);
+  if (left.length === 0) return { writes };
+  return {
+    writes,
+    waiting: `waiting for ${left.map((id) => nodeName(view, id)).join(", ")}`,
+    stalled: left.every((id) => isDown(view.node(id))),
+  };
+}
+
+/** Undefined if the node has nothing left; otherwise the obstacle, which may be empty. */
+async function clear(
+  { peers, signal }: StepIo,
+  node: Node,
+  remains: PreviewRemains,
+): Promise<string | undefined> {
+  using peer = openNode<StackResourcesServer>(peers, StackResourcesService, node, TIMEOUT_MS);
+  try {
+    // A task that was just starting may leave something after this call, so only one that finds nothing is the last.
+    const { removed } = await peer.calls.removePreview(remains, { signal });
+    return removed || reportsVolumes(node, remains) ? "" : undefined;
+  } catch (error) {
+    return messageOf(error).slice(0, MAX_OBSTACLE).toWellFormed();
+  }
+}
+
+function remainsOf(
+  view: StoreView,
+  { id: stack, copiedVolumes, repositories, images }: Preview,
+): PreviewRemains {
+  const mounted = view
+    .services()
+    .flatMap(({ spec }) => spec.task.container.mounts.map(({ source }) => source));
+  const ownerOf = (repository: string) => view.of(OWNERSHIPS).get(ownershipId("image", repository))?.stack;
+  return {
+    stack,
+    copiedVolumes,
+    sharedVolumes: mounted.filter((name) => name.startsWith(`${stack}_`)),
+    repositories: repositories.filter((each) => (ownerOf(each) ?? stack) === stack),
+    images,
+    neededImages: imagesOf(view, (other) => other !== stack),
+  };
+}
+
+/** Until the node has reported them gone, its volumes would keep the name from a new preview. */
+function reportsVolumes(
+  { description }: Node,
+  { stack, copiedVolumes, sharedVolumes }: PreviewRemains,
+): boolean {
+  const ownerOf = (name: string) =>
+    description?.volumeFacts?.stacks[name] ?? (copiedVolumes.includes(name) && stack);
+  return (description?.volumes ?? []).some(
+    (name) => name.startsWith(`${stack}_`) && ownerOf(name) === stack && !sharedVolumes.includes(name),
+  );
+}
+
+/** Removes the preview's record last, which frees its name. */
+export function forgetPreview({
+  view,
+  procedure: { subject: stack },
+}: Turn<StackRemoval>): Progress<StackRemoval> {
+  const actions = lostVolumes(view, stack);
+  return actions.length > 0 ? { actions } : { writes: [PREVIEWS.remove(stack), ...recordsOf(view, stack)] };
+}
+
+/** The removal of what the cluster would otherwise keep of a stack for ever. */
+function recordsOf(view: StoreView, stack: string): ObjectWrite[] {
+  const owned = view
+    .of(OWNERSHIPS)
+    .list()
+    .filter((each) => each.stack === stack);
+  return [
+    ...owned.map(({ id }) => OWNERSHIPS.remove(id)),
+    ...envOf(view, stack).map(({ id }) => STACK_ENV.remove(id)),
+  ];
+}
+
+/** Forgets the preview's volumes on nodes that have left the cluster, which would keep its name from a new one. */
+function lostVolumes(view: StoreView, stack: string): Action[] {
+  const isOwn = (name: string) => name.startsWith(`${stack}_`);
+  return view
+    .volumes()
+    .filter(({ id }) => isOwn(id) && Locations.of(view).servicesOf(id).length === 0)
+    .filter(({ copies }) =>
+      copies.every(({ nodeId, users }) => !view.node(nodeId) && Object.keys(users).every(isOwn)),
+    )
+    .map(({ id, meta }) => putVolume(id, [], meta?.version));
+}

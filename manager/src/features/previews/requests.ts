@@ -1,0 +1,184 @@
+// How a stack becomes a preview, and how that is renewed. No other code makes the record by which its data is removed.
+import { CreelError, invalid, type Millis } from "@creel/shared";
+import { PREVIEW_PREFIX, PREVIEW_PREFIX_RULE } from "@creel/shared/api/previews";
+import { humanDuration } from "@creel/shared/duration";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type OpenPreview, Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
+import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { repositoryOf } from "@creel/shared/image-reference";
+import { ABSENT, write } from "@creel/shared/kind";
+import { deploymentsOf } from "@creel/shared/kinds/deployment";
+import {
+  DEFAULT_LIFETIME_MS,
+  expiryOf,
+  PREVIEW_SETTINGS,
+  PREVIEWS,
+  previewLimits,
+  previewOf,
+  previewSettings,
+} from "@creel/shared/kinds/previews";
+import { recordOf } from "@creel/shared/kinds/stack-record";
+import { STACK_NAME } from "@creel/shared/stack";
+import { type Proposal, type RequestContext, withWrites } from "../../control/proposal.ts";
+import { type StoreView, stackOf } from "../../state/store/mod.ts";
+import { checkMayCopy, copyFor } from "./copy.ts";
+import { beginRemoval } from "./expiry.ts";
+import { beingRemoved } from "./isolation.ts";
+import { fitted } from "./limits.ts";
+
+/** How long a preview is kept at least for a client that builds its images. */
+const BUILD_MS = 3_600_000;
+const MAX_REPOSITORIES = 1_000;
+/** Beyond so many prefixes, one is reserved only while it has previews. */
+const MAX_RESERVED = 500;
+
+/** Makes a preview without services, or keeps one from expiring before its next deployment. */
+export function openPreview(request: OpenPreview, { view, clock }: RequestContext): Proposal {
+  const now = clock.now();
+  const preview = opened(view, request, request.repositories);
+  checkMayCopy(view, request);
+  const isKept = expiryOf(view, preview) >= now + BUILD_MS;
+  const next = isKept ? preview : { ...preview, renewedAt: now, lifetime: BUILD_MS };
+  return { actions: [write(writesOf(view, next))], id: request.stack, warnings: [] };
+}
+
+/** Makes or renews the preview of a deployment, in one step with it. Refuses an ordinary deployment to a preview. */
+export function withPreview(proposal: Proposal, request: Deploy, { view, clock }: RequestContext): Proposal {
+  const { stack, content, preview: asked } = request;
+  const stored = previewOf(view, stack);
+  if (!asked || !content) {
+    if (stored?.state === "removing") throw beingRemoved(stored);
+    if (!stored || !content) return proposal;
+    throw new CreelError("conflict", {
+      message: `stack ${stack} is the preview ${stored.name}, and expires with its data: deploy it with --preview, or choose another stack`,
+    });
+  }
+  if (asked.mustExist && !stored)
+    throw new CreelError("conflict", {
+      message: `the preview ${asked.name} was removed while this deployment was being prepared`,
+    });
+  const specs = content.services.map(({ spec }) => spec);
+  const built = specs.map(({ task }) => repositoryOf(task.container.image)).filter(isRepositoryOf(stack));
+  const preview = opened(view, { ...asked, stack }, [...asked.repositories, ...built]);
+  const now = clock.now();
+  const copy = copyFor(view, preview, { ...asked, stack }, specs, now);
+  const next = { ...copy.preview, renewedAt: now, lifetime: asked.lifetime || DEFAULT_LIFETIME_MS };
+  return {
+    ...withWrites(proposal, [...copy.writes, ...writesOf(view, next)]),
+    warnings: [
+      ...proposal.warnings,
+      ...lifetimeWarnings(view, asked.lifetime),
+      ...specs.flatMap((spec) => fitted(spec, previewLimits(view)).warnings),
+      ...copy.notes,
+    ],
+  };
+}
+
+/** Begins the removal of a preview. */
+export function removePreview(stack: string, { view }: RequestContext): Proposal {
+  const preview = previewOf(view, stack);
+  if (!preview) throw new CreelError("no_such_preview", { stack });
+  return {
+    actions: preview.state === "removing" ? [] : [beginRemoval(view, preview)],
+    id: stack,
+    warnings: [],
+  };
+}
+
+const isRepositoryOf = (stack: string) => (name: string) =>
+  name.startsWith(`${stack}_`) && /^[\w.-]+$/.test(name);
+
+/** The record with these repositories: the stored one, or a new one. Throws unless the stack is this very preview, or can become it. */
+function opened(view: StoreView, { stack, name, prefix }: OpenPreview, repositories: string[]): Preview {
+  checkPrefix(prefix);
+  if (
+    !STACK_NAME.test(stack) ||
+    !stack.startsWith(`${prefix}-`) ||
+    !/^[a-z0-9][a-z0-9-]*$/.test(stack.slice(prefix.length + 1))
+  )
+    throw invalid(
+      `the stack of a preview must be named ${prefix}-NAME, with lowercase letters, digits and dashes, not ${stack}`,
+    );
+  if (name === "" || /\p{Cc}/u.test(name)) throw invalid("the name of a preview must be one line of text");
+  const foreign = repositories.find((each) => !isRepositoryOf(stack)(each));
+  if (foreign !== undefined)
+    throw invalid(`the images of the preview must begin with ${stack}_, and ${foreign} does not`);
+  const stored = previewOf(view, stack);
+  if (stored?.state === "removing") throw beingRemoved(stored);
+  if (stored && (stored.name !== name || stored.prefix !== prefix))
+    throw new CreelError("conflict", {
+      message: `stack ${stack} is the preview ${stored.name} of ${stored.prefix}: choose another name`,
+    });
+  if (!stored) checkNew(view, stack);
+  const preview = stored ?? Preview.fromPartial({ id: stack, name, prefix, state: "active" });
+  const all = [...new Set([...preview.repositories, ...repositories])];
+  if (all.length > MAX_REPOSITORIES)
+    throw invalid(`a preview can have at most ${MAX_REPOSITORIES} image names`);
+  return { ...preview, repositories: all };
+}
+
+/** Throws unless the stacks of previews can begin with this. */
+export function checkPrefix(prefix: string): void {
+  if (!PREVIEW_PREFIX.test(prefix))
+    throw invalid(`the prefix "${prefix}" of previews must be ${PREVIEW_PREFIX_RULE}`);
+}
+
+function checkNew(view: StoreView, stack: string): void {
+  const found = traceOf(view, stack);
+  if (found)
+    throw new CreelError("conflict", {
+      message: `stack ${stack} was not made as a preview, and cannot become one: it has ${found}. Choose another name`,
+    });
+  const { maxPreviews } = previewLimits(view);
+  // one that is being removed may wait for a node that is down, and runs nothing
+  const active = view
+    .of(PREVIEWS)
+    .list()
+    .filter(({ state }) => state === "active");
+  if (active.length >= maxPreviews)
+    throw new CreelError("preview_limit", {
+      message: `the cluster allows ${maxPreviews} previews, and has ${active.length}: remove one`,
+      option: "--max-previews",
+    });
+}
+
+/** Something that a stack has, or has left behind; undefined if there is nothing. */
+function traceOf(view: StoreView, stack: string): string | undefined {
+  const isNamed = (name: string) => name.startsWith(`${stack}_`);
+  const service = view.services().find((each) => stackOf(each) === stack || isNamed(each.spec.name));
+  if (service) return `the service ${service.spec.name}`;
+  const volume = [
+    ...view.volumes().map(({ id }) => id),
+    ...view.nodes().flatMap(({ description }) => description?.volumes ?? []),
+  ].find(isNamed);
+  if (volume) return `the volume ${volume}`;
+  for (const kind of ["network", "secret", "config"] as const) {
+    const object = view[`${kind}s`]().find((each) => stackOf(each) === stack);
+    if (object) return `the ${kind} ${object.spec.name}`;
+  }
+  return deploymentsOf(view, stack).length > 0 || recordOf(view, stack) ? "a history" : undefined;
+}
+
+/** A new preview reserves its prefix. It writes the settings in any case, so that two at once cannot both take the last place. */
+function writesOf(view: StoreView, preview: Preview): ObjectWrite[] {
+  if (preview.meta) return [PREVIEWS.put(preview, preview.meta.version)];
+  const settings = previewSettings(view);
+  const isCovered = settings.reserved.some((prefix) => preview.id.startsWith(`${prefix}-`));
+  const reserved =
+    isCovered || settings.reserved.length >= MAX_RESERVED
+      ? settings.reserved
+      : [...settings.reserved, preview.prefix];
+  return [
+    PREVIEWS.put(preview, ABSENT),
+    PREVIEW_SETTINGS.put({ ...settings, reserved }, settings.meta?.version ?? ABSENT),
+  ];
+}
+
+function lifetimeWarnings(view: StoreView, lifetime: Millis): string[] {
+  const { maxLifetime } = previewLimits(view);
+  return lifetime > maxLifetime
+    ? [
+        `the preview expires after ${humanDuration(maxLifetime).toLowerCase()}, the cluster's maximum lifetime`,
+      ]
+    : [];
+}

@@ -1,0 +1,42 @@
+import { CreelError } from "@creel/shared";
+import { write } from "@creel/shared/kind";
+import { PROCEDURES, procedureNumber, RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
+import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import type { ManagerFeature } from "../../feature.ts";
+import type { Loop } from "../../orchestration/loops/mod.ts";
+import { changesOf } from "../../state/store/mod.ts";
+
+const HISTORY = 50;
+
+function cancelProcedure(id: string, { view }: RequestContext): Proposal {
+  const procedure = view.of(PROCEDURES).get(id);
+  if (!procedure) throw new CreelError("no_such_operation", { id });
+  if (procedure.state !== "running")
+    throw new CreelError("conflict", { message: `operation ${id} has ended` });
+  if (!procedure.cancellable)
+    throw new CreelError("conflict", {
+      message: `operation ${id} can no longer be cancelled: wait for it to finish`,
+    });
+  const put = PROCEDURES.put({ ...procedure, cancelled: true }, procedure.meta.version);
+  return { actions: [write([put])], id, warnings: [] };
+}
+
+/** Keeps the procedures that have ended last, and the newest, so that no number is used twice. */
+const history: Loop = (view, changed) => {
+  if (changesOf(PROCEDURES, changed).length === 0) return { actions: [] };
+  const old = view
+    .of(PROCEDURES)
+    .list()
+    .sort((a, b) => procedureNumber(a) - procedureNumber(b))
+    .slice(0, -1)
+    .filter(({ state }) => state !== "running")
+    .sort((a, b) => a.meta.version - b.meta.version)
+    .slice(0, -HISTORY);
+  return { actions: old.length > 0 ? [write(old.map(({ id }) => PROCEDURES.remove(id)))] : [] };
+};
+
+/** What all procedures have in common: cancellation and history. */
+export const procedures = {
+  requests: { cancelProcedure: { propose: cancelProcedure, needs: RUNNING_PROCEDURES, retries: true } },
+  loops: ({ planning }) => (planning ? [] : [{ name: "procedure history", run: history }]),
+} satisfies ManagerFeature;

@@ -1,0 +1,19 @@
+import { RUNNING_PROCEDURES } from "@creel/shared/kinds/procedures";
+import type { ManagerFeature } from "../../feature.ts";
+import { stackOf } from "../../state/store/mod.ts";
+import { procedureController, procedureLoop } from "../procedures/workflow.ts";
+import { checkNotBeingRemoved, removeStack } from "./requests.ts";
+import { REMOVAL } from "./steps.ts";
+
+/** The removal of stacks. */
+export const removals = {
+  requests: { removeStack: { propose: removeStack, needs: RUNNING_PROCEDURES, retries: true } },
+  checkService(spec, _existing, { view }) {
+    checkNotBeingRemoved(view, stackOf({ spec }));
+    return [];
+  },
+  // before the reaper, which deletes the tasks that tell of failed hooks
+  firstLoops: ({ planning, checks }) =>
+    planning ? [] : [{ name: "removals", run: procedureLoop(REMOVAL, checks) }],
+  controllers: (parts) => ({ "removals from nodes": procedureController(REMOVAL, parts) }),
+} satisfies ManagerFeature;

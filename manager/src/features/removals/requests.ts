@@ -1,0 +1,58 @@
+// How a removal begins, and what it blocks.
+import { CreelError } from "@creel/shared";
+import { type Procedure, type RemoveStack, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { PROCEDURES } from "@creel/shared/kinds/procedures";
+import { withStoredDeclarations } from "@creel/shared/owners";
+import { validStackName } from "@creel/shared/stack";
+import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { checkTarget } from "../environments/target.ts";
+import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
+import { objectsOf } from "./objects.ts";
+import { REMOVAL } from "./steps.ts";
+
+/** Starts the removal of a stack, and ends its deployments. Returns the removal under way if that does as much. */
+export function removeStack({ stack, volumes, target }: RemoveStack, { view }: RequestContext): Proposal {
+  checkTarget(view, validStackName(stack), target);
+  const earlier = removalsOf(view, stack);
+  const same = earlier.find((each) => isBlocking(each) && (each.removal?.selection || !volumes));
+  if (same) return { actions: [], id: same.id, warnings: [] };
+  // the tasks of an earlier removal may still be stopping
+  const { serviceIds, gracePeriod, hookFailed } = earlier.at(-1)?.removal ?? {};
+  const selection = volumes && withStoredDeclarations(view, stack, volumes);
+  const removal = StackRemoval.fromPartial({ selection, serviceIds, gracePeriod, hookFailed });
+  const procedure = newProcedure(view, REMOVAL, {
+    kind: "removal",
+    subject: stack,
+    cancellable: true,
+    removal,
+  });
+  if (objectsOf(view, stack).length === 0)
+    procedure.notes.push({ text: `Nothing found in stack: ${stack}`, warning: true });
+  const writes = [
+    PROCEDURES.put(procedure, ABSENT),
+    ...deploymentsOf(view, stack).map(({ id }) => DEPLOYMENTS.remove(id)),
+  ];
+  return { actions: [write(writes)], id: procedure.id, warnings: [] };
+}
+
+/** The stack's removals under way. */
+export function removalsOf(view: StoreView, stack: string | undefined): Procedure[] {
+  return runningProcedures(view).filter(({ kind, subject }) => kind === "removal" && subject === stack);
+}
+
+/** Whether it would remove what is deployed now. One that only waits for old tasks does not. */
+function isBlocking({ step, removal }: Procedure): boolean {
+  return step === "objects" || removal?.selection !== undefined;
+}
+
+/** Refuses to add to a stack while it is being removed. */
+export function checkNotBeingRemoved(view: StoreView, stack: string | undefined): void {
+  const { id, message } = removalsOf(view, stack).find(isBlocking) ?? {};
+  if (id !== undefined)
+    throw new CreelError("conflict", {
+      message: `stack ${stack} is being removed${message ? ` (${message})` : ""}: run creel operation wait ${id}, or creel operation cancel ${id}`,
+    });
+}

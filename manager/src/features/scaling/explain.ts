@@ -1,0 +1,102 @@
+// What `creel why` and `creel status` say about scaling by load.
+import type { WhyCause } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { floorOf, namesLoad } from "@creel/shared/policy";
+import { type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
+import { newCause } from "../../diagnostics/causes/format.ts";
+import { loadText, rounded, scaleCauseText } from "../../diagnostics/causes/scaling.ts";
+import { isAsleep, servingTasks } from "../../state/feature-state/mod.ts";
+import { type StoreView, stackOf } from "../../state/store/mod.ts";
+import { hasFailedSpec, isChanging, unplacedReplicas } from "./give-way.ts";
+import { targetCores } from "./load/readings.ts";
+import { type Scaled, scaledOf, scaledServices } from "./replicas.ts";
+
+const CHANGES_SHOWN = 5;
+
+/** The rule, what is in its way, and its latest changes. */
+export function scalingCauses(view: StoreView, service: Service): WhyCause[] {
+  const scaled = scaledOf(service);
+  if (!scaled) return [];
+  const changes = (service.scaling?.changes ?? []).slice(-CHANGES_SHOWN).map((change) => {
+    const text = `scaled from ${change.from} to ${change.to}: ${scaleCauseText(change)}`;
+    return newCause("scaled", change.at, text);
+  });
+  const rule = ruleText(view, scaled);
+  return [
+    ...troublesOf(view, scaled).map(({ kind, since, summary, detail }) =>
+      newCause(kind, since, `${summary}: ${detail}`),
+    ),
+    ...changes,
+    ...(rule === undefined ? [] : [newCause("scaling-rule", 0, rule)]),
+  ];
+}
+
+/** Services that stay at their maximum, or whose load is unknown. Replicas without room are missing replicas, as any. */
+export function scalingFindings({ view }: Facts): Finding[] {
+  return scaledServices(view).flatMap((scaled) =>
+    troublesOf(view, scaled).map(({ kind, since, summary, detail }): Finding => {
+      const [Subject, stack] = [serviceSubject(scaled.service), stackOf(scaled.service)];
+      return {
+        ID: `${kind}/${Subject.ID}`,
+        Kind: kind,
+        Severity: "warning",
+        Subject,
+        Summary: `${Subject.Name} ${summary}`,
+        since,
+        alertDelay: 0,
+        silencedWith: stack === undefined ? [] : [stack],
+        causes: () => [detail],
+      };
+    }),
+  );
+}
+
+interface Trouble {
+  kind: "at-maximum" | "load-unknown";
+  since: number;
+  summary: string;
+  detail: string;
+}
+
+function troublesOf(view: StoreView, { service, rule, replicas }: Scaled): Trouble[] {
+  const { shortage, missingLoad } = service.scaling ?? {};
+  // without a ready task nothing is measured, so the notes are out of date
+  if ((!shortage && !missingLoad) || isAsleep(view, service) || servingTasks(view, service).length === 0)
+    return [];
+  const troubles: Trouble[] = [];
+  if (shortage && replicas === rule.max)
+    troubles.push({
+      kind: "at-maximum",
+      since: shortage.since,
+      summary: `stays at its maximum of ${plural(rule.max, "replica")}`,
+      detail: `${shortage.loads.map(loadText).join("; ")}; allow more with creel service scale ${service.spec.name} --max N`,
+    });
+  if (missingLoad)
+    troubles.push({
+      kind: "load-unknown",
+      since: missingLoad.since,
+      summary: "cannot autoscale, because metrics are missing",
+      detail: missingLoad.reason,
+    });
+  return troubles;
+}
+
+/** Undefined for a rule that only lets the service sleep. */
+function ruleText(view: StoreView, { service, rule, replicas }: Scaled): string | undefined {
+  const { name } = service.spec;
+  if (replicas === 0)
+    return `it was stopped: its scaling rule applies again after creel service scale ${name}=${floorOf(rule)}`;
+  if (!namesLoad(rule)) return undefined;
+  const targets = [
+    ...(rule.requests === undefined ? [] : [`${rule.requests} requests in flight`]),
+    ...(rule.cpu === undefined ? [] : [`${rounded(targetCores(service.spec, rule))} cores`]),
+    ...(rule.metric === undefined ? [] : [`${rule.metric.target} of its custom metric`]),
+  ];
+  const text = `it autoscales between ${rule.min} and ${rule.max} replicas, one for each ${targets.join(" or ")}`;
+  if (isChanging(view, service)) return `${text}; suspended during its update`;
+  if (hasFailedSpec(service)) return `${text}; it does not scale up while its update is paused`;
+  return unplacedReplicas(view, service) > 0
+    ? `${text}; it does not scale up while replicas are waiting for capacity`
+    : text;
+}

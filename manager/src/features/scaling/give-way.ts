@@ -1,0 +1,73 @@
+// What a rule does without a look at the load: it keeps out of the way of updates.
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { currentDeployment, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { floorOf } from "@creel/shared/policy";
+import { changedServices } from "../../orchestration/loops/changed-services.ts";
+import type { Loop } from "../../orchestration/loops/loop.ts";
+import { slotsOf } from "../../orchestration/loops/slots.ts";
+import { sleepChanges, sleepsSoundly } from "../../state/feature-state/mod.ts";
+import {
+  changesOf,
+  errorCodeOf,
+  isUpdating,
+  isWanted,
+  type StoreView,
+  stackOf,
+} from "../../state/store/mod.ts";
+import { scaledOf, setReplicas } from "./replicas.ts";
+
+/** Whether an update or a deployment is at work on the service. Its number of replicas stays meanwhile. */
+export function isChanging(view: StoreView, service: Service): boolean {
+  if (isUpdating(service)) return true;
+  const step = currentDeployment(view, stackOf(service))?.steps.find(
+    (each) => each.service === service.spec.name,
+  );
+  return step?.state === "due" || step?.state === "applied" || step?.state === "running";
+}
+
+/** Whether new replicas would get a spec with which an update has failed. */
+export function hasFailedSpec({ updateStatus }: Service): boolean {
+  return updateStatus?.state === "paused" && !updateStatus.restart;
+}
+
+/** How many of a service's replicas have never had a node, as none has room. */
+export function unplacedReplicas(view: StoreView, service: Service): number {
+  const unplaced = [...slotsOf(view, service).values()].filter(
+    (slot) =>
+      slot.every(({ nodeId }) => nodeId === "") &&
+      slot.some((task) => isWanted(task) && errorCodeOf(task) === "no-place"),
+  );
+  return unplaced.length;
+}
+
+/** How many of those the rule has asked for. They are given up for an update, which would fail on them. */
+export function spareReplicas(view: StoreView, service: Service): number {
+  const scaled = scaledOf(service);
+  if (!scaled) return 0;
+  const filled = [...slotsOf(view, service).values()].filter((slot) => slot.some(isWanted)).length;
+  // the tasks of replicas that were given up a moment ago are still there
+  const leaving = Math.max(0, filled - scaled.replicas);
+  return Math.max(
+    0,
+    Math.min(unplacedReplicas(view, service) - leaving, scaled.replicas - floorOf(scaled.rule)),
+  );
+}
+
+/** Takes back the replicas that have no room when an update begins. */
+export const giveWay: Loop = (view, changed, { now }) => {
+  const concernsAll = changesOf(DEPLOYMENTS, changed).length + sleepChanges(changed).length > 0;
+  const services = concernsAll
+    ? view.services()
+    : [...changedServices(view, changed)].map((id) => view.service(id));
+  const actions: Action[] = [];
+  for (const each of services) {
+    const scaled = scaledOf(each);
+    if (!scaled || scaled.replicas <= floorOf(scaled.rule)) continue;
+    const { service, replicas } = scaled;
+    const spare =
+      isChanging(view, service) && !sleepsSoundly(view, service) ? spareReplicas(view, service) : 0;
+    if (spare > 0) actions.push(setReplicas(scaled, replicas - spare, { cause: "no-room" }, now));
+  }
+  return { actions };
+};

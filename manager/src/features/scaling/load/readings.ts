@@ -1,0 +1,146 @@
+// From what the nodes have answered to the loads of one service.
+import { type Millis, maxOf } from "@creel/shared";
+import type { ProcessorTime, TaskLoad, TaskQuestion } from "@creel/shared/gen/cluster/v1/load.ts";
+import type { Load, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { Metric, ScalingRule } from "@creel/shared/policy";
+import { nodeName, taskName } from "../../../diagnostics/causes/format.ts";
+import type { ActivityReading } from "../../../diagnostics/proxies/activity.ts";
+import type { StoreView, TaskRecord } from "../../../state/store/mod.ts";
+import type { Scaled } from "../replicas.ts";
+import { type Reading, STALE_MS } from "./decide.ts";
+
+/** Starting takes processor time that is no load. So long, a task counts for no more than the older ones use. */
+const WARM_UP_MS = 15_000;
+/** From this share of what it can get, a task would use more if it could. */
+const SATURATED = 0.9;
+/** So many tasks are asked for a number that is the same for all. */
+const ASKED_FOR_METRIC = 3;
+
+/** A service that is measured, with its tasks that get traffic, oldest first. */
+export interface Measured extends Scaled {
+  tasks: TaskRecord[];
+}
+
+/** What all nodes have said in one round. */
+export interface Answers {
+  at: Millis;
+  /** By the ids of tasks; without those whose nodes have not answered. */
+  tasks: ReadonlyMap<string, TaskLoad>;
+  activity: ActivityReading | undefined;
+}
+
+/** A reading, and why it is not complete, unless that passes by itself. */
+export interface Outcome {
+  reading: Reading;
+  obstacle: string | undefined;
+}
+
+/** One load, as far as it is known. */
+interface Part {
+  load?: Load | undefined;
+  isComplete: boolean;
+  obstacle?: string | undefined;
+  saturated?: number;
+}
+
+/** What the nodes of a service's tasks are asked. */
+export function questionsOf({ rule, tasks }: Measured): { nodeId: string; question: TaskQuestion }[] {
+  const cpu = rule.cpu !== undefined;
+  const reporters = new Set(rule.metric && reportersOf(rule.metric, tasks));
+  return tasks.flatMap((task) => {
+    const metric = reporters.has(task) ? rule.metric : undefined;
+    return cpu || metric ? [{ nodeId: task.nodeId, question: { taskId: task.id, cpu, metric } }] : [];
+  });
+}
+
+/** `before`: the answers of the round before. */
+export function outcomeOf(
+  view: StoreView,
+  measured: Measured,
+  now: Answers,
+  before: Answers | undefined,
+): Outcome {
+  const { rule, service, tasks } = measured;
+  const parts = [
+    ...(rule.requests === undefined ? [] : [requestsOf(service.id, rule.requests, now)]),
+    ...(rule.cpu === undefined ? [] : [processorOf(view, measured, now, before)]),
+    ...(rule.metric === undefined ? [] : [metricOf(view, rule.metric, tasks, now)]),
+  ];
+  return {
+    reading: {
+      at: now.at,
+      loads: parts.flatMap(({ load }) => load ?? []),
+      isComplete: parts.every(({ isComplete }) => isComplete),
+      saturated: parts.find(({ saturated }) => saturated)?.saturated ?? 0,
+    },
+    obstacle: parts.find(({ obstacle }) => obstacle)?.obstacle,
+  };
+}
+
+/** The cores that a replica is meant to use: a share of its limit, or else of its reservation, or else of one core. */
+export function targetCores({ task }: ServiceSpec, { cpu = 0 }: ScalingRule): number {
+  return (cpu * (task.limits?.nanoCpus || task.reservations?.nanoCpus || 1e9)) / 1e9;
+}
+
+function requestsOf(serviceId: string, target: number, { activity }: Answers): Part {
+  const counted = activity?.services.get(serviceId);
+  const load: Load | undefined = counted && { kind: "requests", total: counted.inFlight, target };
+  if (counted?.isComplete) return { load, isComplete: true };
+  const silent = activity?.silentNodes.map(hostnameOf).join(", ");
+  const obstacle = silent ? `the requests on ${silent} cannot be counted` : "not all proxies know its route";
+  return { load, isComplete: false, obstacle };
+}
+
+function processorOf(
+  view: StoreView,
+  { service, rule, tasks }: Measured,
+  now: Answers,
+  before?: Answers,
+): Part {
+  const silent = tasks.find(({ id }) => !now.tasks.get(id)?.cpu);
+  const obstacle =
+    silent && `${nodeName(view, silent.nodeId)} does not report the CPU usage of ${taskName(view, silent)}`;
+  const used = tasks.flatMap(({ id, runningSince }) => {
+    const cores = coresBetween(before?.tasks.get(id)?.cpu, now.tasks.get(id)?.cpu);
+    return cores === undefined ? [] : [{ cores, isWarm: now.at - runningSince >= WARM_UP_MS }];
+  });
+  const warm = used.filter(({ isWarm }) => isWarm);
+  if (warm.length === 0) return { isComplete: false, obstacle };
+  const usual = sum(warm.map(({ cores }) => cores)) / warm.length;
+  const total = sum(used.map(({ cores, isWarm }) => (isWarm ? cores : Math.min(cores, usual))));
+  const target = targetCores(service.spec, rule);
+  const isComplete = used.length === tasks.length;
+  // without a limit, most programs cannot use more than one core
+  const limit = (service.spec.task.limits?.nanoCpus ?? 0) / 1e9;
+  const mean = total / tasks.length;
+  const isAtCeiling = limit > 0 ? mean >= SATURATED * limit : Math.abs(mean - 1) <= 1 - SATURATED;
+  const saturated = isComplete && isAtCeiling && mean > target ? tasks.length : 0;
+  return { load: { kind: "cpu", total, target }, isComplete, obstacle, saturated };
+}
+
+function coresBetween(before: ProcessorTime | undefined, now: ProcessorTime | undefined): number | undefined {
+  if (!before || !now) return undefined;
+  const [seconds, ms] = [now.seconds - before.seconds, now.readAt - before.readAt];
+  return seconds >= 0 && ms > 0 && ms <= 2 * STALE_MS ? (seconds * 1000) / ms : undefined;
+}
+
+function metricOf(view: StoreView, metric: Metric, tasks: TaskRecord[], answers: Answers): Part {
+  const reporters = reportersOf(metric, tasks);
+  const values = reporters.flatMap(({ id }) => answers.tasks.get(id)?.metric ?? []);
+  const total = metric.combine === "sum" ? sum(values) : maxOf(values, 0);
+  const load: Load | undefined =
+    values.length > 0 ? { kind: "metric", total, target: metric.target } : undefined;
+  const silent = reporters.find(({ id }) => answers.tasks.get(id)?.metric === undefined);
+  if (!silent || (load && metric.combine === "max")) return { load, isComplete: true };
+  const why =
+    answers.tasks.get(silent.id)?.obstacle ||
+    `is on ${nodeName(view, silent.nodeId)}, which is not responding`;
+  return { load, isComplete: false, obstacle: `${taskName(view, silent)} ${why}` };
+}
+
+function reportersOf({ combine }: Metric, tasks: TaskRecord[]): TaskRecord[] {
+  return combine === "sum" ? tasks : tasks.slice(0, ASKED_FOR_METRIC);
+}
+
+const sum = (values: number[]): number => values.reduce((a, b) => a + b, 0);

@@ -1,0 +1,49 @@
+import type { Millis } from "@creel/shared";
+import { type LoadValues, type NodeLoadServer, NodeLoadService } from "@creel/shared/gen/cluster/v1/load.ts";
+import { ProxyActivity } from "../../../diagnostics/proxies/activity.ts";
+import { NodeCalls } from "../../../diagnostics/usage/node-calls.ts";
+import type { ManagerParts } from "../../../feature.ts";
+import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
+import type { StoreView } from "../../../state/store/mod.ts";
+import { type Answers, type Measured, questionsOf } from "./readings.ts";
+
+const TIMEOUT_MS = 2_500;
+
+/** Where the numbers of services come from, and where they are kept for plots. */
+export interface LoadSources {
+  ask(context: ControllerContext, measured: Measured[]): Promise<Answers>;
+  /** `services`: by their ids, the values of the last `span` ms. */
+  record(view: StoreView, span: Millis, services: Record<string, LoadValues>): void;
+}
+
+/** Asks the nodes, for one term of leadership. */
+export function nodeSources({ peers, clock, identity, stopped }: ManagerParts): LoadSources {
+  const proxies = new ProxyActivity(peers);
+  const nodes = new NodeCalls((addr, nodeId) =>
+    peers.open<NodeLoadServer>(NodeLoadService, addr, { nodeId }, TIMEOUT_MS),
+  );
+  return {
+    async ask(context, measured) {
+      const [view, at] = [context.view(), clock.now()];
+      const routed = measured
+        .filter(({ rule }) => rule.requests !== undefined)
+        .map(({ service }) => service.id);
+      const questions = Map.groupBy(measured.flatMap(questionsOf), ({ nodeId }) => nodeId);
+      const [activity, { answers }] = await Promise.all([
+        routed.length > 0 ? proxies.read(context, routed) : undefined,
+        nodes.askAll(
+          view.nodes().filter(({ id }) => questions.has(id)),
+          (calls, { id }) =>
+            calls.measure({ tasks: (questions.get(id) ?? []).map(({ question }) => question) }),
+        ),
+      ]);
+      return { at, activity, tasks: new Map(answers.flatMap(({ answer }) => Object.entries(answer.tasks))) };
+    },
+    record(view, span, services) {
+      const own = view.node(identity.current().nodeId);
+      // a plot with a gap is no reason to hold up the next reading
+      if (own && !stopped.aborted && span > 0)
+        void nodes.ask(own, (calls) => calls.record({ span: Math.round(span), services }));
+    },
+  };
+}

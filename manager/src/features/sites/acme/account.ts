@@ -1,0 +1,99 @@
+import { generateKeyPairSync } from "node:crypto";
+import { type Millis, Semaphore } from "@creel/shared";
+import { AcmeAccount, type HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { write } from "@creel/shared/kind";
+import { ACME_ACCOUNTS } from "@creel/shared/kinds/routes";
+import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
+import { type AcmeClient, AcmeError, accountBinding } from "./client.ts";
+
+/** Let's Encrypt allows an account 300 orders in three hours. */
+const MAX_ORDERS = 280;
+const ORDERS_PERIOD_MS = 3 * 3_600_000;
+
+/** A P-256 key as PEM. */
+export function newKey(): string {
+  const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  return privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+}
+
+/** The cluster's accounts, one for each directory. They are changed by one order at a time. */
+export class Accounts {
+  readonly #turn = new Semaphore(1);
+
+  /** Registers the account, or updates its address. Its key is stored first, so that a lost answer makes no second account. */
+  open(
+    context: ControllerContext,
+    client: AcmeClient,
+    directory: string,
+    { acmeEmail: email, acmeEabId, acmeEabKey }: HttpSettings,
+  ): Promise<AcmeAccount> {
+    return this.#turn.run(async () => {
+      const known = context.view().of(ACME_ACCOUNTS).get(directory);
+      const account =
+        known ?? (await save(context, AcmeAccount.fromPartial({ id: directory, key: newKey() })));
+      if (account.url !== "" && account.email === email) return account;
+      const contact = [`mailto:${email}`];
+      if (account.url !== "") {
+        await client.post(account, account.url, { contact });
+        return await save(context, { ...account, email });
+      }
+      const { newAccount, meta } = await client.directory();
+      const externalAccountBinding =
+        acmeEabId && acmeEabKey ? accountBinding(acmeEabId, acmeEabKey, account.key, newAccount) : undefined;
+      if (meta?.externalAccountRequired && !externalAccountBinding)
+        throw new Error(
+          "it requires external account binding (EAB): use creel swarm update --acme-eab-id ID --acme-eab-key FILE",
+        );
+      const { location } = await client.post(account, newAccount, {
+        contact,
+        termsOfServiceAgreed: true,
+        externalAccountBinding,
+      });
+      return await save(context, { ...account, url: location, email });
+    });
+  }
+
+  /** Counts an order before it is made. Returns the time to wait for if there were too many. */
+  countOrder(context: ControllerContext, directory: string): Promise<Millis | undefined> {
+    return this.#turn.run(async () => {
+      const account = context.view().of(ACME_ACCOUNTS).get(directory)!;
+      const now = Math.round(context.clock.now());
+      const recent = account.orderedAt.filter((at) => at > now - ORDERS_PERIOD_MS);
+      if (recent.length >= MAX_ORDERS) return recent[0]! + ORDERS_PERIOD_MS;
+      await save(context, { ...account, orderedAt: [...recent, now] });
+      return undefined;
+    });
+  }
+
+  /**
+   * Whether a refusal is about the account: the authority does not know it, or has deactivated it. The next order then registers
+   * a new one.
+   */
+  async replaceIfLost(
+    context: ControllerContext,
+    client: AcmeClient,
+    directory: string,
+    refusal: unknown,
+  ): Promise<boolean> {
+    const mayBeLost = (error: unknown) =>
+      error instanceof AcmeError &&
+      error.status > 0 &&
+      ["accountDoesNotExist", "unauthorized"].includes(error.type);
+    if (!mayBeLost(refusal)) return false;
+    return await this.#turn.run(async () => {
+      const account = context.view().of(ACME_ACCOUNTS).get(directory);
+      if (!account?.url) return false;
+      // `unauthorized` is also the answer about an order of another account
+      const isLost = await client
+        .post<{ status?: string }>(account, account.url)
+        .then(({ value }) => value.status !== "valid", mayBeLost);
+      if (isLost) await save(context, { ...account, key: newKey(), url: "", orderedAt: [] });
+      return isLost;
+    });
+  }
+}
+
+async function save({ propose }: ControllerContext, account: AcmeAccount): Promise<AcmeAccount> {
+  await propose([write([ACME_ACCOUNTS.put(account)])]);
+  return account;
+}

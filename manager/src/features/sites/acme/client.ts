@@ -1,0 +1,209 @@
+// ACME's requests (RFC 8555), and its renewal information (RFC 9773).
+import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
+import type { Clock, Millis } from "@creel/shared";
+import { x509 } from "../../../cluster/ca/signing-keys.ts";
+import type { Web, WebRequest, WebResponse } from "../web.ts";
+
+const TIMEOUT_MS = 30_000;
+const NONCE_ATTEMPTS = 10;
+const MAX_DETAIL = 500;
+/** A reason for a revocation, in RFC 5280. */
+const KEY_COMPROMISE = 1;
+
+export interface Problem {
+  type?: string;
+  detail?: string;
+}
+
+/** The authority's refusal. */
+export class AcmeError extends Error {
+  /** Without its prefix, such as `rateLimited`. */
+  readonly type: string;
+  /** 0 if it is about an order or a challenge, and not about the request. */
+  readonly status: number;
+  /** 0 if the authority names no time. */
+  readonly retryAt: Millis;
+
+  constructor(problem: Problem | undefined, status = 0, retryAt = 0) {
+    const type = String(problem?.type ?? "")
+      .split(":")
+      .at(-1)!
+      .slice(0, 50);
+    const detail = String(problem?.detail ?? `status ${status}`)
+      .replace(/\p{C}+/gu, " ")
+      .slice(0, MAX_DETAIL);
+    super(`the certificate authority responded: ${detail}${type && ` (${type})`}`);
+    this.type = type;
+    this.status = status;
+    this.retryAt = retryAt;
+  }
+}
+
+interface Directory {
+  newNonce: string;
+  newAccount: string;
+  newOrder: string;
+  revokeCert: string;
+  renewalInfo?: string;
+  meta?: { externalAccountRequired?: boolean };
+}
+
+export interface Answer<T> {
+  value: T;
+  text: string;
+  location: string;
+  /** By Retry-After; 0 without it. */
+  retryAt: Millis;
+}
+
+/** An account's key, and its URL unless the request is the one that asks for it. */
+export interface Signer {
+  key: string;
+  url: string;
+}
+
+export interface AcmeClientOptions {
+  web: Web;
+  clock: Clock;
+  directory: string;
+  ca: string;
+  signal: AbortSignal;
+}
+
+const base64url = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
+
+/** Talks to one authority. Nothing is repeated but a request with an outdated nonce. */
+export class AcmeClient {
+  readonly #options: AcmeClientOptions;
+  #directory: Directory | undefined;
+  #nonce: string | undefined;
+
+  constructor(options: AcmeClientOptions) {
+    this.#options = options;
+  }
+
+  async directory(): Promise<Directory> {
+    const { directory: url } = this.#options;
+    this.#directory ??= this.#read<Directory>(await this.#send({ url, method: "GET" })).value;
+    if (typeof this.#directory.newOrder !== "string") throw new Error(`${url} is not an ACME directory`);
+    return this.#directory;
+  }
+
+  /** Without a payload, it reads the resource. */
+  async post<T>(signer: Signer, url: string, payload?: object): Promise<Answer<T>> {
+    const key = createPrivateKey(signer.key);
+    for (let attempt = 1; ; attempt++) {
+      if (!this.#nonce)
+        this.#read(await this.#send({ url: (await this.directory()).newNonce, method: "HEAD" }));
+      const identity = signer.url === "" ? { jwk: jwkOf(key) } : { kid: signer.url };
+      const header = base64url({ alg: "ES256", nonce: this.#nonce, url, ...identity });
+      this.#nonce = undefined;
+      const content = payload ? base64url(payload) : "";
+      const signature = sign("sha256", Buffer.from(`${header}.${content}`), {
+        key,
+        dsaEncoding: "ieee-p1363",
+      });
+      const body = JSON.stringify({
+        protected: header,
+        payload: content,
+        signature: signature.toString("base64url"),
+      });
+      try {
+        return this.#read<T>(await this.#send({ url, method: "POST", body }));
+      } catch (error) {
+        if (!(error instanceof AcmeError && error.type === "badNonce") || attempt === NONCE_ATTEMPTS)
+          throw error;
+      }
+    }
+  }
+
+  /** Revokes a certificate as one whose key is known to others. That key signs the request, so any account's certificate can be. */
+  async revoke({ chain, key }: { chain: string; key: string }): Promise<void> {
+    const certificate = Buffer.from(x509.PemConverter.decodeFirst(chain)).toString("base64url");
+    try {
+      await this.post({ key, url: "" }, (await this.directory()).revokeCert, {
+        certificate,
+        reason: KEY_COMPROMISE,
+      });
+    } catch (error) {
+      if (!(error instanceof AcmeError && error.type === "alreadyRevoked")) throw error;
+    }
+  }
+
+  /** When the authority wants the certificate renewed; undefined if it does not tell such things. */
+  async renewalWindow(chain: string): Promise<{ start: Millis; end: Millis; retryAt: Millis } | undefined> {
+    const { renewalInfo } = await this.directory();
+    if (!renewalInfo) return undefined;
+    const response = await this.#send({
+      url: `${renewalInfo.replace(/\/$/, "")}/${certificateId(chain)}`,
+      method: "GET",
+    });
+    const { value, retryAt } = this.#read<{ suggestedWindow?: { start: string; end: string } }>(response);
+    const [start, end] = [
+      Date.parse(value.suggestedWindow?.start ?? ""),
+      Date.parse(value.suggestedWindow?.end ?? ""),
+    ];
+    return start < end ? { start, end, retryAt } : undefined;
+  }
+
+  async #send(request: Pick<WebRequest, "url" | "method" | "body">): Promise<WebResponse> {
+    const { web, ca, signal } = this.#options;
+    if (!String(request.url).startsWith("https://"))
+      throw new Error("the certificate authority returned a URL that is not HTTPS");
+    const headers = {
+      "user-agent": "creel",
+      ...(request.body && { "content-type": "application/jose+json" }),
+    };
+    const response = await web.request({ ...request, headers, ca, signal, timeoutMs: TIMEOUT_MS });
+    this.#nonce = response.headers["replay-nonce"] ?? this.#nonce;
+    return response;
+  }
+
+  #read<T>({ status, headers, body }: WebResponse): Answer<T> {
+    const after = headers["retry-after"] ?? "";
+    const retryAt = /^\d+$/.test(after)
+      ? this.#options.clock.now() + Number(after) * 1000
+      : Date.parse(after) || 0;
+    const value = parse(body);
+    if (status >= 300) throw new AcmeError(value, status, retryAt);
+    return { value: value as T, text: body, location: headers.location ?? "", retryAt };
+  }
+}
+
+function parse(text: string): object {
+  try {
+    return Object(JSON.parse(text));
+  } catch {
+    // the status tells what an answer without JSON means
+    return {};
+  }
+}
+
+/** With its members in the order of RFC 7638. */
+function jwkOf(key: KeyObject): object {
+  const { crv, kty, x, y } = createPublicKey(key).export({ format: "jwk" });
+  return { crv, kty, x, y };
+}
+
+/** Binds an account's key to the user's account with the authority (RFC 8555, 7.3.4). */
+export function accountBinding(id: string, macKey: string, accountKey: string, url: string): object {
+  const header = base64url({ alg: "HS256", kid: id, url });
+  const payload = base64url(jwkOf(createPrivateKey(accountKey)));
+  const mac = createHmac("sha256", Buffer.from(macKey, "base64url")).update(`${header}.${payload}`);
+  return { protected: header, payload, signature: mac.digest("base64url") };
+}
+
+/** What the nodes answer to a challenge. */
+export function keyAuthorization(token: string, accountKey: string): string {
+  const jwk = JSON.stringify(jwkOf(createPrivateKey(accountKey)));
+  return `${token}.${createHash("sha256").update(jwk).digest("base64url")}`;
+}
+
+/** Names the first certificate of a chain to its authority. */
+export function certificateId(chain: string): string {
+  const certificate = new x509.X509Certificate(x509.PemConverter.decodeFirst(chain));
+  const issuer = certificate.getExtension(x509.AuthorityKeyIdentifierExtension)?.keyId ?? "";
+  // as in DER, where a number whose first bit is set would be negative
+  const serial = certificate.serialNumber.replace(/^[89a-f]/i, "00$&");
+  return [issuer, serial].map((hex) => Buffer.from(hex, "hex").toString("base64url")).join(".");
+}

@@ -1,0 +1,215 @@
+import { type Millis, messageOf, minOf } from "@creel/shared";
+import type { AcmeCertificate, HttpSettings, Revocation } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { write } from "@creel/shared/kind";
+import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
+import type { Controller, ControllerContext } from "../../../orchestration/controllers/controller.ts";
+import { type ChangeSet, changesOf } from "../../../state/store/mod.ts";
+import { directoryOf } from "../authorities.ts";
+import { orderedAs, wantsAcme } from "../certificates.ts";
+import { claimsOf, routesChanged } from "../claims.ts";
+import { dnsDomainOf } from "../dns-domains.ts";
+import { probeOf } from "../name-check.ts";
+import type { Web } from "../web.ts";
+import { Accounts } from "./account.ts";
+import { AcmeClient } from "./client.ts";
+import { failureOf, isRefusal, mayAskAnyway } from "./failure.ts";
+import type { OrderByDns } from "./lego.ts";
+import { type Attempt, awaitAnswer, obtain, obtainByDns, store, storedOf } from "./order.ts";
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
+const AT_ONCE = 4;
+/** How often the authority is asked when to renew, unless it says otherwise. */
+const WINDOW_CHECK_MS = 6 * HOUR_MS;
+
+/** Orders and renews the certificates of public names, a few at a time, once the user has turned that on. */
+export class AcmeController implements Controller {
+  readonly #web: Web;
+  readonly #orderByDns: OrderByDns;
+  readonly #accounts = new Accounts();
+  readonly #busy = new Set<string>();
+  /** When the authority is asked next about each host's renewal. A new leader asks at once. */
+  readonly #windowCheckAt = new Map<string, Millis>();
+  /** For hosts whose failure could not even be stored. */
+  readonly #notBefore = new Map<string, Millis>();
+  /** The hosts whose last attempt has replaced the account. */
+  readonly #hasNewAccount = new Set<string>();
+
+  constructor(web: Web, orderByDns: OrderByDns) {
+    this.#web = web;
+    this.#orderByDns = orderByDns;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    if (changesOf(HTTP_SETTINGS, changes).length === 0)
+      return (
+        routesChanged(changes) ||
+        changesOf(ACME_CERTIFICATES, changes).some(({ after }) => after?.isRequested)
+      );
+    this.#windowCheckAt.clear();
+    return true;
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    const view = context.view();
+    const settings = httpSettings(view);
+    const routed = settings.acmeEmail === "" ? [] : [...claimsOf(view).byHost.keys()];
+    const hosts = routed.filter((host) => wantsAcme(view, host) && orderedAs(view, host) === host);
+    await this.#prune(context, new Set(hosts));
+    const stored = context.view().of(ACME_CERTIFICATES);
+    const times = stored
+      .list()
+      .flatMap(({ id, signed }) => (signed && !this.#busy.has(id) ? [signed.notAfter] : []));
+    for (const host of hosts.filter((host) => !this.#busy.has(host))) {
+      const orderAt = Math.max(orderTime(stored.get(host), settings), this.#notBefore.get(host) ?? 0);
+      const isOurs = stored.get(host)?.signed && stored.get(host)?.directory === directoryOf(settings);
+      const checkAt = isOurs ? (this.#windowCheckAt.get(host) ?? 0) : orderAt;
+      const now = context.clock.now();
+      if (Math.min(orderAt, checkAt) > now) times.push(Math.min(orderAt, checkAt));
+      else if (this.#hasRoom(host, settings)) void this.#work(context, host, settings, orderAt <= now);
+    }
+    return times.length === 0 ? undefined : minOf(times);
+  }
+
+  /** Orders by DNS take minutes, so they hold up no others. Those of a domain take turns, as a CNAME may lead them to one record. */
+  #hasRoom(host: string, settings: HttpSettings): boolean {
+    const domain = dnsDomainOf(settings, host);
+    const alike = [...this.#busy].filter((other) => dnsDomainOf(settings, other) === domain);
+    return alike.length < (domain ? 1 : AT_ONCE);
+  }
+
+  /** Drops what has expired, and ends the orders of hosts without a route. Valid certificates stay, as a route may come back. */
+  async #prune({ view, propose, clock }: ControllerContext, hosts: Set<string>): Promise<void> {
+    const writes = view()
+      .of(ACME_CERTIFICATES)
+      .list()
+      .filter(({ id }) => !this.#busy.has(id))
+      .flatMap((stored) => {
+        const signed = stored.signed && stored.signed.notAfter > clock.now() ? stored.signed : undefined;
+        if (hosts.has(stored.id))
+          return signed === stored.signed ? [] : [ACME_CERTIFICATES.put({ ...stored, signed })];
+        this.#windowCheckAt.delete(stored.id);
+        // the authority's limits outlast the route
+        const binds = stored.failure?.settingsVersion === 0 && stored.failure.retryAt > clock.now();
+        const failure = binds ? stored.failure : undefined;
+        if (!signed && !failure) return [ACME_CERTIFICATES.remove(stored.id)];
+        const isSame = signed === stored.signed && failure === stored.failure && !stored.order;
+        return isSame ? [] : [ACME_CERTIFICATES.put({ ...stored, signed, failure, order: undefined })];
+      });
+    if (writes.length > 0) await propose([write(writes)]);
+  }
+
+  async #work(
+    context: ControllerContext,
+    host: string,
+    settings: HttpSettings,
+    isDue: boolean,
+  ): Promise<void> {
+    const { clock, signal, logger } = context;
+    const [web, directory] = [this.#web, directoryOf(settings)];
+    const client = new AcmeClient({ web, clock, directory, ca: settings.acmeCa, signal });
+    const attempt: Attempt = { host, directory, settings, context, web, client, accounts: this.#accounts };
+    this.#busy.add(host);
+    this.#notBefore.delete(host);
+    try {
+      await (isDue ? this.#order(attempt) : this.#checkWindow(attempt));
+    } catch (error) {
+      if (!signal.aborted)
+        logger.warn({ host, error: messageOf(error) }, "could not look after a certificate");
+      if (isDue) this.#notBefore.set(host, clock.now() + MINUTE_MS);
+    } finally {
+      this.#busy.delete(host);
+      context.wake();
+    }
+  }
+
+  /** A name that does not seem to lead to the cluster delays its first order, and none that renews a certificate. */
+  async #order(attempt: Attempt): Promise<void> {
+    const { host, context, client, directory } = attempt;
+    const stored = storedOf(attempt);
+    let nameProblem = "";
+    const fail = (error: unknown, isOrderLost: boolean) => {
+      const now = Math.round(context.clock.now());
+      const failure = failureOf(error, nameProblem, storedOf(attempt), attempt.settings, now);
+      context.logger.warn({ host, error: failure.message }, "could not get a certificate");
+      return store(attempt, { failure, isRequested: false, ...(isOrderLost && { order: undefined }) });
+    };
+    try {
+      if (dueRevocations(stored).length > 0) return await this.#revoke(attempt);
+      const domain = dnsDomainOf(attempt.settings, host);
+      if (!domain && stored.order?.directory !== directory) {
+        const { answered, problem } = await awaitAnswer(attempt, probeOf(context.view().cluster().id));
+        if (answered !== "all" && answered !== "some") nameProblem = problem;
+        if (nameProblem && !mayAskAnyway(storedOf(attempt), directory, context.clock.now()))
+          return await fail(undefined, false);
+      }
+      await (domain ? obtainByDns(attempt, domain, this.#orderByDns) : obtain(attempt));
+      this.#windowCheckAt.delete(host);
+      context.logger.info({ host }, "got a certificate");
+    } catch (error) {
+      if (context.signal.aborted) return;
+      // the next attempt begins at once, with a new account
+      if (
+        !this.#hasNewAccount.has(host) &&
+        (await this.#accounts.replaceIfLost(context, client, directory, error))
+      ) {
+        this.#hasNewAccount.add(host);
+        return await store(attempt, { order: undefined });
+      }
+      await fail(error, isRefusal(error));
+    }
+    this.#hasNewAccount.delete(host);
+  }
+
+  async #revoke(attempt: Attempt): Promise<void> {
+    const { host, context, web, settings } = attempt;
+    const { clock, signal, logger } = context;
+    const due = dueRevocations(storedOf(attempt));
+    for (const { signed, directory } of due) {
+      if (!signed || signed.notAfter < clock.now()) continue;
+      await new AcmeClient({ web, clock, directory, ca: settings.acmeCa, signal }).revoke(signed);
+      logger.info({ host }, "revoked a certificate");
+    }
+    const isDone = ({ signed }: Revocation) => due.some((each) => each.signed?.chain === signed?.chain);
+    const revocations = storedOf(attempt).revocations.filter((each) => !isDone(each));
+    await store(attempt, { revocations, failure: undefined, isRequested: revocations.length > 0 });
+  }
+
+  /** Moves the renewal to a random time in the window that the authority suggests. */
+  async #checkWindow(attempt: Attempt): Promise<void> {
+    const { clock, random } = attempt.context;
+    const { signed, window: known } = storedOf(attempt);
+    this.#windowCheckAt.set(attempt.host, clock.now() + WINDOW_CHECK_MS);
+    const suggested = signed && (await attempt.client.renewalWindow(signed.chain));
+    if (!signed || !suggested) return;
+    const { start, end, retryAt } = suggested;
+    if (retryAt > 0 && this.#windowCheckAt.has(attempt.host))
+      this.#windowCheckAt.set(
+        attempt.host,
+        Math.min(Math.max(retryAt, clock.now() + MINUTE_MS), clock.now() + DAY_MS),
+      );
+    const window = `${start}-${end}`;
+    const latest = signed.notAfter - (signed.notAfter - signed.notBefore) / 10;
+    const renewAt = Math.round(Math.min(start + random.next() * (end - start), latest));
+    // a renewal that has failed is not put off
+    if (window !== known && !storedOf(attempt).failure)
+      await store(attempt, { window, signed: { ...signed, renewAt } });
+  }
+}
+
+/** Those whose certificate is no longer served. */
+function dueRevocations({ revocations, signed }: AcmeCertificate): Revocation[] {
+  return revocations.filter((each) => each.signed?.chain !== signed?.chain);
+}
+
+/** When the next attempt is due. */
+function orderTime(stored: AcmeCertificate | undefined, settings: HttpSettings): Millis {
+  if (!stored || stored.isRequested) return 0;
+  const directory = directoryOf(settings);
+  const isCurrent = stored.directory === directory && stored.revocations.length === 0;
+  const renewAt = isCurrent ? (stored.signed?.renewAt ?? 0) : 0;
+  const failure = stored.failure?.directory === directory ? stored.failure : undefined;
+  const stands = failure && [0, settings.meta?.version].includes(failure.settingsVersion);
+  return Math.max(renewAt, stands ? failure.retryAt : 0);
+}

@@ -1,0 +1,71 @@
+// The services that a route asks for its authentication and its error page, and which of them it may ask.
+
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { matchesStack, Owners } from "@creel/shared/owners";
+import { type LabelledRoute, nameCandidates, policyOf } from "@creel/shared/policy";
+import type { ServiceUrl } from "@creel/shared/route-rules";
+import { STACK_LABEL } from "@creel/shared/stack";
+import type { StoreView } from "../../state/store/mod.ts";
+
+/** The service that a label means, or why the route cannot ask it. */
+export type Callee =
+  | { state: "found"; name: string }
+  | { state: "missing" | "forbidden"; name: string; error: string };
+
+const ownersByView = new WeakMap<StoreView, Owners>();
+
+function stackOf(view: StoreView, spec: ServiceSpec): string | undefined {
+  if (STACK_LABEL in spec.labels || !spec.name.includes("_")) return spec.labels[STACK_LABEL];
+  const owners = ownersByView.get(view) ?? new Owners(view);
+  ownersByView.set(view, owners);
+  return owners.stackOf(spec);
+}
+
+/**
+ * The rule does not depend on who has written the label, and is applied whenever the proxies are told. So a name that leads nowhere
+ * today does not lead into another stack tomorrow. `planned`: specs that are about to be stored.
+ */
+export function calleeOf(
+  view: StoreView,
+  caller: ServiceSpec,
+  { service: written }: ServiceUrl,
+  planned: ServiceSpec[] = [],
+): Callee {
+  const spec = nameCandidates(caller, written)
+    .map((name) => planned.find((each) => each.name === name) ?? view.serviceByName(name)?.spec)
+    .find(Boolean);
+  if (!spec) return { state: "missing", name: written, error: `there is no service ${written}` };
+  const { name, task } = spec;
+  const stack = stackOf(view, caller);
+  // only admins have services of no stack
+  const mayAsk =
+    stack === undefined ||
+    stack === stackOf(view, spec) ||
+    policyOf(spec).sharedWith.some((given) => given === "*" || matchesStack(given, stack));
+  if (!mayAsk) {
+    const error = `service ${name} is not in the stack ${stack}: it needs the label creel.stacks=${stack}`;
+    return { state: "forbidden", name, error };
+  }
+  if (task?.hostNetwork)
+    return {
+      state: "forbidden",
+      name,
+      error: `service ${name} is in the host's network, with all its ports`,
+    };
+  return { state: "found", name };
+}
+
+/** The services of a route that it cannot ask, each with an error that names the label. */
+export function calleeProblems(
+  view: StoreView,
+  caller: ServiceSpec,
+  { id, rules }: LabelledRoute,
+  planned: ServiceSpec[] = [],
+): Exclude<Callee, { state: "found" }>[] {
+  const urls = { "forward-auth": rules?.forwardAuth, "error-page": rules?.errorPage };
+  return Object.entries(urls).flatMap(([key, url]) => {
+    const callee = url && calleeOf(view, caller, url, planned);
+    if (!callee || callee.state === "found") return [];
+    return [{ ...callee, error: `${key} of route ${id}: ${callee.error}` }];
+  });
+}

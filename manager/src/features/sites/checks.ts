@@ -1,0 +1,153 @@
+// What is checked of routes before a service or a secret is changed.
+
+import { isDeepStrictEqual } from "node:util";
+import { CreelError, invalid } from "@creel/shared";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { httpSettings } from "@creel/shared/kinds/routes";
+import { type LabelledRoute, policyOf, secretsOfRoute, sectionLabels } from "@creel/shared/policy";
+import { type StoreView, stackOf } from "../../state/store/mod.ts";
+import { calleeProblems } from "./callees.ts";
+import { wildcardText } from "./certificates.ts";
+import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, publishes } from "./claims.ts";
+import { dnsDomainOf } from "./dns-domains.ts";
+import { holdersOf, takenText } from "./port-holders.ts";
+import { loopOf } from "./redirect-loops.ts";
+import { currentValue, readSecrets, secretNamed } from "./secrets.ts";
+
+const MAX_ROUTES = 5_000;
+
+/** Checks the resolved spec of a service, whose id is empty if it is new. Returns warnings. */
+export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): string[] {
+  const existing = view.service(id);
+  checkProxyPorts(id, spec, view);
+  const isUnchanged = isDeepStrictEqual(
+    sectionLabels(spec, "routes"),
+    sectionLabels(existing?.spec, "routes"),
+  );
+  const { routes } = policyOf(spec);
+  if (routes.length === 0) return [];
+  const obstacle = obstacleOf(spec, routes, view);
+  if (obstacle && !(isUnchanged && obstacleOf(existing!.spec, routes, view))) throw invalid(obstacle);
+  if (isUnchanged) return [];
+  const { served } = claimsOf(view);
+  if (served.size - policyOf(existing?.spec).routes.length + routes.length > MAX_ROUTES)
+    throw invalid(`a cluster has at most ${MAX_ROUTES} routes`);
+  for (const route of routes) {
+    const owner = served.get(route.id)?.service;
+    if (owner && owner.id !== id)
+      throw new CreelError("route_taken", { route: route.id, service: owner.spec.name });
+    const { error } = readSecrets(view, spec, route, currentValue);
+    if (error !== "") throw invalid(error);
+  }
+  checkCallees(spec, routes, view);
+  return [
+    ...checkLoops(id, spec, routes, view),
+    ...portWarnings(id, spec, view),
+    ...wildcardWarnings(routes, view),
+  ];
+}
+
+/** A stack's services are created one by one, so its own service of a short name may be yet to come. */
+function checkCallees(spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): void {
+  for (const { state, name, error } of routes.flatMap((route) => calleeProblems(view, spec, route, [spec])))
+    if (stackOf({ spec }) === undefined || (state === "forbidden" && name.includes("_")))
+      throw invalid(error);
+}
+
+/** Refuses a deployment whose routes name a service that they cannot ask. */
+export function checkStackCallees(specs: ServiceSpec[], view: StoreView): void {
+  for (const spec of specs) {
+    const [problem] = policyOf(spec).routes.flatMap((route) => calleeProblems(view, spec, route, specs));
+    if (problem) throw invalid(`service ${spec.name}: ${problem.error}`);
+  }
+}
+
+/** Refuses a new redirect that leads back to itself. Returns warnings where a further service of the stack may yet take its target. */
+function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): string[] {
+  const redirecting = routes.filter(({ redirect }) => redirect !== "");
+  if (redirecting.length === 0) return [];
+  const others = [...claimsOf(view).served.values()].flatMap(({ route, service }) =>
+    service.id === id ? [] : [route],
+  );
+  const byHost = Map.groupBy([...routes, ...others], ({ host }) => host);
+  const [own, before] = [new Set(routes), new Set(policyOf(view.service(id)?.spec).routes.map(redirectOf))];
+  return redirecting.flatMap((route) => {
+    const loop = loopOf(route, own, byHost);
+    if (!loop) return [];
+    const text = `route ${route.id} redirects to itself by ${route.redirect}: name a host or path of another route, or use creel.http.redirects`;
+    if (before.has(redirectOf(route)) || (loop === "longer" && stackOf({ spec }) !== undefined))
+      return [text];
+    throw invalid(text);
+  });
+}
+
+const redirectOf = ({ id, redirect }: LabelledRoute): string => `${id} ${redirect}`;
+
+function obstacleOf(
+  { mode, task }: ServiceSpec,
+  routes: LabelledRoute[],
+  view: StoreView,
+): string | undefined {
+  if (mode?.$case === "replicatedJob" || mode?.$case === "globalJob") return "a job cannot have routes";
+  const networks = task?.networks ?? [];
+  const isCutOff =
+    networks.length > 0 && networks.every(({ target }) => view.network(target)?.spec?.internal);
+  return isCutOff && routes.some(({ redirect }) => redirect === "")
+    ? "routes cannot reach the service, because all of its networks are internal: add one that is not"
+    : undefined;
+}
+
+/** Refuses to publish a port that the proxies have for other services' routes. */
+function checkProxyPorts(id: string, spec: ServiceSpec, view: StoreView): void {
+  for (const port of [HTTP_PORT, HTTPS_PORT]) {
+    if (!publishes(spec, port) || publisherOf(view, port)) continue;
+    const claim = [...claimsOf(view).served.values()].find(({ service }) => service.id !== id);
+    if (claim) throw new CreelError("port_of_routes", { port, route: claim.route.id });
+  }
+}
+
+function portWarnings(id: string, spec: ServiceSpec, view: StoreView): string[] {
+  return [HTTP_PORT, HTTPS_PORT].flatMap((port) => {
+    const other = publisherOf(view, port);
+    const publisher = publishes(spec, port) ? spec : other?.id === id ? undefined : other?.spec;
+    const text = takenText(view, port, publisher?.name);
+    if (text) return [text];
+    return holdersOf(view, port).map(
+      ({ hostname, program }) =>
+        `${hostname} serves no routes on port ${port}, which is in use by ${program || "another program"}`,
+    );
+  });
+}
+
+function wildcardWarnings(routes: LabelledRoute[], view: StoreView): string[] {
+  if (httpSettings(view).acmeEmail === "") return [];
+  const lacking = routes.filter(
+    ({ host, https, certificate }) => host.startsWith("*.") && https !== "off" && certificate.length === 0,
+  );
+  const hosts = [...new Set(lacking.map(({ host }) => host))];
+  return hosts.filter((host) => !dnsDomainOf(httpSettings(view), host)).map(wildcardText);
+}
+
+function readersOf(secretId: string, view: StoreView): Claim[] {
+  return [...claimsOf(view).served.values()].filter(({ route, service }) =>
+    secretsOfRoute(route).some((name) => secretNamed(view, service.spec, name)?.id === secretId),
+  );
+}
+
+/** Refuses to remove a secret that a route reads. */
+export function checkSecretRemoval(secretId: string, view: StoreView): void {
+  const [reader] = readersOf(secretId, view);
+  if (!reader) return;
+  const services = `service: ${reader.service.spec.name} (route ${reader.route.id})`;
+  throw new CreelError("secret_in_use", { name: view.secret(secretId)!.spec.name, services });
+}
+
+/** Refuses a value that a route could not read. */
+export function checkSecretValue(secretId: string, value: Uint8Array, view: StoreView): void {
+  for (const { route, service } of readersOf(secretId, view)) {
+    const { error } = readSecrets(view, service.spec, route, (it) =>
+      it.id === secretId ? value : currentValue(it),
+    );
+    if (error !== "") throw invalid(error);
+  }
+}

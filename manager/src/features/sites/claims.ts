@@ -1,0 +1,84 @@
+// Which service has which host and path.
+
+import { isDeepStrictEqual } from "node:util";
+import type { Plan } from "@creel/shared";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Maintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { MAINTENANCES } from "@creel/shared/kinds/routes";
+import { type LabelledRoute, policyOf } from "@creel/shared/policy";
+import type { ChangeSet, StoreView } from "../../state/store/mod.ts";
+
+export const HTTP_PORT = 80;
+export const HTTPS_PORT = 443;
+
+/** A route with its service. */
+export interface Claim {
+  route: LabelledRoute;
+  service: Service;
+}
+
+/** The routes of a cluster. */
+export interface Claims {
+  /** Those that are served, by their ids. */
+  served: ReadonlyMap<string, Claim>;
+  /** Those that an older service has too. Requests refuse them, but an automatic rollback may bring one back. */
+  shadowed: Claim[];
+  /** The served ones by their hosts. */
+  byHost: ReadonlyMap<string, Claim[]>;
+}
+
+const claimsByView = new WeakMap<StoreView, Claims>();
+
+export function claimsOf(view: StoreView): Claims {
+  return claimsByView.getOrInsertComputed(view, () => collect(view));
+}
+
+function collect(view: StoreView): Claims {
+  const served = new Map<string, Claim>();
+  const shadowed: Claim[] = [];
+  const services = view.services().filter((service) => policyOf(service.spec).routes.length > 0);
+  const age = ({ meta }: Service) => meta?.createdAt ?? 0;
+  for (const service of services.sort((a, b) => age(a) - age(b) || (a.id < b.id ? -1 : 1))) {
+    for (const route of policyOf(service.spec).routes) {
+      if (served.has(route.id)) shadowed.push({ route, service });
+      else served.set(route.id, { route, service });
+    }
+  }
+  return { served, shadowed, byHost: Map.groupBy(served.values(), ({ route }) => route.host) };
+}
+
+/** Undefined unless the route is in maintenance. */
+export function maintenanceOf(view: StoreView, { route, service }: Claim): Maintenance | undefined {
+  const record = view.of(MAINTENANCES).get(route.id);
+  return record?.serviceId === service.id ? record : undefined;
+}
+
+/** Whether the spec of a service has changed that has or had routes. */
+export function routesChanged({ services }: ChangeSet): boolean {
+  for (const { before, after } of services.values()) {
+    const hasRoutes = policyOf(before?.spec).routes.length + policyOf(after?.spec).routes.length > 0;
+    if (hasRoutes && before?.spec !== after?.spec) return true;
+  }
+  return false;
+}
+
+/** The service that publishes this TCP port, on all nodes or on some. The proxies leave it alone. */
+export function publisherOf(view: StoreView, port: number): Service | undefined {
+  return view.services().find(({ spec }) => publishes(spec, port));
+}
+
+export function publishes(spec: ServiceSpec | undefined, port: number): boolean {
+  const ports = spec?.endpoint?.ports ?? [];
+  return ports.some((each) => each.protocol === "tcp" && (each.awaitedPort || each.publishedPort) === port);
+}
+
+/** The routes that differ between two states. */
+export function routeChanges(before: StoreView, after: StoreView): Plan["routes"] {
+  const [old, now] = [claimsOf(before).served, claimsOf(after).served];
+  return [...new Set([...old.keys(), ...now.keys()])].sort().flatMap((id) => {
+    const [was, is] = [old.get(id), now.get(id)];
+    if (was?.service.id === is?.service.id && isDeepStrictEqual(was?.route, is?.route)) return [];
+    const change = !was ? "create" : is ? "update" : "remove";
+    return [{ id, change, serviceName: (is ?? was)!.service.spec.name }];
+  });
+}

@@ -1,0 +1,115 @@
+// Records the nodes to which visitors cannot connect, for `creel status` and alerts.
+import { maxOf } from "@creel/shared";
+import type { Risk } from "@creel/shared/api/status";
+import { EXPOSURE, nodesWithout } from "@creel/shared/features";
+import { portsText } from "@creel/shared/firewall";
+import type { ClosedPorts } from "@creel/shared/gen/cluster/v1/site_ports.ts";
+import { write } from "@creel/shared/kind";
+import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { Finding } from "../../diagnostics/causes/finding.ts";
+import { clusterSubject, nodeSubject } from "../../diagnostics/status/nodes.ts";
+import type { Controller } from "../../orchestration/controllers/controller.ts";
+import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { checkExposure, isBehindProxies, routePorts } from "./exposure.ts";
+
+const INTERVAL_MS = 60_000;
+/** For the first routes, whose proxies are starting, and to confirm a finding. */
+const SOON_MS = 5_000;
+/** While a port is closed, so that a fix shows quickly. */
+const CLOSED_INTERVAL_MS = 15_000;
+const ALERT_DELAY_MS = 60_000;
+const MAX_CAUSES = 5;
+
+/** Checks the nodes while there are routes. A port counts as closed after two checks in a row. */
+export function closedPortsWatch(peers: NodeConnector): Controller {
+  let isWatching = false;
+  let checkedAt = Number.NEGATIVE_INFINITY;
+  let suspects = new Set<string>();
+  return {
+    concerns: ({ services }) => services.size > 0,
+    async run(context) {
+      const { clock, logger } = context;
+      // Each deployment causes a check, but its many changes share one.
+      if (isWatching && Math.abs(clock.now() - checkedAt) < SOON_MS) return checkedAt + SOON_MS;
+      checkedAt = clock.now();
+      const view = context.view();
+      const isFirst = !isWatching;
+      isWatching = routePorts(view).length > 0;
+      const canStore = nodesWithout(EXPOSURE, view.nodes()).length === 0;
+      const found = canStore ? await checkExposure(view, peers, logger) : [];
+      const stored = view.of(CLOSED_PORTS);
+      const closed = found.filter(({ Cause }) => Cause);
+      const puts = closed.flatMap(({ NodeID: id, Closed: ports, Cause: cause = "" }) => {
+        if (!suspects.has(id) || stored.get(id)?.cause === cause) return [];
+        return CLOSED_PORTS.put({
+          id,
+          meta: undefined,
+          since: stored.get(id)?.since ?? clock.now(),
+          ports,
+          cause,
+        });
+      });
+      const isOver = ({ id }: ClosedPorts): boolean =>
+        !isWatching ||
+        !view.node(id) ||
+        found.some(({ NodeID, Cause, Unchecked }) => NodeID === id && !Cause && !Unchecked);
+      const writes = [
+        ...puts,
+        ...stored
+          .list()
+          .filter(isOver)
+          .map(({ id }) => CLOSED_PORTS.remove(id)),
+      ];
+      const isUnconfirmed = closed.some(({ NodeID }) => !suspects.has(NodeID));
+      suspects = new Set(closed.map(({ NodeID }) => NodeID));
+      if (writes.length > 0) await context.propose([write(writes)]);
+      if (!isWatching) return undefined;
+      if (isFirst || isUnconfirmed) return clock.now() + SOON_MS;
+      return clock.now() + (closed.length > 0 ? CLOSED_INTERVAL_MS : INTERVAL_MS);
+    },
+  };
+}
+
+/** A problem if no node admits visitors. For sites with HTTPS, only that port counts. */
+export function hiddenSites(view: StoreView): Finding[] {
+  const records = view
+    .of(CLOSED_PORTS)
+    .list()
+    .filter(({ id }) => isReady(view.node(id)));
+  if (records.length === 0 || isBehindProxies(view)) return [];
+  const port = routePorts(view).at(-1) ?? 0;
+  if (records.filter(({ ports }) => ports.includes(port)).length < view.nodes().filter(isReady).length)
+    return [];
+  return [
+    {
+      ID: "sites-hidden",
+      Kind: "sites-hidden",
+      Severity: "critical",
+      Subject: clusterSubject(view),
+      Summary: "a firewall blocks visitors from your sites",
+      since: maxOf(records.map(({ since }) => since)),
+      alertDelay: ALERT_DELAY_MS,
+      causes: () =>
+        records
+          .map(({ cause }) => cause)
+          .sort()
+          .slice(0, MAX_CAUSES),
+    },
+  ];
+}
+
+/** Other closed ports may be intended, as on a node that is in no DNS record. */
+export function closedPortRisks(view: StoreView): Risk[] {
+  if (hiddenSites(view).length > 0) return [];
+  return view
+    .of(CLOSED_PORTS)
+    .list()
+    .flatMap(({ id, ports, cause }): Risk[] => {
+      const node = view.node(id);
+      if (!node || !isReady(node)) return [];
+      const Subject = nodeSubject(node);
+      const Summary = `visitors cannot connect to ${ports.length > 0 ? portsText(ports) : "published ports"} of ${Subject.Name}`;
+      return [{ Kind: "closed-ports", Subject, Summary, Advice: cause }];
+    });
+}

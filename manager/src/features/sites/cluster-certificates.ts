@@ -1,0 +1,93 @@
+import type { Millis, Random } from "@creel/shared";
+import { minOf } from "@creel/shared";
+import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { CLUSTER_CERTIFICATES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
+import { ANY_HOST } from "@creel/shared/policy";
+import { ROOT_BACKDATE_MS, serialNumber, signLeaf } from "../../cluster/ca/certificates.ts";
+import { exportKey, newKeys, SIGNING_ALGORITHM, x509 } from "../../cluster/ca/signing-keys.ts";
+import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { hostsWithHttps } from "./certificates.ts";
+import { routesChanged } from "./claims.ts";
+import { parseCertificate } from "./secrets.ts";
+
+const DAY_MS = 24 * 3_600_000;
+const LIFE_MS = 90 * DAY_MS;
+const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
+/** Certificates in one Raft entry. */
+const BATCH = 50;
+/** In the certificate for clients that ask for no name, or for an unknown one. */
+const NO_NAME = "default.invalid";
+
+/** Keeps a certificate of the cluster's own CA for each host, which is served while there is no better one. */
+export function clusterCertificates(): Controller {
+  return {
+    concerns: routesChanged,
+    async run(context) {
+      const { clock, random } = context;
+      const hosts = new Set(hostsWithHttps(context.view()));
+      if (hosts.size > 0) hosts.add(ANY_HOST);
+      const stored = context.view().of(CLUSTER_CERTIFICATES);
+      const due = [...hosts].filter((host) => {
+        // one that is not valid yet was signed while the clock was ahead
+        const { renewAt = 0, notBefore = 0 } = stored.get(host)?.signed ?? {};
+        return renewAt <= clock.now() || notBefore > clock.now();
+      });
+      const unused = stored.list().filter(({ id }) => !hosts.has(id));
+      const writes = unused.map(({ id }) => CLUSTER_CERTIFICATES.remove(id));
+      for (const id of due.slice(0, BATCH)) {
+        const signed = await sign(await authorityOf(context), id, clock.now(), random);
+        writes.push(CLUSTER_CERTIFICATES.put({ id, meta: undefined, signed }));
+      }
+      if (writes.length > 0) {
+        await context.propose([write(writes)]);
+        return clock.now();
+      }
+      return hosts.size === 0 ? undefined : minOf(stored.list().map(({ signed }) => signed!.renewAt));
+    },
+  };
+}
+
+async function authorityOf({ view, propose, clock, random }: ControllerContext): Promise<SiteAuthority> {
+  const known = view().of(SITE_AUTHORITY).get(ONLY);
+  if (known) return known;
+  const keys = await newKeys();
+  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+    serialNumber: serialNumber(random),
+    name: `CN=Creel sites ${view().cluster().id.slice(0, 12)}`,
+    notBefore: new Date(clock.now() - ROOT_BACKDATE_MS),
+    notAfter: new Date(clock.now() + AUTHORITY_LIFE_MS),
+    signingAlgorithm: SIGNING_ALGORITHM,
+    keys,
+    extensions: [
+      new x509.BasicConstraintsExtension(true, 0, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  const key = await exportKey(keys.privateKey);
+  const authority = { id: ONLY, meta: undefined, certificate: `${certificate.toString("pem")}\n`, key };
+  await propose([write([SITE_AUTHORITY.put(authority, ABSENT)])]);
+  return authority;
+}
+
+async function sign(
+  authority: SiteAuthority,
+  host: string,
+  now: Millis,
+  random: Random,
+): Promise<SignedCertificate> {
+  const keys = await newKeys();
+  const extensions = [
+    new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+    new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host === ANY_HOST ? NO_NAME : host }]),
+  ];
+  const leaf = {
+    subject: "O=Creel",
+    publicKey: keys.publicKey,
+    extensions,
+    notAfter: new Date(now + LIFE_MS),
+  };
+  const certificate = await signLeaf(authority, leaf, now, random);
+  return parseCertificate(certificate + (await exportKey(keys.privateKey)), host);
+}

@@ -1,0 +1,114 @@
+// The DNS providers of domains: for certificates by DNS-01, and for published records.
+
+import { CreelError, invalid } from "@creel/shared";
+import { requireFeatures } from "@creel/shared/features";
+import type { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { DNS_RECORDS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
+import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
+import { hostName } from "@creel/shared/policy";
+import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+
+const MAX_DOMAINS = 100;
+const MAX_ENVIRONMENT_BYTES = 16_000;
+/** They would make lego do something else than order this certificate. */
+const RESERVED = /^(PATH|HOME|LD_.*|LEGO_(?!DISABLE_CNAME_SUPPORT$|EXPERIMENTAL_|DEBUG_).*)$/;
+
+const isWithin = (host: string, domain: string): boolean => `.${host}`.endsWith(`.${domain}`);
+
+/** The longest domain that contains the host, of those that are used for certificates. */
+export function dnsDomainOf({ dnsDomains }: HttpSettings, host: string): DnsDomain | undefined {
+  return dnsDomains
+    .filter(({ name, recordsOnly }) => !recordsOnly && isWithin(host, name))
+    .sort((a, b) => b.name.length - a.name.length)[0];
+}
+
+/** Apart from `program`, these are lego's codes, so that one setting serves certificates and records. */
+const RECORD_PROVIDERS = ["cloudflare", "hetzner", "rfc2136", "dnsupdate", "program"] as const;
+/** A provider through which Creel can change A and AAAA records. */
+export type RecordProvider = (typeof RECORD_PROVIDERS)[number];
+
+/** Undefined if the domain's provider is only for certificates. */
+export function recordProviderOf({ provider, environment }: DnsDomain): RecordProvider | undefined {
+  return environment.DNS_PROGRAM ? "program" : RECORD_PROVIDERS.find((each) => each === provider);
+}
+
+/** The longest domain that contains the host, of those whose records Creel can change. */
+export function recordsDomainOf({ dnsDomains }: HttpSettings, host: string): DnsDomain | undefined {
+  return dnsDomains
+    .filter((domain) => recordProviderOf(domain) && isWithin(host, domain.name))
+    .sort((a, b) => b.name.length - a.name.length)[0];
+}
+
+/** Adds or replaces a domain. Its hosts whose orders have failed are tried again at once. */
+export function setDnsDomain(given: DnsDomain, { view }: RequestContext): Proposal {
+  const domain = { ...given, name: domainName(given.name) };
+  check(domain);
+  if (domain.recordsOnly) {
+    requireFeatures([DNS_RECORDS], view.nodes());
+    if (!recordProviderOf(domain))
+      throw invalid("only cloudflare, hetzner, rfc2136 and program can publish records");
+  }
+  const before = httpSettings(view);
+  const others = before.dnsDomains.filter(({ name }) => name !== domain.name);
+  if (others.length >= MAX_DOMAINS) throw invalid(`a cluster has at most ${MAX_DOMAINS} such domains`);
+  const after = { ...before, dnsDomains: [...others, domain] };
+  checkPublishedHosts(view, after);
+  const retried = view
+    .of(ACME_CERTIFICATES)
+    .list()
+    .filter(({ id, failure }) => failure && dnsDomainOf(after, id) === domain)
+    .map((stored) => ACME_CERTIFICATES.put({ ...stored, failure: undefined }));
+  const warnings =
+    before.acmeEmail === "" && !domain.recordsOnly
+      ? ["no certificate is ordered until you run `creel swarm update --acme-email ADDRESS`"]
+      : [];
+  const settings = HTTP_SETTINGS.put(after, before.meta?.version ?? ABSENT);
+  return { actions: [write([settings, ...retried])], id: domain.name, warnings };
+}
+
+export function removeDnsDomain(given: string, { view }: RequestContext): Proposal {
+  const [id, before] = [domainName(given), httpSettings(view)];
+  const dnsDomains = before.dnsDomains.filter(({ name }) => name !== id);
+  if (dnsDomains.length === before.dnsDomains.length)
+    throw CreelError.withText("no_such_route", `${id} is not among the domains of creel route dns ls`);
+  checkPublishedHosts(view, { ...before, dnsDomains });
+  const settings = HTTP_SETTINGS.put({ ...before, dnsDomains }, before.meta?.version ?? ABSENT);
+  return { actions: [write([settings])], id, warnings: [] };
+}
+
+function checkPublishedHosts(view: StoreView, settings: HttpSettings): void {
+  const orphan = view
+    .of(PUBLISHED_HOSTS)
+    .list()
+    .find(({ id }) => !recordsDomainOf(settings, id));
+  if (orphan)
+    throw new CreelError("conflict", {
+      message: `no provider would be left for the records of ${orphan.id}: first run creel route dns unpublish ${orphan.id}`,
+    });
+}
+
+/** `*.shop.example` means the domain too. */
+function domainName(text: string): string {
+  const name = hostName(text.replace(/^\*\./, ""));
+  if (name === undefined || name.startsWith("*"))
+    throw invalid(`${JSON.stringify(text.slice(0, 100))} is not a domain such as shop.example`);
+  return name;
+}
+
+function check({ provider, environment, resolvers }: DnsDomain): void {
+  if (!/^[a-z0-9][a-z0-9-]{0,49}$/.test(provider) || provider === "manual")
+    throw invalid(
+      "the provider must be one of lego's codes, such as cloudflare or rfc2136; manual is not supported",
+    );
+  for (const [name, value] of Object.entries(environment)) {
+    if (!/^[A-Za-z_]\w*$/.test(name) || value.includes("\0"))
+      throw invalid("the provider's variables must be lines of NAME=VALUE");
+    if (RESERVED.test(name)) throw invalid(`the variable ${name} is not a DNS provider setting`);
+  }
+  if (JSON.stringify([environment, resolvers]).length > MAX_ENVIRONMENT_BYTES)
+    throw invalid(`the provider's variables have more than ${MAX_ENVIRONMENT_BYTES} characters`);
+  const wrong = resolvers.find((each) => !/^([\w.-]+|\[[\da-fA-F:]+\])(:\d{1,5})?$/.test(each));
+  if (wrong !== undefined) throw invalid(`${JSON.stringify(wrong.slice(0, 100))} is not HOST or HOST:PORT`);
+}

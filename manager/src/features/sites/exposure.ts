@@ -1,0 +1,109 @@
+// Whether visitors can connect to the nodes: by each node's firewall rules, and by a connection from another node.
+import { type Logger, messageOf, type PromiseClient } from "@creel/shared";
+import type { NodeExposure } from "@creel/shared/api/http-routes";
+import { EXPOSURE, levelOf } from "@creel/shared/features";
+import { firewallAdvice, portsText } from "@creel/shared/firewall";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type InspectFirewallReply,
+  type NodeFirewallServer,
+  NodeFirewallService,
+} from "@creel/shared/gen/cluster/v1/site_ports.ts";
+import { httpSettings } from "@creel/shared/kinds/routes";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { NodeConnector } from "@creel/shared/tls";
+import { nodeAddress, openNode, peerHost } from "../../cluster/grpc/addresses.ts";
+import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf } from "./claims.ts";
+
+const TIMEOUT_MS = 15_000;
+
+type Inspected = InspectFirewallReply & { node: Node };
+
+/** The ports on which the proxies serve the present routes. */
+export function routePorts(view: StoreView): number[] {
+  const claims = [...claimsOf(view).served.values()];
+  if (claims.length === 0) return [];
+  const hasHttps = claims.some(({ route }) => route.https !== "off");
+  return [HTTP_PORT, ...(hasHttps ? [HTTPS_PORT] : [])].filter((port) => !publisherOf(view, port));
+}
+
+/** Whether visitors come through a load balancer or CDN, so that the nodes may admit nobody else. */
+export function isBehindProxies(view: StoreView): boolean {
+  return httpSettings(view).trustedProxies.length > 0;
+}
+
+/** Checks all ready nodes. */
+export async function checkExposure(
+  view: StoreView,
+  peers: NodeConnector,
+  logger: Logger,
+): Promise<NodeExposure[]> {
+  const ports = routePorts(view);
+  if (ports.length === 0) return [];
+
+  async function ask<T>(
+    node: Node,
+    call: (calls: PromiseClient<NodeFirewallServer>) => Promise<T>,
+  ): Promise<T[]> {
+    try {
+      using peer = openNode<NodeFirewallServer>(peers, NodeFirewallService, node, TIMEOUT_MS);
+      return [await call(peer.calls)];
+    } catch (error) {
+      logger.debug({ node: node.id, error: messageOf(error) }, "a node has not checked the ports of routes");
+      return [];
+    }
+  }
+
+  async function unreachable(from: Node, to: Node, host: string, tried: number[]): Promise<number[]> {
+    if (from === to || tried.length === 0) return [];
+    const addrs = [nodeAddress(to), ...tried.map((port) => `${host}:${port}`)];
+    const [reply] = await ask(from, (calls) => calls.probe({ addrs }));
+    // a path on which nothing passes is another problem
+    if (!reply?.open.includes(nodeAddress(to))) return [];
+    return tried.filter((port) => !reply.open.includes(`${host}:${port}`));
+  }
+
+  async function judge(own: Inspected, other: Inspected): Promise<NodeExposure> {
+    const { node, closed, restricted, listening, publicAddress } = own;
+    const name = hostnameOf(node);
+    const isForAll = (port: number): boolean =>
+      !isBehindProxies(view) && !closed.includes(port) && !restricted.includes(port);
+    // a node without a public address may have no way to the Internet
+    const host = (other.publicAddress && publicAddress) || peerHost(nodeAddress(node));
+    const blocked = await unreachable(other.node, node, host, listening.filter(isForAll));
+    const causes = [
+      closed.length > 0 && `${own.firewall} closes ${portsText(closed)} of ${name}: ${firewallAdvice(own)}`,
+      blocked.length > 0 &&
+        `${hostnameOf(other.node)} cannot connect to ${portsText(blocked)} of ${name} at ${host}: check your provider's firewall or security group`,
+      own.forwardingProblem && `on ${name}, ${own.forwardingProblem}`,
+    ].filter(Boolean);
+    return {
+      NodeID: node.id,
+      Hostname: name,
+      PublicAddress: publicAddress,
+      Open: listening.filter((port) => isForAll(port) && !blocked.includes(port)),
+      Closed: ports.filter((port) => closed.includes(port) || blocked.includes(port)),
+      Cause: causes.join("; ") || undefined,
+    };
+  }
+
+  const nodes = view
+    .nodes()
+    .filter((node) => isReady(node) && levelOf(node) >= EXPOSURE.level)
+    .sort((a, b) => (hostnameOf(a) < hostnameOf(b) ? -1 : 1));
+  const inspect = (node: Node): Promise<Inspected[]> =>
+    ask(node, async (calls) => ({ ...(await calls.inspect({ ports })), node }));
+  const all = (await Promise.all(nodes.map(inspect))).flat();
+  const silent = nodes.filter((node) => !all.some((each) => each.node === node));
+  return [
+    ...(await Promise.all(all.map((each, i) => judge(each, all.at(i - 1) ?? each)))),
+    ...silent.map((node) => ({
+      NodeID: node.id,
+      Hostname: hostnameOf(node),
+      Open: [],
+      Closed: [],
+      Unchecked: true,
+    })),
+  ];
+}

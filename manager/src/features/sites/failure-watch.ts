@@ -1,0 +1,154 @@
+import type { Millis } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
+import { write } from "@creel/shared/kind";
+import { MAINTENANCES } from "@creel/shared/kinds/routes";
+import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
+import type { NodeConnector } from "@creel/shared/tls";
+import { taskName } from "../../diagnostics/causes/format.ts";
+import { type RouteReport, routeCounter } from "../../diagnostics/proxies/counters.ts";
+import { type Sample, sampleProxies } from "../../diagnostics/proxies/sampler.ts";
+import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { isAwake, sleepChanges } from "../../state/feature-state/mod.ts";
+import {
+  acceptsTraffic,
+  type ChangeSet,
+  changesOf,
+  conditionText,
+  mayServePort,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
+import { ErrorStreak } from "./error-streak.ts";
+import { type Interval, Traffic } from "./traffic.ts";
+
+const INTERVAL_MS = 10_000;
+const TIMEOUT_MS = 5_000;
+
+/** What is known of a route with one version of its service. */
+interface Watched {
+  version: string;
+  errors: ErrorStreak;
+  traffic: Traffic;
+  unreachableSince: Millis | undefined;
+}
+
+type Failure = Pick<SiteFailure, "since" | "fault" | "detail">;
+
+/** Asks the proxies how the routes answer, and records those that fail. Without routes it does nothing. */
+export class FailureWatch implements Controller {
+  readonly #peers: NodeConnector;
+  #samples: Sample<RouteReport>[] = [];
+  #watched = new Map<string, Watched>();
+
+  constructor(peers: NodeConnector) {
+    this.#peers = peers;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    if (this.#watched.size > 0) return false;
+    const hasWoken = sleepChanges(changes).some((each) => each.hasWoken);
+    return hasWoken || changes.services.size + changesOf(MAINTENANCES, changes).length > 0;
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    const { clock } = context;
+    const hasRoutes = watchedClaims(context.view()).length > 0;
+    const nodes = hasRoutes ? context.view().nodes() : [];
+    const io = { ...context, peers: this.#peers };
+    this.#samples = await sampleProxies(io, routeCounter(TIMEOUT_MS), nodes, this.#samples);
+    const writes = this.#judge(context.view(), clock.now());
+    if (writes.length > 0) await context.propose([write(writes)]);
+    return this.#watched.size > 0 ? clock.now() + INTERVAL_MS : undefined;
+  }
+
+  #judge(view: StoreView, now: Millis): ObjectWrite[] {
+    const recorded = view.of(SITE_FAILURES);
+    const problems = this.#samples.flatMap(({ value }) => value?.problems ?? []);
+    const unreachable = new Map(problems.map(({ taskId, text }) => [taskId, text]));
+    const before = this.#watched;
+    const failing = new Set<string>();
+    const writes: ObjectWrite[] = [];
+    this.#watched = new Map();
+    for (const claim of watchedClaims(view)) {
+      const { route, service } = claim;
+      const record = currentFailure(view, claim);
+      const version = `${service.id} ${service.specVersion}`;
+      const known = before.get(route.id);
+      const watched = known?.version === version ? known : resumed(version, record, now);
+      this.#watched.set(route.id, watched);
+      // The answers since the last look may be those of the version before. And a site without tasks is known to be down.
+      const hasTasks = view.recordsOfService(service.id).some(acceptsTraffic);
+      if (!hasTasks) watched.errors = new ErrorStreak(now);
+      else if (watched === known)
+        watched.errors.add(watched.traffic.sample(this.#intervals(route.id), now), now);
+      const failure = failureOf(view, claim, watched, unreachable, now);
+      if (!failure) continue;
+      failing.add(route.id);
+      const own = { id: route.id, meta: undefined, serviceId: service.id, specVersion: service.specVersion };
+      if (record?.fault !== failure.fault) writes.push(SITE_FAILURES.put({ ...own, ...failure }));
+    }
+    for (const { id } of recorded.list()) if (!failing.has(id)) writes.push(SITE_FAILURES.remove(id));
+    return writes;
+  }
+
+  /** A node that did not answer the last time has nothing to compare with. */
+  #intervals(routeId: string): Interval[] {
+    return this.#samples.flatMap(({ value, before }): Interval[] => {
+      const now = value?.routes.get(routeId);
+      return now && before?.value ? [[now, before.value.routes.get(routeId)]] : [];
+    });
+  }
+}
+
+/** The recorded failure of a route, unless its service has changed since. */
+export function currentFailure(view: StoreView, { route, service }: Claim): SiteFailure | undefined {
+  const record = view.of(SITE_FAILURES).get(route.id);
+  return record?.serviceId === service.id && record.specVersion === service.specVersion ? record : undefined;
+}
+
+const watchedClaims = (view: StoreView): Claim[] =>
+  [...claimsOf(view).served.values()].filter(
+    (claim) => !claim.route.redirect && !maintenanceOf(view, claim) && isAwake(view, claim.service),
+  );
+
+/** Goes on from what an earlier leader has recorded. */
+function resumed(version: string, record: SiteFailure | undefined, now: Millis): Watched {
+  const since = (fault: SiteFault) => (record?.fault === fault ? record.since : undefined);
+  return {
+    version,
+    traffic: new Traffic(),
+    errors: new ErrorStreak(now, since(SiteFault.SITE_FAULT_ERRORS)),
+    unreachableSince: since(SiteFault.SITE_FAULT_UNREACHABLE),
+  };
+}
+
+function failureOf(
+  view: StoreView,
+  { service, route: { port } }: Claim,
+  watched: Watched,
+  unreachable: Map<string, string>,
+  now: Millis,
+): Failure | undefined {
+  const tasks = view.recordsOfService(service.id).filter(acceptsTraffic);
+  const [task] = tasks;
+  // the route may lead to another port of an older version
+  const obstacleOf = (each: TaskRecord): string | undefined =>
+    each.specVersion !== service.specVersion || mayServePort(each, port)
+      ? unreachable.get(each.id)
+      : conditionText({ task: each, port });
+  const isUnreachable = task !== undefined && tasks.every(obstacleOf);
+  const since = isUnreachable ? (watched.unreachableSince ?? now) : undefined;
+  watched.unreachableSince = since;
+  // at the second look: a task that ends is unreachable a moment before the managers know of it
+  if (task && since !== undefined && since < now) {
+    const detail = `${taskName(view, task)}: ${obstacleOf(task)}`;
+    return { since, fault: SiteFault.SITE_FAULT_UNREACHABLE, detail };
+  }
+  const { errors } = watched;
+  if (!errors.isFailing) return undefined;
+  const total = errors.total();
+  const detail = `${total.errors} of ${total.requests} requests got a status of 500 or more or no response`;
+  return { since: errors.since ?? now, fault: SiteFault.SITE_FAULT_ERRORS, detail };
+}

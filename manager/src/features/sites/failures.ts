@@ -1,0 +1,68 @@
+import { type Millis, maxOf } from "@creel/shared";
+import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
+import { nodeName } from "../../diagnostics/causes/format.ts";
+import { verdictOf } from "../../diagnostics/causes/verdict.ts";
+import { backendTasks, nodeCondition } from "../../orchestration/loops/lost-tasks.ts";
+import { heldUntil } from "../../orchestration/loops/replacement.ts";
+import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
+import { calleeOf } from "./callees.ts";
+import { type Claim, maintenanceOf } from "./claims.ts";
+import { currentFailure } from "./failure-watch.ts";
+
+/** Why the visitors of a route get errors. */
+export interface RouteFailure {
+  code: "no-task" | "no-auth" | "unreachable" | "errors";
+  since: Millis;
+  /** Follows the route's name. */
+  summary: string;
+  /** What the proxies have seen; empty if the service's causes tell it. */
+  detail: string;
+  /** A planned replacement takes longer than the proxy holds requests. */
+  isOverdue?: boolean;
+}
+
+/** Undefined also for a route whose service is scaled to 0, whose first tasks are on their way, or whose requests are held. */
+export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteFailure | undefined {
+  const { route, service } = claim;
+  const name = service.spec?.name ?? service.id;
+  if (route.redirect || maintenanceOf(view, claim)) return undefined;
+  const auth =
+    service.spec && route.rules?.forwardAuth && calleeOf(view, service.spec, route.rules.forwardAuth);
+  if (auth && auth.state !== "found") {
+    const since = service.meta?.updatedAt ?? now;
+    return {
+      code: "no-auth",
+      since,
+      summary: "is down: its forward-auth service is unreachable",
+      detail: auth.error,
+    };
+  }
+  if (!view.recordsOfService(service.id).some(acceptsTraffic)) {
+    const { shortfall, replicas } = verdictOf(view, service, now);
+    if (replicas.desired === 0) return undefined;
+    const fallback = backendTasks(view, service).find(
+      ({ nodeId }) => nodeCondition(view, nodeId) === "reachable",
+    );
+    const summary = fallback
+      ? `may be down: its requests go to ${nodeName(view, fallback.nodeId)}, which no longer reports the health of ${name}`
+      : `is down: no task of ${name} is ready`;
+    const failure = { code: "no-task", summary, detail: "" } as const;
+    const until = heldUntil(view, service);
+    if (until !== undefined) return now < until ? undefined : { ...failure, since: until, isOverdue: true };
+    if (shortfall?.code === "starting") return undefined;
+    const since =
+      shortfall?.since ??
+      (maxOf(
+        replicas.tasks.map(({ updatedAt }) => updatedAt),
+        0,
+      ) ||
+        now);
+    return { ...failure, since };
+  }
+  const recorded = currentFailure(view, claim);
+  if (!recorded) return undefined;
+  const { since, fault, detail } = recorded;
+  return fault === SiteFault.SITE_FAULT_UNREACHABLE
+    ? { code: "unreachable", since, summary: `is down: no task of ${name} can be reached`, detail }
+    : { code: "errors", since, summary: "returns errors for most requests", detail };
+}

@@ -1,0 +1,45 @@
+import type { ManagerFeature } from "../../feature.ts";
+import { AcmeController } from "./acme/controller.ts";
+import type { OrderByDns } from "./acme/lego.ts";
+import type { FindDnsProviders } from "./acme/providers.ts";
+import { checkRoutes, checkSecretRemoval, checkSecretValue } from "./checks.ts";
+import { routeChanges } from "./claims.ts";
+import { closedPortRisks, closedPortsWatch, hiddenSites } from "./closed-ports.ts";
+import { clusterCertificates } from "./cluster-certificates.ts";
+import { removeDnsDomain, setDnsDomain } from "./dns-domains.ts";
+import { siteFindings } from "./failing.ts";
+import { FailureWatch } from "./failure-watch.ts";
+import { setMaintenance } from "./maintenance.ts";
+import { RouteQueries } from "./queries.ts";
+import { renewCertificate } from "./renew.ts";
+import { routeFindings } from "./status.ts";
+import type { Web } from "./web.ts";
+import { SITE_WRITES } from "./writes.ts";
+
+/** HTTP routes and their certificates. */
+export const sites = {
+  writes: SITE_WRITES,
+  requests: {
+    setDnsDomain: { propose: setDnsDomain },
+    removeDnsDomain: { propose: removeDnsDomain },
+    renewCertificate: { propose: renewCertificate },
+    setMaintenance: { propose: setMaintenance },
+  },
+  checkService: (spec, existing, { view }) => checkRoutes(existing?.id ?? "", spec, view),
+  checkSecretValue,
+  checkSecretRemoval,
+  controllers: ({ peers, web, orderByDns }) => ({
+    "cluster certificates": clusterCertificates(),
+    "site failures": new FailureWatch(peers),
+    "closed ports": closedPortsWatch(peers),
+    acme: new AcmeController(web, orderByDns),
+  }),
+  findings: ({ view, now }, services) => [
+    ...siteFindings(view, services, now),
+    ...routeFindings(view, now),
+    ...hiddenSites(view),
+  ],
+  risks: closedPortRisks,
+  routeChanges,
+  serve: (parts) => new RouteQueries(parts),
+} satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns; findDnsProviders: FindDnsProviders }>;

@@ -1,0 +1,108 @@
+import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
+import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
+import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
+import { lacksAddress } from "../../diagnostics/causes/members.ts";
+import { expectedReplicas, sleepsSoundly } from "../../state/feature-state/mod.ts";
+import {
+  acceptsTraffic,
+  isWanted,
+  mayServePort,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { calleeProblems } from "./callees.ts";
+import { certificateOf, orderedAs, wantsAcme } from "./certificates.ts";
+import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, maintenanceOf, publisherOf } from "./claims.ts";
+import { currentFailure } from "./failure-watch.ts";
+import { hostMaintenancesOf } from "./maintenance.ts";
+import { takenText } from "./port-holders.ts";
+import { secretsOf } from "./secrets.ts";
+
+const FAILURES: Partial<Record<SiteFault, HttpRoute["Failure"]>> = {
+  [SiteFault.SITE_FAULT_ERRORS]: "errors",
+  [SiteFault.SITE_FAULT_UNREACHABLE]: "unreachable",
+};
+
+const time = (ms: number) => new Date(ms).toISOString();
+
+/** All routes as the REST API lists them, by host and path. */
+export function listRoutes(view: StoreView): HttpRoute[] {
+  const { served, shadowed } = claimsOf(view);
+  if (served.size === 0) return [];
+  const [http, https] = [HTTP_PORT, HTTPS_PORT].map((port) =>
+    takenText(view, port, publisherOf(view, port)?.spec.name),
+  );
+  const errorOf = ({ route, service }: Claim) =>
+    secretsOf(view, service.spec, route).error ||
+    (service.spec && calleeProblems(view, service.spec, route)[0]?.error) ||
+    (route.https !== "off" && https) ||
+    http!;
+  const ownerText = ({ route }: Claim) =>
+    `service ${served.get(route.id)!.service.spec.name} has this host and path too, and gets the requests`;
+  return [
+    ...[...served.values()].map((claim) => toRoute(view, claim, errorOf(claim))),
+    ...shadowed.map((claim) => toRoute(view, claim, ownerText(claim))),
+  ].sort((a, b) => (a.ID < b.ID ? -1 : Number(a.ID > b.ID)));
+}
+
+const slotOf = ({ slot, nodeId }: TaskRecord) => slot || nodeId;
+
+function toRoute(view: StoreView, { route, service }: Claim, error: string): HttpRoute {
+  const tasks = view.recordsOfService(service.id);
+  const isServing = (task: TaskRecord): boolean =>
+    acceptsTraffic(task) && (task.specVersion !== service.specVersion || mayServePort(task, route.port));
+  const mode = service.spec?.mode;
+  const fault = currentFailure(view, { route, service })?.fault;
+  const maintenance = maintenanceOf(view, { route, service });
+  const hosts = Object.keys(hostMaintenancesOf(view, { route, service })).sort();
+  return {
+    ID: route.id,
+    Host: route.host,
+    Path: route.path,
+    ServiceID: service.id,
+    ServiceName: service.spec.name,
+    Stack: stackOf(service),
+    Redirect: route.redirect || undefined,
+    Maintenance: maintenance && { Since: time(maintenance.meta?.createdAt ?? 0), Allow: maintenance.allow },
+    HostsInMaintenance: hosts.length > 0 ? hosts : undefined,
+    Tasks: {
+      // during an update, two tasks of a replica may serve
+      Serving:
+        fault === SiteFault.SITE_FAULT_UNREACHABLE || lacksAddress(view, service)
+          ? 0
+          : new Set(tasks.filter(isServing).map(slotOf)).size,
+      Desired:
+        mode?.$case === "replicated"
+          ? expectedReplicas(view, service)
+          : new Set(tasks.filter(isWanted).map(slotOf)).size,
+    },
+    Asleep: sleepsSoundly(view, service) || undefined,
+    Certificate: route.https === "off" ? undefined : toCertificate(view, route.host),
+    Error: error || undefined,
+    Failure: fault === undefined ? undefined : FAILURES[fault],
+  };
+}
+
+function toCertificate(view: StoreView, host: string): HostCertificate | undefined {
+  const served = certificateOf(view, host);
+  if (!served) return undefined;
+  const { source, signed } = served;
+  const isOrdered = httpSettings(view).acmeEmail !== "" && wantsAcme(view, host);
+  const { failure, isRequested } = (isOrdered && view.of(ACME_CERTIFICATES).get(orderedAs(view, host))) || {};
+  return {
+    Host: host,
+    Source: source,
+    Issuer: signed.issuer,
+    NotBefore: time(signed.notBefore),
+    NotAfter: time(signed.notAfter),
+    RenewAt: source === "cluster" || (source === "acme" && isOrdered) ? time(signed.renewAt) : undefined,
+    Renewing: isRequested || undefined,
+    Failure: failure && {
+      Message: failure.message,
+      Since: time(failure.since),
+      Attempts: failure.attempts,
+      RetryAt: time(failure.retryAt),
+    },
+  };
+}

@@ -1,0 +1,151 @@
+import { messageOf, type Why } from "@creel/shared";
+import type { AccessLogEntry, HttpRoute, NodeExposure, ProxyStatus } from "@creel/shared/api/http-routes";
+import { httpSettings } from "@creel/shared/kinds/routes";
+import { hostnameOf } from "@creel/shared/node-name";
+import { accessLog, routeCounter } from "../../diagnostics/proxies/counters.ts";
+import { type Counter, type Sample, sampleProxies } from "../../diagnostics/proxies/sampler.ts";
+import type { HostExplainers, ManagerParts } from "../../feature.ts";
+import { isDown } from "../../state/store/mod.ts";
+import { checkDnsProvider, type FindDnsProviders } from "./acme/providers.ts";
+import { isOrderedByHttp } from "./certificates.ts";
+import { claimsOf } from "./claims.ts";
+import { checkExposure } from "./exposure.ts";
+import { listRoutes } from "./list.ts";
+import { checkName, probeOf } from "./name-check.ts";
+import type { Web } from "./web.ts";
+import { type Findings, routedHost, whyRoute } from "./why.ts";
+
+const TIMEOUT_MS = 8_000;
+
+type Parts = ManagerParts & HostExplainers & { web: Web; findDnsProviders: FindDnsProviders };
+
+/** Answers users' questions about routes. */
+export class RouteQueries {
+  readonly #parts: Parts;
+  #exposure: Promise<NodeExposure[]> | undefined;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** With `check`, the proxies are asked for their problems. */
+  async list(check: boolean): Promise<HttpRoute[]> {
+    const problems = check ? await this.#problems() : [];
+    return listRoutes(await this.#parts.replica.linearizableView()).map((route) => {
+      const own = problems.find(({ serviceId }) => serviceId === route.ServiceID && !route.Redirect);
+      return {
+        ...route,
+        Error: route.Error ?? (own ?? problems.find(({ serviceId }) => serviceId === ""))?.text,
+      };
+    });
+  }
+
+  async why(asked: string): Promise<Omit<Why, "kind">> {
+    const { replica, web, clock, why, explainers } = this.#parts;
+    const view = await replica.linearizableView();
+    const whyService = (id: string) => why(view, "service", id);
+    const host = routedHost(view, asked);
+    const isTried = isOrderedByHttp(view, host) && !httpSettings(view).acmeSkipCheck;
+    const [name, problems, exposure] = await Promise.all([
+      isTried ? checkName(web, host, probeOf(view.cluster().id)).then(({ problem }) => problem) : "",
+      this.#problems(),
+      this.exposure(),
+    ]);
+    for (const { Cause } of exposure) if (Cause) problems.push({ text: Cause, serviceId: "" });
+    const own = whyRoute(view, host, { name, problems, whyService }, clock.now());
+    const all = [own, ...explainers.flatMap((each) => each.explainHost?.(view, host, own.now) ?? [])];
+    return {
+      ...own,
+      summary: all.map(({ summary }) => summary).join("; "),
+      causes: all.flatMap(({ causes }) => causes),
+    };
+  }
+
+  /** Calls that overlap share one check. */
+  async exposure(): Promise<NodeExposure[]> {
+    const { replica, peers, logger } = this.#parts;
+    const view = await replica.linearizableView();
+    this.#exposure ??= checkExposure(view, peers, logger).finally(() => (this.#exposure = undefined));
+    return await this.#exposure;
+  }
+
+  /** Refuses a provider that this manager's lego lacks. Returns warnings. */
+  async checkDnsProvider(provider: string): Promise<string[]> {
+    return await this.#parts.findDnsProviders().then(
+      (known) => checkDnsProvider(provider, known),
+      (error: unknown) => [`the provider could not be checked: ${messageOf(error)}`],
+    );
+  }
+
+  async proxies(): Promise<ProxyStatus[]> {
+    return (await this.#ask(routeCounter(TIMEOUT_MS))).map(({ node, name, value, error }) => ({
+      NodeID: node.id,
+      Hostname: name,
+      Error: error,
+      Problems: value?.problems.map(({ text }) => text) ?? [],
+      HasBalancer: value?.hasBalancer,
+      Routes: [...(value?.routes.values() ?? [])],
+    }));
+  }
+
+  /** The last requests to all nodes, the oldest first, and the names of the nodes that have not answered. */
+  async log(host: string, lines: number): Promise<{ Entries: AccessLogEntry[]; Missing: string[] }> {
+    const answers = await this.#ask(accessLog({ host, lines }));
+    const entries = answers.flatMap(({ name, value }) => value?.flatMap((line) => toEntry(line, name)) ?? []);
+    return {
+      Entries: entries.sort((a, b) => (a.Time < b.Time ? -1 : Number(a.Time > b.Time))).slice(-lines),
+      Missing: answers.filter(({ error }) => error).map(({ name }) => name),
+    };
+  }
+
+  async #problems(): Promise<Findings["problems"]> {
+    const view = this.#parts.replica.view();
+    const answers = (await this.#ask(routeCounter(TIMEOUT_MS))).filter(({ node }) => !isDown(node));
+    const nameOf = (id: string) => view.node(id)?.description?.hostname ?? id;
+    return answers.flatMap(({ name, value, error }) =>
+      (value?.problems ?? [{ text: error!, serviceId: "" }]).map(({ text, serviceId }) => ({
+        text: `${name}: ${text.replace(/(?<=node )\w{25}/, nameOf)}`,
+        serviceId,
+      })),
+    );
+  }
+
+  /** Asks no node while there are no routes. */
+  async #ask<Server, T>(counter: Counter<Server, T>): Promise<(Sample<T> & { name: string })[]> {
+    const view = await this.#parts.replica.linearizableView();
+    const nodes = claimsOf(view).served.size === 0 ? [] : view.nodes();
+    const samples = await sampleProxies(this.#parts, counter, nodes);
+    return samples
+      .map((each) => ({ ...each, name: hostnameOf(each.node) }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+}
+
+/** None for a line that was cut off. */
+function toEntry(line: string, node: string): AccessLogEntry[] {
+  try {
+    const { time, client, method, host, path, status, microseconds, route, cause, task } = JSON.parse(line);
+    const Time = new Date(time).toISOString();
+    const request = {
+      Client: String(client),
+      Method: String(method),
+      Host: String(host),
+      Path: String(path),
+    };
+    return [
+      {
+        Time,
+        Node: node,
+        ...request,
+        Status: Number(status),
+        Milliseconds: microseconds / 1000,
+        Route: String(route),
+        ...(cause && { Cause: String(cause) }),
+        ...(task && { Task: String(task) }),
+      },
+    ];
+  } catch {
+    // a line that is cut off is no request
+    return [];
+  }
+}

@@ -1,0 +1,183 @@
+import { isDeepStrictEqual } from "node:util";
+import { nodesWithout, STANDBY } from "@creel/shared/features";
+import { Availability, type Node, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ProxyBackend, ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
+import {
+  ACME_CERTIFICATES,
+  CLUSTER_CERTIFICATES,
+  HTTP_SETTINGS,
+  httpSettings,
+  MAINTENANCES,
+  NODE_PAUSES,
+  proxyAddress,
+} from "@creel/shared/kinds/routes";
+import { ANY_HOST, policyOf } from "@creel/shared/policy";
+import { nodeAddress } from "../../cluster/grpc/addresses.ts";
+import { affectedLostTasks, backendTasks } from "../../orchestration/loops/lost-tasks.ts";
+import { holdSeconds } from "../../orchestration/loops/replacement.ts";
+import { backendsInSleep, replannedServices, updatePlanOf } from "../../state/feature-state/mod.ts";
+import {
+  acceptsTraffic,
+  type ChangeSet,
+  hasMembers,
+  isReady,
+  isShuttingDown,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { certificateOf } from "./certificates.ts";
+import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";
+import { probeOf } from "./name-check.ts";
+import { routeOf, rulesOf } from "./proxy-route.ts";
+import { secretsOf } from "./secrets.ts";
+
+type Kind = NonNullable<RoutingEntry["kind"]>;
+const KINDS = [HTTP_SETTINGS, CLUSTER_CERTIFICATES, ACME_CERTIFICATES, MAINTENANCES, NODE_PAUSES].map(
+  ({ name }) => name,
+);
+
+/** What all proxies are to know, kept up with the store. It is empty while there is no route. */
+export class RoutingTable {
+  /** An entry is the same object as long as its content is the same. */
+  readonly entries = new Map<string, RoutingEntry>();
+  /** Grows with each change. */
+  version = 0;
+  /** What each entry was made of, which spares making it again. */
+  readonly #sources = new Map<string, unknown[]>();
+
+  /** Returns whether the table has changed. */
+  apply(changes: ChangeSet, view: StoreView): boolean {
+    const before = this.version;
+    if (changes.full) this.#sources.clear();
+    if (changes.full || (this.entries.size > 0 ? concernsRoutes(changes) : routesChanged(changes)))
+      this.#rebuild(view);
+    if (this.entries.size === 0) return this.version !== before;
+    const services = new Set<string>();
+    for (const { before, after } of changes.tasks.values()) services.add((after ?? before).serviceId);
+    for (const id of replannedServices(changes)) services.add(id);
+    for (const { serviceId } of affectedLostTasks(view, changes)) services.add(serviceId);
+    for (const id of services) {
+      const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
+      if (service) this.#set(`backends/${id}`, { $case: "backends", value: backendsOf(service, view) });
+    }
+    return this.version !== before;
+  }
+
+  #rebuild(view: StoreView): void {
+    const unused = new Set(this.entries.keys());
+    const put = (key: string, sources: unknown[], make: () => Kind) => {
+      unused.delete(key);
+      if (sources.length > 0 && this.#sources.get(key)?.every((source, i) => source === sources[i])) return;
+      this.#sources.set(key, sources);
+      this.#set(key, make());
+    };
+    const { served, byHost } = claimsOf(view);
+    for (const [id, claim] of served) {
+      const { route, service } = claim;
+      const { users } = secretsOf(view, service.spec, route);
+      const rules = rulesOf(view, claim);
+      put(`route/${id}`, [route, users, rules], () => ({
+        $case: "route",
+        value: routeOf(claim, users, rules),
+      }));
+      const callees = [rules?.forwardAuth, rules?.errorPage].flatMap(
+        (call) => (call && view.service(call.serviceId)) ?? [],
+      );
+      for (const each of [service, ...callees])
+        put(`backends/${each.id}`, [each], () => ({ $case: "backends", value: backendsOf(each, view) }));
+    }
+    for (const host of new Set([...byHost.keys(), ANY_HOST])) {
+      const { chain, key } = certificateOf(view, host)?.signed ?? {};
+      if (chain && key)
+        put(`certificate/${host}`, [chain], () => ({ $case: "certificate", value: { host, chain, key } }));
+      const { token, answer } = view.of(ACME_CERTIFICATES).get(host)?.order ?? {};
+      if (token && answer)
+        put(`challenge/${host}`, [answer], () => ({ $case: "challenge", value: { token, answer } }));
+    }
+    if (served.size > 0) {
+      const ifFree = (port: number) => (publisherOf(view, port) ? 0 : port);
+      const { trustedProxies } = httpSettings(view);
+      put("settings", [], () => ({
+        $case: "settings",
+        value: { httpPort: ifFree(HTTP_PORT), httpsPort: ifFree(HTTPS_PORT), trustedProxies },
+      }));
+      put("probe", [view.cluster().id], () => ({ $case: "challenge", value: probeOf(view.cluster().id) }));
+      for (const node of view.nodes()) {
+        const pausedUntil = view.of(NODE_PAUSES).get(node.id)?.until ?? 0;
+        put(`peer/${node.id}`, [node, pausedUntil], () => peerOf(node, pausedUntil));
+      }
+    }
+    for (const key of unused) {
+      this.entries.delete(key);
+      this.#sources.delete(key);
+      this.version++;
+    }
+  }
+
+  #set(key: string, kind: Kind): void {
+    if (isDeepStrictEqual(this.entries.get(key)?.kind, kind)) return;
+    this.entries.set(key, { kind });
+    this.version++;
+  }
+}
+
+function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boolean {
+  if (services.size + secrets.size + nodes.size > 0) return true;
+  return objects.values().some(({ before, after }) => KINDS.includes((after ?? before).kind));
+}
+
+function backendsOf(service: Service, view: StoreView): ProxyBackends {
+  const records = view.recordsOfService(service.id);
+  const serving = backendTasks(view, service);
+  const { counting, keptTask, abort } = updatePlanOf(view, service);
+  const active = new Set(serving);
+  // of members, those without traffic must not get any
+  const listed =
+    serving.length === 0 || !serving.every(acceptsTraffic) || abort || hasMembers(service)
+      ? serving
+      : records.filter(acceptsTraffic);
+  const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
+  const ports = listed.every(isNew) ? {} : earlierPorts(service);
+  const mayStandBy = listed.length > serving.length && nodesWithout(STANDBY, view.nodes()).length === 0;
+  const tasks = listed
+    // An older proxy would send visitors to any task that is listed. That is harmless for the old version.
+    .filter((task) => active.has(task) || !isNew(task) || mayStandBy)
+    .map(
+      (task): ProxyBackend => ({
+        id: task.id,
+        nodeId: task.nodeId,
+        onProbation: counting !== 0 && isNew(task),
+        ports: isNew(task) ? {} : ports,
+        version: task.specVersion,
+        ...(!active.has(task) && { standby: true, assetsOnly: task.id === keptTask }),
+      }),
+    );
+  const mode = service.spec?.mode;
+  const awaited = mode?.$case !== "replicated" || mode.value.replicas > 0 || records.some(isWanted);
+  return {
+    serviceId: service.id,
+    tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),
+    // 0 would stop the counting, which the deployments of other services need
+    probation: counting || 1,
+    holdSeconds: awaited ? holdSeconds(service) : 0,
+    ...backendsInSleep(view, service),
+  };
+}
+
+/** The ports to which the routes led in the previous spec, where they differ. Its tasks still listen there. */
+function earlierPorts(service: Service): Record<string, number> {
+  const current = new Map(policyOf(service.spec).routes.map(({ id, port }) => [id, port]));
+  const moved = policyOf(service.previousSpec).routes.filter(
+    ({ id, port, redirect }) => !redirect && current.has(id) && current.get(id) !== port,
+  );
+  return Object.fromEntries(moved.map(({ id, port }) => [id, port]));
+}
+
+function peerOf(node: Node, pausedUntil: number): Kind {
+  const addr = proxyAddress(nodeAddress(node));
+  const key = node.description?.proxyKey ?? "";
+  const isDrained =
+    node.spec?.availability === Availability.AVAILABILITY_DRAIN || (isReady(node) && isShuttingDown(node));
+  return { $case: "peer", value: { nodeId: node.id, addr, key, isDrained, pausedUntil } };
+}

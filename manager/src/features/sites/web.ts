@@ -1,0 +1,77 @@
+import { lookup } from "node:dns/promises";
+import { request as httpRequest, type IncomingMessage } from "node:http";
+import { request as httpsRequest } from "node:https";
+import { CreelError } from "@creel/shared";
+import { agentFor, type Proxies, withoutPasswords } from "../../cluster/outbound.ts";
+
+const MAX_BODY_BYTES = 1 << 20;
+
+export interface WebRequest {
+  url: string;
+  method: "GET" | "HEAD" | "POST" | "DELETE";
+  headers: Record<string, string>;
+  body?: string;
+  /** PEM: the roots to trust; empty: the usual ones. */
+  ca?: string;
+  /** The URL has an address of one of the cluster's names: no proxy is used, and any certificate will do. */
+  isCheck?: boolean;
+  timeoutMs: number;
+  signal?: AbortSignal;
+}
+
+export interface WebResponse {
+  status: number;
+  headers: Record<string, string | undefined>;
+  body: string;
+}
+
+/** What ordering certificates needs of the outside world. */
+export interface Web {
+  /** Does not follow redirects. */
+  request(request: WebRequest): Promise<WebResponse>;
+  /** The addresses of a name. */
+  resolve(host: string): Promise<string[]>;
+}
+
+/** The real one. */
+export const systemWeb = (proxies: () => Proxies): Web => ({
+  resolve: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
+  async request({ url, method, headers, body, ca, isCheck, timeoutMs, signal }) {
+    const timeout = AbortSignal.timeout(timeoutMs);
+    const options = { method, headers, signal: signal ? AbortSignal.any([signal, timeout]) : timeout };
+    try {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        const tls = () =>
+          isCheck
+            ? { agent: false, servername: headers.host, rejectUnauthorized: false }
+            : { agent: agentFor(new URL(url), proxies(), ca) };
+        const request = url.startsWith("https:")
+          ? httpsRequest(url, { ...options, ...tls() }, resolve)
+          : httpRequest(url, { ...options, agent: false }, resolve);
+        request.on("error", reject).end(body);
+      });
+      const fields = Object.entries(response.headers).map(([name, value]) => [name, String(value)]);
+      return {
+        status: response.statusCode!,
+        headers: Object.fromEntries(fields),
+        body: await bodyOf(response),
+      };
+    } catch (error) {
+      if (timeout.aborted) throw new CreelError("timeout", { what: new URL(url).host, ms: timeoutMs });
+      if (error instanceof Error && error.message.includes("@"))
+        error.message = withoutPasswords(error.message);
+      throw error;
+    }
+  },
+});
+
+async function bodyOf(response: IncomingMessage): Promise<string> {
+  const chunks: Buffer[] = [];
+  let length = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    length += chunk.length;
+    if (length > MAX_BODY_BYTES) break;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString();
+}

@@ -1,0 +1,143 @@
+import type { Millis, Why, WhyCause } from "@creel/shared";
+import { CreelError } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { HttpRoute } from "@creel/shared/api/http-routes";
+import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
+import { ANY_HOST, hostName } from "@creel/shared/policy";
+import { nearest } from "@creel/shared/text";
+import { newCause } from "../../diagnostics/causes/format.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+import { isPublicName, wantsAcme, wildcardText } from "./certificates.ts";
+import { claimsOf } from "./claims.ts";
+import { routeFailure } from "./failures.ts";
+import { changeBefore } from "./last-change.ts";
+import { listRoutes } from "./list.ts";
+
+const EXPIRY_NOTICE_MS = 14 * 24 * 3_600_000;
+const SERVICE_CAUSES = 5;
+
+/** What was found outside of the routes' own objects. */
+export interface Findings {
+  whyService(id: string): Why;
+  /** Why the name does not lead to the cluster; empty if it does, or was not tried. */
+  name: string;
+  /** What the proxies report, with the service that it concerns, if only one. */
+  problems: { text: string; serviceId: string }[];
+}
+
+/** The host of the routes that serve a name or URL; throws if there are none. */
+export function routedHost(view: StoreView, asked: string): string {
+  const name = hostName(asked.replace(/^https?:\/\//, "").split(/[/:]/)[0]!) ?? asked.slice(0, 253);
+  const { byHost } = claimsOf(view);
+  const host = [name, name.replace(/^[^.]+/, "*"), ANY_HOST].find((candidate) => byHost.has(candidate));
+  if (host !== undefined) return host;
+  const meant = nearest(name, byHost.keys());
+  throw new CreelError("no_such_route", { host: name, more: meant ? `; did you mean ${meant}?` : "" });
+}
+
+/** Explains what the routes of a host lack. */
+export function whyRoute(view: StoreView, host: string, findings: Findings, now: Millis): Omit<Why, "kind"> {
+  const routes = listRoutes(view).filter(({ Host }) => Host === host);
+  const services = new Set(routes.filter(({ Redirect }) => !Redirect).map(({ ServiceID }) => ServiceID));
+  const problems = findings.problems.filter(({ serviceId }) => serviceId === "" || services.has(serviceId));
+  const causes = [
+    ...routes.flatMap((route) => taskCauses(route, findings)),
+    ...failureCauses(view, host, now),
+    ...[...routes.map(({ Error: error }) => error), ...problems.map(({ text }) => text)].map((text) =>
+      newCause("route", 0, text ?? ""),
+    ),
+    ...certificateCauses(view, routes, now),
+    newCause("dns", 0, findings.name),
+  ];
+  const isFirst = (cause: WhyCause, i: number) => causes.findIndex(({ text }) => text === cause.text) === i;
+  return {
+    id: host,
+    name: host,
+    now,
+    summary: [...routes.map(routeText), certificateText(routes)].join("; "),
+    stuck: "",
+    causes: causes.filter((cause, i) => cause.text !== "" && isFirst(cause, i)),
+  };
+}
+
+function routeText(route: HttpRoute): string {
+  const { ID, Redirect, Maintenance, HostsInMaintenance, ServiceName, Tasks, Asleep } = route;
+  if (Maintenance) return `${ID} is in maintenance, until you run \`creel route maintenance off ${ID}\``;
+  const but = HostsInMaintenance ? `, but is in maintenance for ${HostsInMaintenance.join(", ")}` : "";
+  if (Redirect) return `${ID} redirects to ${Redirect}${but}`;
+  if (Asleep) return `${ID} routes to ${ServiceName}, which sleeps until the next request${but}`;
+  return `${ID} routes to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}${but}`;
+}
+
+function certificateText(routes: HttpRoute[]): string {
+  const certificate = routes.map(({ Certificate }) => Certificate).find(Boolean);
+  if (!certificate) return "it has no certificate";
+  const from = { acme: certificate.Issuer, secret: "a secret", cluster: "the cluster's CA" }[
+    certificate.Source
+  ];
+  return `its certificate is from ${from}, valid until ${certificate.NotAfter.slice(0, 10)}`;
+}
+
+/** What the proxies have found, and the change that came before a failure. */
+function failureCauses(view: StoreView, host: string, now: Millis): WhyCause[] {
+  const claims = [...claimsOf(view).served.values()].filter(({ route }) => route.host === host);
+  return claims.flatMap((claim) => {
+    const failure = routeFailure(view, claim, now);
+    if (!failure) return [];
+    const { code, since, summary, detail } = failure;
+    const change = changeBefore(view, claim.service, since);
+    return [
+      ...(code === "no-task"
+        ? []
+        : [newCause("site-failing", since, `${claim.route.id} ${summary}: ${detail}`)]),
+      ...(change ? [newCause("deployment", change.at, change.text)] : []),
+    ];
+  });
+}
+
+function taskCauses(
+  { Redirect, ServiceID, ServiceName, Tasks, Failure, Asleep }: HttpRoute,
+  findings: Findings,
+): WhyCause[] {
+  if (
+    Redirect ||
+    Asleep ||
+    Failure === "unreachable" ||
+    (Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired)
+  )
+    return [];
+  const { causes } = findings.whyService(ServiceID);
+  const lack = Tasks.Desired === 0 ? "is scaled to 0" : "has no healthy task";
+  return [
+    newCause("no-task", 0, Tasks.Serving > 0 ? "" : `${ServiceName} ${lack}`),
+    ...causes.slice(0, SERVICE_CAUSES),
+  ];
+}
+
+function certificateCauses(view: StoreView, routes: HttpRoute[], now: Millis): WhyCause[] {
+  const certificate = routes.map(({ Certificate }) => Certificate).find(Boolean);
+  if (!certificate) return [];
+  const { Host: host, Source, Failure, NotAfter, RenewAt } = certificate;
+  const cause = (text: string, at = 0, until = 0) => [newCause("certificate", at, text, { until })];
+  if (Failure) return cause(Failure.Message, Date.parse(Failure.Since), Date.parse(Failure.RetryAt));
+  const left = Date.parse(NotAfter) - now;
+  if (Source === "secret")
+    return left > EXPIRY_NOTICE_MS
+      ? []
+      : cause(
+          `the certificate ${left > 0 ? "expires soon" : "has expired"}: replace it with \`creel secret rotate\``,
+        );
+  const isOn = httpSettings(view).acmeEmail !== "";
+  if (isOn && view.of(ACME_CERTIFICATES).get(host)?.order) return cause("a certificate is being ordered");
+  if (Source === "acme")
+    return RenewAt ? [] : cause("the certificate will not be renewed, as ACME is turned off");
+  if (host.startsWith("*.") && isPublicName(host.slice(2)) && !wantsAcme(view, host))
+    return cause(wildcardText(host));
+  if (!wantsAcme(view, host))
+    return cause("clients must trust the cluster's CA, which `creel route ca` prints");
+  return cause(
+    isOn
+      ? "a certificate is about to be ordered"
+      : "no certificate is ordered until you run `creel swarm update --acme-email ADDRESS`",
+  );
+}

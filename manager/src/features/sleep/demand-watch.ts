@@ -1,0 +1,115 @@
+import { Backoff, messageOf, sleep, unless } from "@creel/shared";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Demand,
+  type NodeActivityServer,
+  NodeActivityService,
+} from "@creel/shared/gen/cluster/v1/sleep.ts";
+import { write } from "@creel/shared/kind";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import type { NodeConnector } from "@creel/shared/tls";
+import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
+import { countsRequests } from "../../diagnostics/proxies/counters.ts";
+import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { type ChangeSet, changesOf, isDown } from "../../state/store/mod.ts";
+import { wake } from "./phases.ts";
+import { sleepersOf } from "./sleepers.ts";
+
+/** A node answers after so long at the latest, by which a dead connection is found. */
+const WAIT_MS = 20_000;
+const TIMEOUT_MS = WAIT_MS + 5_000;
+const RETRY_MS = { first: 50, longest: 2_000 };
+
+/** The question that is open at one node. */
+interface Listener {
+  demand: Demand;
+  stop: AbortController;
+}
+
+/** Wakes services for their requests. While one sleeps, each node has a question open, which it answers when a request comes. */
+export class DemandWatch implements Controller {
+  readonly #peers: NodeConnector;
+  /** By a node's id and address. */
+  readonly #listeners = new Map<string, Listener>();
+
+  constructor(peers: NodeConnector) {
+    this.#peers = peers;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    return changes.nodes.size > 0 || changesOf(SLEEPS, changes).length > 0;
+  }
+
+  async run(context: ControllerContext): Promise<undefined> {
+    const view = context.view();
+    const sleeps = view.of(SLEEPS);
+    const nodes = sleeps.size > 0 ? view.nodes().filter((node) => !isDown(node) && countsRequests(node)) : [];
+    this.#listenTo(nodes, context);
+    const demanded = new Set(
+      [...this.#listeners.values()].flatMap(({ demand }) =>
+        Object.keys(demand.sleeps).filter((id) => demand.sleeps[id] === sleeps.get(id)?.number),
+      ),
+    );
+    const actions = [...demanded].flatMap((id) => {
+      const record = sleeps.get(id);
+      if (record?.phase !== "dozing" && record?.phase !== "asleep") return [];
+      const sleeper = sleepersOf(view).get(id);
+      return sleeper ? [write([wake(view, sleeper, record, "a request arrived", context.clock.now())])] : [];
+    });
+    // the change that came first calls for another run, which has no pause before it
+    await context.propose(actions).catch(unless("out_of_sequence"));
+    return undefined;
+  }
+
+  #listenTo(nodes: Node[], context: ControllerContext): void {
+    const wanted = new Map(nodes.map((node) => [`${node.id} ${nodeAddress(node)}`, node]));
+    for (const [key, { stop }] of this.#listeners) {
+      if (wanted.has(key)) continue;
+      stop.abort();
+      this.#listeners.delete(key);
+    }
+    for (const [key, node] of wanted) {
+      if (this.#listeners.has(key)) continue;
+      const listener: Listener = { demand: { sleeps: {} }, stop: new AbortController() };
+      this.#listeners.set(key, listener);
+      void this.#listen(node, listener, context);
+    }
+  }
+
+  async #listen(node: Node, listener: Listener, context: ControllerContext): Promise<void> {
+    const signal = AbortSignal.any([context.signal, listener.stop.signal]);
+    const pauses = new Backoff(RETRY_MS.first, RETRY_MS.longest);
+    while (!signal.aborted) {
+      try {
+        await this.#askRepeatedly(node, listener, signal, () => {
+          pauses.reset();
+          context.wake();
+        });
+      } catch (error) {
+        if (signal.aborted) return;
+        context.logger.debug(
+          { node: node.id, error: messageOf(error) },
+          "cannot ask a node for wakes; retrying",
+        );
+        await sleep(context.clock, pauses.next(), signal);
+      }
+    }
+  }
+
+  async #askRepeatedly(
+    node: Node,
+    listener: Listener,
+    signal: AbortSignal,
+    onAnswer: () => void,
+  ): Promise<void> {
+    const { calls, close } = openNode<NodeActivityServer>(this.#peers, NodeActivityService, node, TIMEOUT_MS);
+    try {
+      while (!signal.aborted) {
+        listener.demand = await calls.awaitDemand({ known: listener.demand, wait: WAIT_MS }, { signal });
+        onAnswer();
+      }
+    } finally {
+      close();
+    }
+  }
+}

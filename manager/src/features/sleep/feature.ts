@@ -1,0 +1,27 @@
+import { WAKING } from "@creel/shared/features";
+import { ProxyActivity } from "../../diagnostics/proxies/activity.ts";
+import type { ManagerFeature } from "../../feature.ts";
+import { DemandWatch } from "./demand-watch.ts";
+import { IdleWatch } from "./idle-watch.ts";
+import { expireLeases, wakeService } from "./leases.ts";
+import { sleeps } from "./loop.ts";
+import { shrinkSleepers } from "./shrink.ts";
+import { checkSleep } from "./sleepers.ts";
+import { judgeSleeper, sleepCauses } from "./why.ts";
+
+/** Services that sleep while nobody calls them. */
+export const sleep = {
+  requests: { wakeService: { propose: wakeService, needs: WAKING } },
+  checkService: (spec, _existing, { view }) => checkSleep(spec, view),
+  loops: (options) => [
+    { name: "sleeping replicas", run: shrinkSleepers },
+    { name: "sleeps", run: sleeps(options) },
+    ...(options.planning ? [] : [{ name: "wake leases", run: expireLeases() }]),
+  ],
+  controllers: ({ peers }) => ({
+    "idle services": new IdleWatch(new ProxyActivity(peers)),
+    wakes: new DemandWatch(peers),
+  }),
+  serviceCauses: sleepCauses,
+  judge: judgeSleeper,
+} satisfies ManagerFeature;

@@ -1,0 +1,125 @@
+import type { Millis } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
+import { write } from "@creel/shared/kind";
+import { SLEEPS } from "@creel/shared/kinds/sleep";
+import { endCause } from "../../diagnostics/causes/cause.ts";
+import { progressTimeoutOf } from "../../diagnostics/causes/deadline.ts";
+import { Progress } from "../../diagnostics/causes/progress.ts";
+import { waitingCause } from "../../diagnostics/causes/waiting.ts";
+import type { LoopOptions } from "../../feature.ts";
+import type { Loop } from "../../orchestration/loops/mod.ts";
+import { endedByItself, restartsBefore } from "../../orchestration/loops/restart-policy.ts";
+import { isWanted, type StoreView } from "../../state/store/mod.ts";
+import { unlessLeased } from "./leases.ts";
+import { Needs } from "./needs.ts";
+import { awaitedBy, change, end, fail, fallAsleep, isUp, wake } from "./phases.ts";
+import { type Sleeper, sleepersOf } from "./sleepers.ts";
+
+/** A doze that the proxies have not confirmed by then is given up. */
+export const DOZE_MS = 5_000;
+/** A service without a route stays awake so long after its start or change, so that whoever waits for it sees it run. */
+const MIN_AWAKE_MS = 5_000;
+/** A wake has failed when a replica has ended so often. The first may have come before its database listened. */
+const MAX_ENDS = 3;
+
+/** One round of the loop. */
+interface Round {
+  view: StoreView;
+  needs: Needs;
+  now: Millis;
+  /** Nodes could not report while there was no leader. */
+  leadsSince: Millis;
+}
+
+/** Writes, the time at which there may be some, or neither. */
+type Step = ObjectWrite | ObjectWrite[] | Millis | undefined;
+
+/** Takes sleeps through their phases, as far as the store decides that. Requests are the controllers' matter. */
+export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
+  let leadsSince: Millis | undefined;
+  return (view, _changed, { now }) => {
+    leadsSince ??= now;
+    const sleepers = sleepersOf(view);
+    const records = view.of(SLEEPS);
+    if (sleepers.size + records.size === 0) return { actions: [] };
+    const round: Round = { view, needs: new Needs(view), now, leadsSince };
+    const steps: Step[] = records.list().flatMap((sleep) => (sleepers.has(sleep.id) ? [] : [end(sleep)]));
+    for (const sleeper of sleepers.values()) {
+      const sleep = records.get(sleeper.service.id);
+      if (sleep) steps.push(advance(round, sleeper, sleep));
+      else if (!planning && sleeper.idleMs === undefined) steps.push(follow(round, sleeper));
+    }
+    const actions = steps.flatMap((step) => (typeof step === "object" ? [write([step].flat())] : []));
+    const wakeAt = steps.reduce<Millis>(
+      (at, step) => (typeof step === "number" ? Math.min(at, step) : at),
+      Infinity,
+    );
+    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  };
+}
+
+/** A service without a route falls asleep after those that depend on it. */
+function follow({ view, needs, now }: Round, sleeper: Sleeper): Step {
+  const since = needs.calmSince(sleeper);
+  if (since === undefined) return undefined;
+  if (now < since + MIN_AWAKE_MS) return since + MIN_AWAKE_MS;
+  const names = sleeper.dependents.map(({ service }) => service.spec.name);
+  const reason = `${names.join(" and ")} ${names.length > 1 ? "sleep" : "sleeps"}`;
+  return [fallAsleep(view, sleeper, reason, now), unlessLeased(sleeper.service.id)];
+}
+
+function advance(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
+  const { view, needs, now } = round;
+  const { phase } = sleep;
+  if (phase === "due" || phase === "starting") {
+    const { specVersion } = sleeper.service;
+    if (specVersion !== sleep.specVersion)
+      return change(sleep, { specVersion, since: now, failure: undefined });
+    return phase === "due" ? awaitDependencies(round, sleeper, sleep) : awaitStart(round, sleeper, sleep);
+  }
+  const reason = needs.byChange(sleeper) ?? (phase === "failed" ? undefined : needs.byOthers(sleeper));
+  if (reason !== undefined) return wake(view, sleeper, sleep, reason, now);
+  if (phase === "dozing") return now < sleep.since + DOZE_MS ? sleep.since + DOZE_MS : end(sleep);
+  if (phase === "asleep") return undefined;
+  const retryAt = sleep.failure?.retryAt ?? 0;
+  return now < retryAt ? retryAt : change(sleep, { phase: "asleep" });
+}
+
+/** Each dependency ends its wait in time, by waking or by failing. */
+function awaitDependencies({ view, needs, now }: Round, sleeper: Sleeper, sleep: Sleep): Step {
+  const awaited = awaitedBy(view, sleeper);
+  const failed = awaited.find(({ phase }) => phase === "failed");
+  // a change may be the remedy, and has its own verdict
+  if (awaited.length === 0 || (failed && needs.isBeingChanged(sleeper.service)))
+    return change(sleep, { phase: "starting", since: now });
+  if (!failed?.failure) return undefined;
+  const text = `${view.service(failed.id)?.spec.name}, which it needs, has not woken: ${failed.failure.text}`;
+  return fail(view, sleep, { code: "wake-dependency", text, retryAt: failed.failure.retryAt }, now);
+}
+
+/** A preview's site may call any of its services. It waits for them for half the time that its visitors wait. */
+function awaitCompanions({ view, needs, now }: Round, sleeper: Sleeper, sleep: Sleep): Step {
+  const deadline = sleep.since + sleeper.waitMs / 2;
+  if (!sleep.awaitsPreview || now >= deadline || needs.isBeingChanged(sleeper.service)) return end(sleep);
+  const isAwaited = (other: Sleeper): boolean =>
+    !view.of(SLEEPS).get(other.service.id)?.failure && !isUp(view, other, now);
+  return sleeper.companions.some(isAwaited) ? deadline : end(sleep);
+}
+
+function awaitStart(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
+  const { view, needs, now, leadsSince } = round;
+  const { service, waitMs } = sleeper;
+  if (isUp(view, sleeper, now)) return awaitCompanions(round, sleeper, sleep);
+  if (needs.isBeingChanged(service)) return undefined;
+  const progress = new Progress(view, service, now);
+  const tasks = progress.tasks.filter(({ createdAt }) => createdAt >= sleep.since);
+  const ended = tasks.findLast(endedByItself);
+  if (ended && (restartsBefore(ended) + 1 >= MAX_ENDS || !tasks.some(isWanted)))
+    return fail(view, sleep, { code: "wake-crashed", text: endCause(view, ended).text }, now);
+  const timeout = Math.max(waitMs, progressTimeoutOf(service, tasks, 0));
+  const deadline = Math.max(sleep.since, leadsSince) + timeout;
+  if (now < deadline) return deadline;
+  const text = `no task was ready after ${Math.round(timeout / 1000)} s: ${waitingCause(view, service, progress).text}`;
+  return fail(view, sleep, { code: "wake-timeout", text }, now);
+}

@@ -1,0 +1,187 @@
+import { isDeepStrictEqual } from "node:util";
+import { append } from "@creel/shared";
+import { composeKeys } from "@creel/shared/compose-keys";
+import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Deployment,
+  DeploymentStep,
+  StackChange,
+  type StackContent,
+  type StackFile,
+  type StackService,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { hasSchedule } from "@creel/shared/schedule";
+import { sentParts } from "@creel/shared/stack";
+import { withRuledReplicas } from "../../state/feature-state/scaling-rule.ts";
+import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../../state/secrets-and-configs.ts";
+import { isJob, type StoreView } from "../../state/store/mod.ts";
+import { updatedNetwork } from "./networks.ts";
+import { renamedHostWarnings } from "./renamed-hosts.ts";
+import { hasFailedRun, rerunsOf } from "./reruns.ts";
+import type { Round } from "./round.ts";
+import { dataOf, type NewValues, targetOf } from "./target.ts";
+
+/** The detail of a change that gives a secret or config another value. */
+export const NEW_VALUE = "value";
+
+type Subject = Pick<Round, "view" | "deployment" | "content">;
+type Work = Pick<Deployment, "changes" | "steps" | "warnings">;
+type ReadValue = (id: string) => Buffer;
+
+/** The secrets and configs of a stack, each with its kind. */
+export function filesOf(
+  content: StackContent,
+): { kind: SecretOrConfigKind; file: StackFile; name: string }[] {
+  const of = (kind: SecretOrConfigKind) => (file: StackFile) => ({ kind, file, name: file.spec.name });
+  return [...content.secrets.map(of(SECRETS)), ...content.configs.map(of(CONFIGS))];
+}
+
+/** The ids of the values that a stack's objects consist of. */
+export function valuesOf(content: StackContent): string[] {
+  const sent = content.services.flatMap(({ spec }) => sentParts(spec?.task?.container));
+  return [...new Set([...filesOf(content).map(({ file }) => file.value), ...sent])];
+}
+
+/** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
+export function workOf(subject: Subject, readValue: ReadValue): Work {
+  const work: Work = { changes: [], steps: [], warnings: [] };
+  const newValues = addObjects(work, subject, readValue);
+  addServices(work, subject, newValues);
+  return work;
+}
+
+/** Adds what happens to the networks, secrets and configs. */
+function addObjects(work: Work, { view, deployment, content }: Subject, readValue: ReadValue): NewValues {
+  const values: NewValues = new Map();
+  const add = (change: Partial<StackChange>) => work.changes.push(StackChange.fromPartial(change));
+  for (const spec of content.networks) {
+    const { name } = spec;
+    const updated = updatedNetwork(view, spec);
+    if (!view.networkByName(name)) add({ kind: "network", name, action: "create" });
+    else if (updated) add({ kind: "network", name, action: "update", details: updated.keys });
+  }
+  for (const { kind, file, name } of filesOf(content)) {
+    if (deployment.untouched.includes(`${kind.name} ${name}`)) continue;
+    const existing = kind.byName(view, name);
+    if (!existing) {
+      add({ kind: kind.name, name, action: "create" });
+      continue;
+    }
+    const data = readValue(file.value);
+    const differs = !dataOf(existing)?.equals(data);
+    const origin = differs && kind === SECRETS ? originOf(view, deployment, existing, file) : "deployed";
+    if (origin !== "deployed") work.warnings.push(ROTATION_WARNINGS[origin](name));
+    const isNew = differs && origin !== "rotated";
+    if (isNew) values.set(`${kind.name} ${name}`, data);
+    const details = [
+      ...(isNew ? [NEW_VALUE] : []),
+      ...(isDeepStrictEqual({ ...existing.spec.labels }, { ...file.spec.labels }) ? [] : ["labels"]),
+    ];
+    if (details.length > 0)
+      add({ kind: kind.name, name, action: "update", details, fromRevision: isNew ? existing.revision : 0 });
+  }
+  return values;
+}
+
+/** Adds what happens to the services, including those that are removed. */
+function addServices(work: Work, { view, deployment, content }: Subject, newValues: NewValues): void {
+  const { changes, steps, warnings } = work;
+  const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
+  const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
+  const reruns = rerunsOf(view, services, (spec) => isRecreated(spec) || getsNewTasks(view, spec, newValues));
+  for (const service of services) {
+    const reason = isRecreated(service.spec) ? "is recreated" : reruns.get(service.spec.name);
+    const { step, change } = stepOf(view, service, newValues, steps, reason);
+    steps.push(step);
+    const current = view.serviceByName(step.service)?.spec ?? service.spec;
+    if (!deployment.rollbackTo)
+      append(warnings, withRuledReplicas(service.spec, current, "declared").warnings);
+    if (change) changes.push(StackChange.fromPartial({ kind: "service", name: step.service, ...change }));
+  }
+  const specs = services.map(({ spec }) => spec);
+  for (const removed of deployment.remove.flatMap((name) => view.serviceByName(name) ?? [])) {
+    changes.push(StackChange.fromPartial({ kind: "service", name: removed.spec.name, action: "remove" }));
+    append(warnings, renamedHostWarnings(view, removed, specs));
+  }
+}
+
+const ROTATION_WARNINGS = {
+  rotated: (name: string) =>
+    `secret ${name} was rotated since its file was deployed, and keeps that value: write the new value to the file, or put the file's value back with creel secret rotate ${name} --from FILE`,
+  unknown: (name: string) =>
+    `secret ${name} has a value that was set after its creation, and not by a deployment in the history: it gets the file's value`,
+};
+
+/** Where the value of a secret comes from that differs from its file. `rotated`: from a user, and the file is as it was before. */
+function originOf(
+  view: StoreView,
+  { stack, id }: Deployment,
+  secret: Secret,
+  file: StackFile,
+): "deployed" | "rotated" | "unknown" {
+  const deployed = deploymentsOf(view, stack)
+    .filter((each) => each.id !== id && each.startedAt > 0 && !each.undone && !each.refused)
+    .flatMap((each) => contentOf(view, each.content).secrets)
+    .filter(({ spec }) => spec.name === file.spec.name)
+    .map(({ value }) => value);
+  if (!secret.rotation || deployed.includes(stackValue(stack, dataOf(secret)!).id)) return "deployed";
+  return deployed.includes(file.value) ? "rotated" : "unknown";
+}
+
+const replacesTasks = (differences: string[]): boolean =>
+  differences.some(
+    (field) =>
+      !/^(Labels|MayEnd|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.Placement)\b/.test(field),
+  );
+
+function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {
+  const current = view.serviceByName(spec.name);
+  if (!current) return true;
+  return replacesTasks(targetOf(view, spec, current, newValues).differences);
+}
+
+/** `reason`: why the service gets new tasks even if it has not changed. */
+function stepOf(
+  view: StoreView,
+  { spec, dependsOn }: StackService,
+  newValues: NewValues,
+  earlier: DeploymentStep[],
+  reason: string | undefined,
+): { step: DeploymentStep; change?: Partial<StackChange> } {
+  const current = view.serviceByName(spec.name);
+  const step = DeploymentStep.fromPartial({ service: spec.name, state: "waiting", changes: true });
+  if (!current) return { step, change: { action: "create" } };
+  step.forceUpdate = current.spec.task.forceUpdate;
+  const { spec: target, differences } = targetOf(view, spec, current, newValues);
+  const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule(spec)];
+  const runsOnce = wantsJob || spec.task.restart?.condition === "none";
+  const restarted = dependsOn.filter(
+    ({ service, restart }) => restart && earlier.some((each) => each.service === service && each.changes),
+  );
+  const again = scheduled
+    ? []
+    : [
+        ...(runsOnce && hasFailedRun(view, current) ? ["runs again, as it has failed"] : []),
+        ...restarted.map(({ service }) => `restarts with ${service}`),
+        ...(reason ? [reason] : []),
+      ];
+  if (wantsJob !== isJob(current)) {
+    // A service that runs once has done what the job would do: it becomes one with its next change.
+    const isDone =
+      wantsJob &&
+      !scheduled &&
+      again.length === 0 &&
+      differences.every((field) => /^(Mode|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field)) &&
+      current.spec.task.restart?.condition !== "any" &&
+      current.spec.task.restart !== undefined;
+    if (isDone) return { step: { ...step, changes: false } };
+    const details = [wantsJob ? "becomes a job" : "is no longer a job"];
+    return { step: { ...step, becomesJob: true }, change: { action: "replace", details } };
+  }
+  if (differences.length + again.length === 0) return { step: { ...step, changes: false } };
+  const isReplaced = replacesTasks(differences);
+  if (!isReplaced && again.length > 0) step.forceUpdate++;
+  const details = isReplaced ? differences : [...differences, ...again];
+  return { step, change: { action: "update", details, keys: composeKeys(details, target, current.spec) } };
+}

@@ -1,0 +1,71 @@
+import { CreelError, messageOf } from "@creel/shared";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { endCause } from "../../../diagnostics/causes/cause.ts";
+import { currentTasks, Progress } from "../../../diagnostics/causes/progress.ts";
+import { endedByItself, mayRestart, restartsBefore } from "../../../orchestration/loops/restart-policy.ts";
+import { isJob, isLive } from "../../../state/store/mod.ts";
+import { setState } from "../rollout/state.ts";
+import { dependenciesOf, type Round, request } from "../round.ts";
+import { isRecovering } from "../unrelated-failures.ts";
+import { targetFor } from "./steps.ts";
+
+const MAX_EXITS = 3;
+/** The old version has started once a task has been ready for so long. */
+const STABLE_MS = 30_000;
+/** Gives it one more start after its dependencies are back. */
+const DEPENDENCY_MS = 10_000;
+const WATCH_MS = 10 * 60_000;
+const TICK_MS = 1_000;
+
+/** Watches the old versions that an ended deployment has restored, and returns to the new version of one that cannot start. */
+export function watchRollbacks(round: Round): boolean {
+  const { view, deployment, now } = round;
+  for (const step of deployment.steps.filter(({ mayReturn }) => mayReturn)) {
+    const service = view.serviceByName(step.service);
+    if (!service || !isWatched(round, service)) step.mayReturn = undefined;
+    else if (hasDependencies(round, step)) returnIfDown(round, step, service);
+  }
+  round.wakeAt = now + TICK_MS;
+  return true;
+}
+
+/** Any later change, by a user or a deployment, ends the watch. */
+function isWatched({ view, deployment, now, isAwaited }: Round, service: Service): boolean {
+  const { state = "", startedAt = 0 } = service.updateStatus ?? {};
+  const isUnchanged = state.startsWith("rollback") && startedAt <= deployment.endedAt && !isAwaited;
+  const hasStarted = new Progress(view, service, now).readyFor(STABLE_MS) > 0;
+  return isUnchanged && !hasStarted && now < deployment.endedAt + WATCH_MS;
+}
+
+/** Without its database, no version would start. */
+function hasDependencies({ view, deployment, content, now }: Round, step: DeploymentStep): boolean {
+  const needed = [...dependenciesOf(content, step.service)].flatMap(
+    (name) => (name !== step.service && view.serviceByName(name)) || [],
+  );
+  return (
+    !isRecovering(view, deployment, now) &&
+    needed.every((each) => isJob(each) || new Progress(view, each, now).readyFor(DEPENDENCY_MS) > 0)
+  );
+}
+
+function returnIfDown(round: Round, step: DeploymentStep, service: Service): void {
+  const { view, deployment, now } = round;
+  const tasks = currentTasks(view, service).filter(({ createdAt }) => createdAt >= step.appliedAt);
+  const last = tasks.findLast(endedByItself);
+  if (!last || tasks.some((task) => isLive(task) && task.state >= TaskState.TASK_STATE_STARTING)) return;
+  if (restartsBefore(last) + 1 < MAX_EXITS && mayRestart(service, tasks, last, now)) return;
+  step.mayReturn = undefined;
+  const cause = `the previous version cannot start (${endCause(view, last).text})`;
+  try {
+    const { spec } = targetFor(round, step);
+    const value = { id: service.id, version: service.meta?.version ?? 0, spec, rollback: false };
+    request(round, { $case: "updateService", value });
+    setState(step, { state: "failed" }, now);
+    step.note = `returned to the new version, which may have migrated its data, because ${cause}`;
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    step.note = `${cause}, and the new one cannot be restored: ${messageOf(error)}`;
+  }
+  deployment.error += `\nservice ${step.service}: ${step.note}`;
+}

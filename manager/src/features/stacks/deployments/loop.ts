@@ -1,0 +1,49 @@
+import { isDeepStrictEqual } from "node:util";
+import type { Millis } from "@creel/shared";
+import { write } from "@creel/shared/kind";
+import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
+import type { LoopOptions } from "../../../feature.ts";
+import type { Loop, LoopContext, LoopResult } from "../../../orchestration/loops/loop.ts";
+import { workflowLoop } from "../../../orchestration/runner/loop.ts";
+import type { StoreView } from "../../../state/store/mod.ts";
+import { type Round, requestContext } from "../round.ts";
+import { cancel, refuse, stepsOf } from "./phases.ts";
+
+const MAX_WARNINGS = 100;
+
+/** Carries the deployments of each stack through, one after the other. */
+export function deployments({ planning, checks }: LoopOptions): Loop {
+  let leadsSince: Millis | undefined;
+  const turns = (view: StoreView, context: LoopContext): Round[] => {
+    const { now } = context;
+    leadsSince ??= now;
+    const common = { view, now, leadsSince, planning, requests: requestContext(view, context, checks) };
+    const open = view
+      .of(DEPLOYMENTS)
+      .list()
+      .filter(
+        (each) =>
+          !hasEnded(each) || each.displaced.length > 0 || each.steps.some(({ mayReturn }) => mayReturn),
+      )
+      .sort((a, b) => a.number - b.number);
+    const queued = open.filter((each) => !hasEnded(each) && !each.cancellation);
+    return open.map((stored) => ({
+      ...common,
+      deployment: structuredClone(stored),
+      content: contentOf(view, stored.content),
+      isAwaited: queued.some(({ stack, number }) => stack === stored.stack && number > stored.number),
+      actions: [],
+      warnings: [],
+      wakeAt: Infinity,
+    }));
+  };
+  return workflowLoop({ turns, stepsOf, cancel, onError: refuse, record }, checks);
+}
+
+function record(round: Round): LoopResult {
+  const { view, deployment, actions, warnings, wakeAt } = round;
+  deployment.warnings = [...new Set([...deployment.warnings, ...warnings])].slice(0, MAX_WARNINGS);
+  if (!isDeepStrictEqual(deployment, view.of(DEPLOYMENTS).get(deployment.id)))
+    actions.push(write([DEPLOYMENTS.put(deployment, deployment.meta?.version)]));
+  return { actions, wakeAt };
+}

@@ -1,0 +1,105 @@
+// The steps of a deployment, in their order.
+
+import { append, type CreelError, maxOf, messageOf } from "@creel/shared";
+import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { PROGRESS_TIMEOUT_MS } from "../../../diagnostics/causes/deadline.ts";
+import type { Step, StepProgress } from "../../../orchestration/runner/workflow.ts";
+import { workOf } from "../changes.ts";
+import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { watchSites } from "../rollout/sites.ts";
+import { isDue, type Round } from "../round.ts";
+import { leaveOutJobs } from "../running-jobs.ts";
+import { ongoingCrash } from "../unrelated-failures.ts";
+import { watchRollbacks } from "./failed-rollbacks.ts";
+import { carryOut, decisionFor, end } from "./outcome.ts";
+import { prepare, readValue } from "./prepare.ts";
+import { goesFirst, waitOf } from "./queue.ts";
+import { restoreDisplaced } from "./removals.ts";
+import { interrupt, rollOut } from "./steps.ts";
+import { awaitWakes } from "./wakes.ts";
+
+/** A deployment's record does not name its step: each round begins with the first, and each returns whether it is over. */
+export function stepsOf({ deployment }: Round): Step<Round>[] {
+  const steps = hasEnded(deployment)
+    ? [restoreDisplaced, watchRollbacks]
+    : [awaitTurn, prepare, awaitWakes, watchSites, rollOut];
+  return steps.map((isOver) => ({ advance: (round) => (isOver(round) ? {} : { waiting: "" }) }));
+}
+
+function awaitTurn(round: Round): boolean {
+  const { view, deployment, planning, requests } = round;
+  if (deploymentsOf(view, deployment.stack).find((each) => !hasEnded(each))?.id !== deployment.id) {
+    noteWait(round, deployment.changes);
+    return false;
+  }
+  if (deployment.state !== "queued") return true;
+  const isHeld = !planning && requests.checks.some((each) => each.holdDeployment?.(view, deployment.stack));
+  return !isHeld && begin(round);
+}
+
+/** Ends a deployment if it is cancelled. */
+export function cancel(round: Round): StepProgress | undefined {
+  const { cancellation, state } = round.deployment;
+  if (!cancellation || hasEnded(round.deployment)) return undefined;
+  if (state === "queued") end(round, cancellation);
+  else {
+    interrupt(round);
+    carryOut(round, decisionFor(round, "cancelled"), cancellation);
+  }
+  return {};
+}
+
+/** Ends a deployment after the managers have rejected one of its changes. */
+export function refuse(round: Round, error: CreelError): StepProgress {
+  round.deployment.refused = true;
+  carryOut(round, decisionFor(round, "rejected"), messageOf(error));
+  return {};
+}
+
+/** Stores what a queued deployment waits for. */
+function noteWait({ view, deployment, planning }: Round, changes: StackChange[]): void {
+  const wait = planning ? undefined : waitOf(view, deployment, changes);
+  if (wait || deployment.wait) deployment.wait = wait;
+}
+
+/** Gives up on an earlier deployment's job after the time that a job of its own would get. */
+function limitWait(round: Round, text: string): void {
+  const { view, deployment, now } = round;
+  if (deployment.timeout < 0) return;
+  const since = maxOf(
+    deploymentsOf(view, deployment.stack).map(({ endedAt }) => endedAt),
+    deployment.meta?.createdAt ?? now,
+  );
+  const deadline = since + (deployment.timeout || PROGRESS_TIMEOUT_MS.job);
+  if (isDue(round, deadline)) end(round, `it timed out in the queue: ${text}`);
+}
+
+/** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. False if it cannot begin. */
+function begin(round: Round): boolean {
+  const { view, deployment, now } = round;
+  if (goesFirst(view, deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
+  const { changes, steps } = workOf(round, (id) => readValue(round, id));
+  const manual = changes.find(
+    ({ kind, name }) => kind === "service" && isChangedManually(view, deployment, name),
+  );
+  if (manual) {
+    deployment.cancellation = `service ${manual.name} ${CHANGED_MANUALLY}`;
+    return false;
+  }
+  noteWait(round, changes);
+  if (deployment.wait) {
+    limitWait(round, deployment.wait.text);
+    return false;
+  }
+  for (const step of steps) step.earlierCrash = ongoingCrash(view, view.serviceByName(step.service), now);
+  const updated = changes.filter(({ kind, action }) => kind === "service" && action === "update");
+  const services = updated.map(({ name }) =>
+    StackService.fromPartial({ spec: view.serviceByName(name)!.spec }),
+  );
+  const before = contentValue(deployment.stack, StackContent.fromPartial({ services }));
+  round.actions.push(write([STACK_VALUES.put(before)]));
+  Object.assign(deployment, { changes, steps, before: before.id, state: "preparing", startedAt: now });
+  return true;
+}

@@ -1,0 +1,152 @@
+// A deployment removes services last, so that its failure is no outage. One that stands in the way of a new spec goes just before that,
+// and comes back if the deployment fails.
+
+import { CreelError, maxOf, messageOf } from "@creel/shared";
+import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DeploymentStep, DisplacedService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { deploymentsOf } from "@creel/shared/kinds/deployment";
+import { policyOf } from "@creel/shared/policy";
+import { factsIn } from "@creel/shared/service-facts";
+import { isDown, isJob, occupiesNode, stackOf, withRequestedPorts } from "../../../state/store/mod.ts";
+import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
+import { isChangedManually } from "../manual-changes.ts";
+import { actionFor, isDue, type Round, request, serviceIn } from "../round.ts";
+import { targetOf } from "../target.ts";
+import { convertedData } from "./converted-data.ts";
+
+/** How long a removed service's task may take to end, beyond its grace period. */
+const STOPPING_MS = 30_000;
+
+/** Removes the next of the services that the deployment is to remove. Returns true if none is left. */
+export function removeObsolete(round: Round): boolean {
+  const [service] = obsolete(round);
+  if (service) request(round, { $case: "removeService", value: service.id });
+  return !service;
+}
+
+/** What a failed deployment says of the services that it would have removed. */
+export function keptWarnings(round: Round): string[] {
+  return obsolete(round).map(
+    ({ spec }) => `service ${spec?.name} was not removed because the deployment failed`,
+  );
+}
+
+/** The services that the deployment has yet to remove. */
+export function obsolete({ view, deployment }: Round): Service[] {
+  return deployment.remove
+    .filter((name) => !isChangedManually(view, deployment, name))
+    .flatMap((name) => view.serviceByName(name) ?? [])
+    .filter((service) => stackOf(service) === deployment.stack);
+}
+
+/** Removes the next service that cannot run beside the step's. Returns true if there is none. */
+export function displace(round: Round, step: DeploymentStep): boolean {
+  const { spec: wanted } = serviceIn(round, step.service);
+  for (const old of obsolete(round)) {
+    const what =
+      old.spec && wanted && contested(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
+    if (!what) continue;
+    removeFirst(round, old, step.service, what);
+    return false;
+  }
+  // the scheduler does not keep them apart there
+  const mustWait = wanted?.task?.hostNetwork || writtenBy(wanted).length > 0;
+  return !(mustWait && isStillStopping(round, step));
+}
+
+/** Removes a service ahead of time, since the service `by` takes over `what`. Takes two rounds. */
+export function removeFirst(round: Round, { id, spec }: Service, by: string, what: string): void {
+  const { displaced } = round.deployment;
+  // noted in a round of its own, so that no new leader finds the service gone without its spec
+  if (displaced.some((each) => each.spec?.name === spec?.name))
+    request(round, { $case: "removeService", value: id });
+  else displaced.push({ id, spec, by });
+  round.warnings.push(`service ${spec?.name} is removed first, as ${by} takes over its ${what}`);
+}
+
+/** Whether a service that was removed for this step still has a task, which may yet end in time. */
+export function isStillStopping(round: Round, step: DeploymentStep): boolean {
+  const { view, deployment } = round;
+  const removed = deployment.displaced.filter(({ by }) => by === step.service);
+  if (removed.length === 0) return false;
+  const grace = maxOf(removed.map(({ spec }) => spec?.task?.container?.stopGracePeriod ?? 0));
+  const end = step.appliedAt + STOPPING_MS + grace;
+  const isStopping = removed
+    .flatMap(({ id }) => (view.service(id) ? [] : view.recordsOfService(id)))
+    .some((task) => occupiesNode(task) && !isDown(view.node(task.nodeId)));
+  return isStopping && !isDue(round, end);
+}
+
+const writtenBy = (spec: ServiceSpec | undefined): string[] =>
+  (spec?.task?.container?.mounts ?? []).flatMap(({ source, readOnly }) =>
+    source && !readOnly ? source : [],
+  );
+
+/** What both services want for themselves, if anything. They go on sharing what the second writes to with its `earlier` spec. */
+function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec): string | undefined {
+  const portsOf = (spec: ServiceSpec) =>
+    (withRequestedPorts(spec).endpoint?.ports ?? []).flatMap(({ publishedPort, protocol }) =>
+      publishedPort === 0 ? [] : `${publishedPort}/${protocol || "tcp"}`,
+    );
+  const published = portsOf(old).find((each) => portsOf(wanted).includes(each));
+  if (published) return `port ${published}`;
+  const routesOf = (spec: ServiceSpec) => policyOf(spec).routes.map(({ id }) => id);
+  const route = routesOf(old).find((id) => routesOf(wanted).includes(id));
+  if (route) return `route ${route}`;
+  const blocks = (a: ServiceSpec, b: ServiceSpec, port: number) =>
+    publishes(a, port) && routesOf(b).length > 0;
+  const port = [HTTP_PORT, HTTPS_PORT].find((each) => blocks(old, wanted, each) || blocks(wanted, old, each));
+  if (port) return `port ${port}`;
+  if (isJob({ spec: old }) || isJob({ spec: wanted })) return undefined;
+  // it may listen on any port of the node
+  if (old.task?.hostNetwork && wanted.task?.hostNetwork && !earlier?.task?.hostNetwork)
+    return "ports in the node's network";
+  const address = factsIn(old.labels).addresses.find((each) =>
+    factsIn(wanted.labels).addresses.includes(each),
+  );
+  if (address) return `address ${address}`;
+  const data = writtenBy(old).find(
+    (source) => writtenBy(wanted).includes(source) && !writtenBy(earlier).includes(source),
+  );
+  return data && `data in ${data}`;
+}
+
+/** Whether a task takes some of its node's processors, memory or devices for itself. */
+function reserves(task: TaskSpec | undefined): boolean {
+  const { nanoCpus = 0, memoryBytes = 0, generic = {} } = task?.reservations ?? {};
+  return [nanoCpus, memoryBytes, ...Object.values(generic)].some((amount) => amount !== 0);
+}
+
+/** Brings back the next of the services that a failed deployment has removed. Returns true if none is left. */
+export function restoreDisplaced(round: Round): boolean {
+  const [first] = round.deployment.displaced;
+  if (first && restore(round, first)) round.deployment.displaced.shift();
+  return !first;
+}
+
+/** Returns false if it takes another round. */
+function restore(round: Round, { spec, by }: DisplacedService): boolean {
+  const { view, deployment, warnings } = round;
+  const hasSucceeded =
+    !deployment.undone && deployment.steps.some((s) => s.service === by && s.state === "done");
+  const last = deploymentsOf(view, deployment.stack).findLast(
+    (each) => each.startedAt > 0 || !each.cancellation,
+  );
+  if (!spec || hasSucceeded || last?.id !== deployment.id || view.serviceByName(spec.name)) return true;
+
+  const successor = view.serviceByName(by);
+  const isNew = actionFor(deployment, by) === "create";
+  const hasItsRoom = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
+  const kept = successor?.spec && (contested(spec, successor.spec) ?? (hasItsRoom ? "room" : undefined));
+  try {
+    if (!successor || !kept)
+      request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });
+    else if (isNew && !convertedData(view, deployment, successor, spec))
+      round.actions.push({ kind: { $case: "removeService", value: successor.id } });
+    else warnings.push(`service ${spec.name} was not restored: ${by} keeps its ${kept}`);
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    warnings.push(`service ${spec.name} cannot be restored: ${messageOf(error)}`);
+  }
+  return round.actions.length === 0;
+}

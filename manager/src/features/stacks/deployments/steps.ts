@@ -1,0 +1,207 @@
+import { append, CreelError, invalid, messageOf } from "@creel/shared";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { hasEnded, isStepOver } from "@creel/shared/kinds/deployment";
+import { toAllocate } from "@creel/shared/overlay-addresses";
+import { policyOf } from "@creel/shared/policy";
+import { hasSchedule } from "@creel/shared/schedule";
+import { factsIn } from "@creel/shared/service-facts";
+import { withAwaitedPorts } from "../../../control/awaited-ports.ts";
+import { currentTasks } from "../../../diagnostics/causes/progress.ts";
+import { isJob } from "../../../state/store/mod.ts";
+import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { beginForUpdate, beginRollout, rolloutIn } from "../rollout/begin.ts";
+import { conditionsOf, isUnplaced, meets } from "../rollout/conditions.ts";
+import { type Conditions, isPhase, type Transition, transition } from "../rollout/machine.ts";
+import { noteOf } from "../rollout/notes.ts";
+import { type Observation, observe, phaseOf } from "../rollout/observation.ts";
+import { type Probation, probationOf } from "../rollout/probation.ts";
+import { fixesSite, siteWatchOf } from "../rollout/sites.ts";
+import { rolloutWrites, setState } from "../rollout/state.ts";
+import { type Round, request, serviceIn } from "../round.ts";
+import { type Target, targetOf } from "../target.ts";
+import { failsAsBefore, wasUnproven } from "../unrelated-failures.ts";
+import { carryOut, decisionFor } from "./outcome.ts";
+import { displace } from "./removals.ts";
+import { makeRoom } from "./room.ts";
+
+/** A spec is not stored if somebody else changes the service at that moment. */
+const MAX_ATTEMPTS = 5;
+/** What depends on the time is checked this often. */
+const TICK_MS = 250;
+
+/** The services that are in a phase, by name. */
+type Observations = Map<string, Observation & { conditions: Conditions }>;
+
+/** One round: observes the services, gives each its next state, and decides for the stack. Throws if the managers reject a spec. */
+export function rollOut(round: Round): boolean {
+  const { view, deployment, now } = round;
+  const { steps } = deployment;
+  deployment.state = "running";
+  const all = observeAll(round);
+  const probation = probationOf(round, [...all.values()]);
+  deployment.probationUntil = probation.until;
+
+  const writes = steps.flatMap((step) => {
+    const observed = all.get(step.service);
+    const state = step.state === "running" ? (observed?.phase ?? "finishing") : step.state;
+    const conditions = observed?.conditions ?? stepConditions(round, step, all);
+    const next = transition(state, { ...conditions, hasPassed: probation.hasPassed });
+    setState(step, next, now);
+    const service = view.serviceByName(step.service);
+    if (service && next.state === "applied") beginRollout(round, service.id, service.spec);
+    if (!observed) return [];
+    recordFindings(observed, next, probation);
+    return rolloutWrites(observed, next.state, probation);
+  });
+
+  const decision = decisionFor(round);
+  // in one write, so that all services pass together
+  if (decision.action !== "roll-back" && writes.length > 0) round.actions.push(write(writes));
+  carryOut(round, decision);
+  // one at a time, so that each spec is checked against those before it
+  const due = steps.find(
+    (step) => step.state === "due" && !isChangedManually(view, deployment, step.service),
+  );
+  if (due && displace(round, due)) apply(round, due);
+  return hasEnded(deployment);
+}
+
+function observeAll(round: Round): Observations {
+  const all: Observations = new Map();
+  const room = makeRoom(round);
+  for (const step of round.deployment.steps) {
+    const service = round.view.serviceByName(step.service);
+    if (step.state !== "running" || !service) continue;
+    const observed = observe(round, step, service, room);
+    all.set(step.service, { ...observed, conditions: conditionsOf(observed) });
+  }
+  return all;
+}
+
+/** The conditions of a service that has no new tasks to observe. */
+function stepConditions(round: Round, step: DeploymentStep, all: Observations): Conditions {
+  const { view, deployment } = round;
+  const service = view.serviceByName(step.service);
+  if (step.state === "waiting") {
+    const dependencies = dependencyState(round, step, all);
+    if (step.changes || dependencies !== "met") return { dependencies };
+    if (deployment.immediate) return { dependencies, work: "none" };
+    const isUnproven = service && wasUnproven(view, deployment, step.service);
+    return { dependencies, work: isUnproven ? "probation" : "converge" };
+  }
+  if (step.state === "due" && isChangedManually(view, deployment, step.service))
+    return { fatal: { code: "update-failed", text: CHANGED_MANUALLY } };
+  if (step.state === "running")
+    return { fatal: { code: "update-failed", text: "was removed during the deployment" } };
+  if (step.state !== "applied" || !service) return {};
+  // under a new leader, the update may have failed and been rolled back already
+  const isRolledBack =
+    service.updateStatus?.state.startsWith("rollback") && service.updateStatus.startedAt >= step.appliedAt;
+  const isStored = !step.changes || isRolledBack || targetFor(round, step).differences.length === 0;
+  return isStored ? { firstPhase: phaseOf(round, rolloutIn(round, service)) } : {};
+}
+
+function dependencyState(round: Round, step: DeploymentStep, all: Observations): Conditions["dependencies"] {
+  let isMet = true;
+  for (const { service, condition, optional } of serviceIn(round, step.service).dependsOn) {
+    const other = round.deployment.steps.find((each) => each.service === service);
+    if (!other || other.state === "done") continue;
+    const observed = all.get(service);
+    if (!isStepOver(other)) isMet &&= observed !== undefined && meets(observed, condition);
+    else if (!optional && !other.failsAsBefore) return "failed";
+  }
+  return isMet ? "met" : "pending";
+}
+
+/** Stores what the user and later decisions need to know about a service. */
+function recordFindings(observed: Observation, next: Transition, { duration }: Probation): void {
+  const { round, step, service, rollout, phase, verdict } = observed;
+  if (failsAsBefore(observed, next.cause)) step.failsAsBefore = true;
+  // an abort stops the new tasks, so the last round before it counts
+  if (rollout?.earlier.length && phase !== "aborting" && !service.updateStatus?.state.startsWith("rollback"))
+    step.mayReturn =
+      (observed.ready.fresh.length > 0 && policyOf(service.spec).data.written.length > 0) || undefined;
+  if (fixesSite(round, step, rollout)) round.deployment.fixesSite = true;
+  step.note = [
+    !round.planning && noteOf(observed, next, duration),
+    next.state === "done" && addressNote(round, service),
+  ]
+    .filter(Boolean)
+    .join("; ");
+  if (phase === "finishing")
+    append(round.warnings, [...(rollout?.warnings ?? []), ...(siteWatchOf(round)?.warnings ?? [])]);
+  const wakeAt = round.planning && !isUnplaced(observed) ? verdict.deadline : round.now + TICK_MS;
+  if (isPhase(next.state)) round.wakeAt = Math.min(round.wakeAt, wakeAt);
+}
+
+/** Stops the steps of a cancelled deployment. A job that no node has got yet is removed, or it would start afterwards. */
+export function interrupt(round: Round): void {
+  for (const step of round.deployment.steps) {
+    const service = round.view.serviceByName(step.service);
+    if (!service) continue;
+    // the cancellation may have been stored just before the round that applied the step, whose own record was then refused
+    if (step.changes && step.attempts === 0 && targetFor(round, step).differences.length === 0) {
+      step.attempts = 1;
+      setState(step, { state: "starting" }, round.now);
+    }
+    const isOpenJob =
+      isJob(service) && !hasSchedule(service.spec) && step.attempts > 0 && step.state !== "done";
+    if (isOpenJob && currentTasks(round.view, service).every(({ nodeId }) => nodeId === ""))
+      round.actions.push({ kind: { $case: "removeService", value: service.id } });
+  }
+}
+
+export function targetFor(round: Round, step: DeploymentStep): Target {
+  const current = round.view.serviceByName(step.service);
+  const forceUpdate = Math.max(step.forceUpdate, current?.spec?.task?.forceUpdate ?? 0);
+  return targetOf(round.view, serviceIn(round, step.service).spec, current, undefined, forceUpdate);
+}
+
+function apply(round: Round, step: DeploymentStep): void {
+  const current = round.view.serviceByName(step.service);
+  const { spec, differences } = targetFor(round, step);
+  const { origin, hasRun } = serviceIn(round, step.service);
+  try {
+    if (step.attempts++ >= MAX_ATTEMPTS) throw invalid("it keeps being modified concurrently");
+    if (!current) {
+      const value = { spec: withAwaitedPorts("", spec, round.view).spec };
+      const serviceId = request(round, { $case: "createService", value });
+      beginRollout(round, serviceId, spec);
+      const status = { iteration: 1, restingIteration: 1, lastExecution: round.now, schedule: undefined };
+      if (hasRun)
+        round.actions.push({ kind: { $case: "setJobStatus", value: { serviceId, status, ifVersion: 0 } } });
+    } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
+      request(round, { $case: "removeService", value: current.id });
+    // An earlier leader has got so far. A second update would make the new spec the one that a rollback restores.
+    else if (rolloutIn(round, current) && differences.length === 0) step.wasOnProbation = true;
+    else {
+      // first, so that no new task is ever without it
+      beginForUpdate(round, current, spec);
+      request(round, {
+        $case: "updateService",
+        value: { id: current.id, version: current.meta!.version, spec, rollback: false },
+      });
+    }
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    throw invalid(
+      `${origin && `${origin}: `}failed to ${current ? "update" : "create"} service ${step.service}: ${messageOf(error)}`,
+    );
+  }
+  setState(step, { state: "applied" }, round.now);
+}
+
+/** Which of the addresses that it asks for a service does not have. */
+function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
+  const wanted = factsIn(spec.labels).addresses;
+  const missing = wanted.filter(
+    (each) =>
+      !virtualIps.some(({ networkId, address }) => address === toAllocate(view.network(networkId)!, each)),
+  );
+  const position = missing.some((each) => each.includes(":")) ? ", at the position of its IPv4 address" : "";
+  return missing.length === 0
+    ? ""
+    : `it does not have the address ${missing.join(", ")}: only a new service gets one, and only if it is free in its network's subnet${position}`;
+}

@@ -1,0 +1,55 @@
+import { CANCELLING } from "@creel/shared/features";
+import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import { withWrites } from "../../control/proposal.ts";
+import type { ManagerFeature } from "../../feature.ts";
+import { cancelDeployments } from "./cancel.ts";
+import { cleanup, leftovers } from "./deployments/cleanup.ts";
+import { deployments } from "./deployments/loop.ts";
+import { changeStackEnv } from "./env.ts";
+import { exitedServerFindings } from "./exited-servers.ts";
+import { keptImages } from "./kept-images.ts";
+import { recordManualChange } from "./manual-changes.ts";
+import { compareVolumes, findPaths } from "./node-resources.ts";
+import { probes } from "./probes/controller.ts";
+import { remoteNodes } from "./probes/nodes.ts";
+import { recordWrites, stackRecords } from "./records.ts";
+import { deploy, forgetStack, storeStackValue } from "./requests.ts";
+import { deploymentFindings } from "./status.ts";
+import { deploymentCauses } from "./why.ts";
+
+/** Stacks and their deployments. */
+export const stacks = {
+  requests: {
+    deploy: {
+      propose(request, context) {
+        let proposal = deploy(request, context);
+        for (const each of context.checks)
+          proposal = each.extendDeployment?.(proposal, request, context) ?? proposal;
+        return withWrites(proposal, recordWrites(request, context.view));
+      },
+      retries: true,
+    },
+    cancelDeployments: { propose: cancelDeployments, needs: CANCELLING, retries: true },
+    storeStackValue: { propose: storeStackValue },
+    changeStackEnv: { propose: changeStackEnv },
+    forgetStack: { propose: forgetStack },
+  },
+  afterRequest: recordManualChange,
+  firstLoops: (options) => [
+    { name: "deployment leftovers", run: leftovers(options) },
+    { name: "deployments", run: deployments(options) },
+    ...(options.planning ? [] : [{ name: "deployment history", run: cleanup() }]),
+  ],
+  loops: () => [{ name: "stack records", run: stackRecords }],
+  controllers: ({ peers }) => ({
+    "kept images": keptImages(peers),
+    probations: probes(({ clock, logger }) => remoteNodes({ peers, clock, logger })),
+  }),
+  serviceCauses: deploymentCauses,
+  firstFindings: deploymentFindings,
+  findings: exitedServerFindings,
+  serve: ({ replica, peers }) => ({
+    findPaths: (paths: string[]) => findPaths(replica.view(), peers, paths),
+    compareVolumes: (volumes: WantedVolume[]) => compareVolumes(replica.view(), peers, volumes),
+  }),
+} satisfies ManagerFeature;

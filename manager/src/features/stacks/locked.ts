@@ -1,0 +1,31 @@
+import { CreelError } from "@creel/shared";
+import type { Deploy, Deployment, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf } from "@creel/shared/kinds/deployment";
+import { specDifferences } from "@creel/shared/spec-differences";
+import type { StoreView } from "../../state/store/mod.ts";
+import { targetOf } from "./target.ts";
+
+/**
+ * The services that the caller may not change, and that the deployment can leave as they are: they run as it describes them, or it
+ * describes them as the last one did. Throws the caller's refusal for any other.
+ */
+export function unchangedLocked(
+  { locked }: Deploy,
+  content: StackContent,
+  history: Deployment[],
+  view: StoreView,
+): string[] {
+  const last = contentOf(view, history.findLast(({ state }) => state !== "failed")?.content ?? "");
+  const specOf = (services: StackService[], name: string) =>
+    services.find(({ spec }) => spec?.name === name)?.spec;
+  return Object.entries(locked).map(([name, refusal]) => {
+    const [wanted, before] = [specOf(content.services, name), specOf(last.services, name)];
+    const current = view.serviceByName(name);
+    if (wanted && current?.spec?.task) {
+      if (before && specDifferences(wanted, before).length === 0) return name;
+      const { differences } = targetOf(view, wanted, current);
+      if (differences.length === 0) return name;
+    }
+    throw CreelError.withText("not_allowed", refusal);
+  });
+}

@@ -1,0 +1,61 @@
+// Records how the old version responds, before any of its tasks is stopped.
+
+import { sleep } from "@creel/shared";
+import { type Baseline, type Check, Outcome, Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { Rollout } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
+import {
+  acceptsTraffic,
+  canAskTasks,
+  mayServePort,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { isSettled, type ProbeContext } from "./probe.ts";
+import { checkFor, siteOf } from "./site-map.ts";
+import { NO_VISITS, sum } from "./statistics.ts";
+import type { RolloutState } from "./task-check.ts";
+import { visitsOf } from "./visits.ts";
+
+/** How long the visitors of tasks are counted that will be gone when their replacements start. */
+const COUNT_MS = 1_000;
+
+/** The old tasks, until they have been probed. */
+export function baselineTasks(view: StoreView, rollout: Rollout): TaskRecord[] {
+  if (!rollout.hasChecks || rollout.baseline) return [];
+  const earlier = new Set(rollout.earlier);
+  return view
+    .recordsOfService(rollout.id)
+    .filter((task) => earlier.has(task.id) && acceptsTraffic(task) && canAskTasks(view.node(task.nodeId)));
+}
+
+export async function takeBaseline(
+  { nodes, clock, pages }: ProbeContext,
+  { view, service, rollout, deployment }: RolloutState,
+): Promise<Baseline> {
+  const tasks = baselineTasks(view, rollout);
+  const { checks } = policyOf(service.spec);
+  const baseline: Baseline = { answers: {}, pages: {}, visits: NO_VISITS };
+  const followsChange = deployment.steps.some((step) => step.changes && isSettled(step));
+  const takePage = async (check: Check): Promise<void> => {
+    for (const task of tasks.slice(0, 2)) {
+      // also for a task that the update keeps
+      const earlier = checkFor({ ...service, specVersion: -1 }, task, check);
+      if (!check.isRoute && !mayServePort(task, earlier.port)) continue;
+      const page = await pages.baseline(siteOf(view, nodes, service, task, earlier), followsChange);
+      if (!page) continue;
+      const outcome =
+        page.status > 0 || check.path === "" ? Outcome.OUTCOME_ANSWERED : Outcome.OUTCOME_CLOSED;
+      baseline.answers[check.name] = { answers: [{ outcome, status: page.status }] };
+      baseline.pages[check.name] = page;
+      return;
+    }
+  };
+  const takeVisits = async (): Promise<void> => {
+    if (rollout.overlap === Overlap.OVERLAP_ALWAYS || !checks.some(({ isRoute }) => isRoute)) return;
+    await sleep(clock, COUNT_MS);
+    baseline.visits = [...(await visitsOf(view, nodes, tasks)).values()].reduce(sum, NO_VISITS);
+  };
+  await Promise.all([...checks.map(takePage), takeVisits()]);
+  return baseline;
+}

@@ -1,0 +1,36 @@
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Answer,
+  type Check,
+  type NodeChecksServer,
+  NodeChecksService,
+  type Visits,
+} from "@creel/shared/gen/cluster/v1/probation.ts";
+import { VISIT_COUNTER } from "../../../diagnostics/proxies/counters.ts";
+import { type SamplerIo, sampleProxies } from "../../../diagnostics/proxies/sampler.ts";
+import { canAskTasks } from "../../../state/store/mod.ts";
+import { nodeCaller } from "../node-resources.ts";
+
+/** A series takes a second, and its last request may time out by each of two protocols. */
+const ASK_TIMEOUT_MS = 15_000;
+
+/** What a probation asks nodes. One that does not answer has nothing to say. */
+export interface Nodes {
+  ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
+  countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
+  whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
+}
+
+/** Asks the nodes over gRPC. */
+export function remoteNodes(io: SamplerIo): Nodes {
+  const call = nodeCaller<NodeChecksServer>(io, NodeChecksService, ASK_TIMEOUT_MS);
+  return {
+    async ask(node, taskId, check, count) {
+      if (!canAskTasks(node)) return [];
+      const request = { taskId, check, count, stopsAtError: true };
+      return (await call(node, (calls) => calls.ask(request)))?.answers ?? [];
+    },
+    countVisits: async (node) => node && (await sampleProxies(io, VISIT_COUNTER, [node]))[0]?.value,
+    whichRun: async (node, ids) => (await call(node, (calls) => calls.whichRun({ ids })))?.ids,
+  };
+}

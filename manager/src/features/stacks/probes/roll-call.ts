@@ -1,0 +1,56 @@
+import type { Millis } from "@creel/shared";
+import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { nodeName } from "../../../diagnostics/causes/format.ts";
+import { GRACE_PERIODS, heartbeatPeriodOf } from "../../../dispatcher/liveness.ts";
+import { canAskTasks, isReady, type TaskRecord } from "../../../state/store/mod.ts";
+import type { ProbeContext } from "./probe.ts";
+
+const TIMEOUT_MS = 60_000;
+
+/**
+ * Has the nodes confirm, when a probation is over, that its new tasks still run. That no end was reported shows nothing: the node
+ * may just have been lost, or its engine may hang.
+ */
+export class RollCall {
+  readonly #context: ProbeContext;
+  readonly #began: Millis;
+  readonly #confirmed = new Set<string>();
+  readonly #reachedNodes = new Set<string>();
+
+  constructor(context: ProbeContext) {
+    this.#context = context;
+    this.#began = context.clock.now();
+  }
+
+  /** `open`: ask again. */
+  async take(tasks: TaskRecord[]): Promise<"complete" | "open" | Objection> {
+    const isMissing = ({ id }: TaskRecord) => !this.#confirmed.has(id);
+    const byNode = Map.groupBy(tasks.filter(isMissing), ({ nodeId }) => nodeId);
+    const isLate = this.#hasLasted(Math.max(TIMEOUT_MS, this.#nodeDownAfter));
+    await Promise.all([...byNode].map(([nodeId, here]) => this.#ask(nodeId, here)));
+    const missing = tasks.find(isMissing);
+    if (!missing) return "complete";
+    if (!isLate) return "open";
+    const name = nodeName(this.#context.view(), missing.nodeId);
+    return { taskId: missing.id, text: `may not be running: ${name} or its engine is not responding` };
+  }
+
+  async #ask(nodeId: string, tasks: TaskRecord[]): Promise<void> {
+    const node = () => this.#context.view().node(nodeId);
+    const ids = tasks.map(({ id }) => id);
+    const running = canAskTasks(node()) ? await this.#context.nodes.whichRun(node(), ids) : ids;
+    if (running) this.#reachedNodes.add(nodeId);
+    // a node that the leader cannot call, as behind a firewall, is trusted if its heartbeats go on
+    const isTrusted =
+      !this.#reachedNodes.has(nodeId) && isReady(node()) && this.#hasLasted(this.#nodeDownAfter);
+    for (const id of running ?? (isTrusted ? ids : [])) this.#confirmed.add(id);
+  }
+
+  get #nodeDownAfter(): Millis {
+    return (GRACE_PERIODS + 1) * heartbeatPeriodOf(this.#context.view());
+  }
+
+  #hasLasted(ms: Millis): boolean {
+    return this.#context.clock.now() >= this.#began + ms;
+  }
+}

@@ -1,0 +1,103 @@
+// Finds the task for a URL as the proxies would. Probes go straight to tasks, so no fallback to the old version can hide an error.
+
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Answer, type Check } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { currentDeployment } from "@creel/shared/kinds/deployment";
+import { ANY_HOST, checksOf, type LabelledRoute, policyOf } from "@creel/shared/policy";
+import { addressedTasks } from "../../../state/feature-state/mod.ts";
+import { canAskTasks, type StoreView, stackOf, type TaskRecord } from "../../../state/store/mod.ts";
+import { type Claim, claimsOf } from "../../sites/claims.ts";
+import type { Nodes } from "./nodes.ts";
+import type { Send, Site } from "./page.ts";
+import { isSettled } from "./probe.ts";
+
+/** The page of a check, as served by this task and by the other services of its stack. */
+export function siteOf(
+  view: StoreView,
+  nodes: Nodes,
+  service: Service,
+  task: TaskRecord,
+  check: Check,
+): Site {
+  const sender =
+    (owner: Service, to: TaskRecord, what: Check): Send =>
+    async (request) =>
+      (await nodes.ask(view.node(to.nodeId), to.id, { ...checkFor(owner, to, what), ...request }, 1))[0];
+  const own = claimsOf(view).served.get(check.name)?.route;
+  const start = new URL(
+    `${check.https ? "https" : "http"}://${check.host}${own ? prefixOf(own) : ""}${check.path}`,
+  );
+
+  const byPort = ({ protocol, hostname, host, port, pathname, search }: URL): Send | undefined =>
+    protocol === "http:" && hostname === check.host && ["", `${check.port}`].includes(port)
+      ? sender(service, task, { ...check, host, path: pathname + search })
+      : undefined;
+  const byRoute = (url: URL): Send | undefined => {
+    const claim = claimFor(view, url, url.hostname === check.host);
+    if (
+      !claim &&
+      url.origin === start.origin &&
+      (currentDeployment(view, stackOf(service))?.steps.every(isSettled) ?? true)
+    )
+      // a CDN in front may serve assets that have no route
+      return async ({ loads }) => (loads === "page" ? Answer.fromPartial({ status: 404 }) : undefined);
+    if (!claim || stackOf(claim.service) !== stackOf(service)) return undefined;
+    const { route, service: owner } = claim;
+    const path = (url.pathname.slice(prefixOf(route).length) || "/") + url.search;
+    if (route.redirect)
+      return async () => Answer.fromPartial({ status: 308, content: { location: route.redirect + path } });
+    const to = owner.id === service.id ? task : settledTask(view, owner);
+    const [ofRoute] = checksOf(policyOf(owner.spec), [route]);
+    const https = route.https === "redirect" || url.protocol === "https:";
+    return to && ofRoute?.path
+      ? sender(owner, to, { ...ofRoute, host: url.hostname, path, https })
+      : undefined;
+  };
+  return {
+    key: `${task.id} ${check.name}`,
+    url: start,
+    send: sender(service, task, check),
+    senderFor: check.isRoute ? byRoute : byPort,
+  };
+}
+
+/** The same request for any task: the route of an earlier version may lead to another port. */
+export function checkFor({ previousSpec, specVersion }: Service, task: TaskRecord, check: Check): Check {
+  if (task.specVersion === specVersion) return check;
+  const { port, h2c } = policyOf(previousSpec).checks.find(({ name }) => name === check.name) ?? check;
+  return { ...check, port, h2c };
+}
+
+/** A task that gets traffic and can be probed, of the newest version. */
+export function probedTask(view: StoreView, service: Service): TaskRecord | undefined {
+  return addressedTasks(view, service).findLast(({ nodeId }) => canAskTasks(view.node(nodeId)));
+}
+
+/** A service that has yet to get its new version cannot have the new page's assets. */
+function settledTask(view: StoreView, service: Service): TaskRecord | undefined {
+  const deployment = currentDeployment(view, stackOf(service));
+  const step = deployment?.steps.find((each) => each.service === service.spec.name);
+  return deployment?.state === "running" && step && !isSettled(step) ? undefined : probedTask(view, service);
+}
+
+const prefixOf = ({ stripPath, path }: LabelledRoute): string => (stripPath ? path.replace(/\/$/, "") : "");
+
+/** Wildcards count only for the page's own host: any other may well be a CDN's. */
+function claimFor(
+  view: StoreView,
+  { protocol, hostname, port, pathname }: URL,
+  isOwnHost: boolean,
+): Claim | undefined {
+  if (port !== "" || !["http:", "https:"].includes(protocol)) return undefined;
+  const hosts = isOwnHost ? [hostname, hostname.replace(/^[^.]+/, "*"), ANY_HOST] : [hostname];
+  const claim = hosts
+    .flatMap(
+      (host) =>
+        claimsOf(view)
+          .byHost.get(host)
+          ?.toSorted((a, b) => b.route.path.length - a.route.path.length) ?? [],
+    )
+    .find(({ route }) => `${pathname}/`.startsWith(route.path.replace(/\/?$/, "/")));
+  // TLS then ends in front of the cluster
+  return claim?.route.https === "off" && protocol === "https:" ? undefined : claim;
+}

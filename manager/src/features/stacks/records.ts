@@ -1,0 +1,92 @@
+import { isDeepStrictEqual } from "node:util";
+import { CreelError, invalid } from "@creel/shared";
+import { isWithin } from "@creel/shared/data-files";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { expandedUsesOf } from "@creel/shared/owners";
+import type { Loop } from "../../orchestration/loops/mod.ts";
+import { usersOfPath } from "../../state/locations/mod.ts";
+import { changesOf, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { sourceAfter } from "../environments/target.ts";
+
+const MAX_PATHS = 4_000;
+
+/** Adds what a deployment says of its paths and its source to the stack's record, in one step with it. Throws if it would hide data. */
+export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
+  const { stack, record, resetPaths, content } = request;
+  if (!record || !content) return [];
+  const mounts = content.services.flatMap(({ spec }) => spec?.task?.container?.mounts ?? []);
+  // so that nobody gets a place recorded that they may not mount
+  const isMounted = ({ volume, nodePath }: StackPath) =>
+    (volume === "" || mounts.some(({ type, source }) => type === "volume" && source === volume)) &&
+    (nodePath === "" || mounts.some(({ type, source }) => type === "bind" && source === nodePath));
+  const known = recordOf(view, stack)?.paths.filter(({ path }) => !resetPaths.includes(path)) ?? [];
+  const paths = new Map(known.map((each) => [each.path, each]));
+  for (const given of record.paths.filter(isMounted)) {
+    const old = paths.get(given.path);
+    if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION) paths.set(given.path, { ...given, users: {} });
+    else if (isSamePlace(old, given)) paths.set(given.path, { ...old, kind: given.kind });
+    else
+      throw new CreelError("conflict", {
+        message: `another deployment has just put ${given.path} into ${old.volume || old.nodePath}: deploy again`,
+      });
+  }
+  if (paths.size > MAX_PATHS) throw invalid(`a stack can have at most ${MAX_PATHS} paths`);
+  const stored = view.of(STACK_RECORDS).get(stack);
+  const next = StackRecord.fromPartial({
+    id: stack,
+    paths: [...paths.values()],
+    source: sourceAfter(view, request),
+    ...mountedVolumes(view, stack, content),
+  });
+  return isDeepStrictEqual(next, stored && StackRecord.fromPartial({ ...stored, meta: undefined }))
+    ? []
+    : [STACK_RECORDS.put(next, stored?.meta?.version ?? ABSENT)];
+}
+
+/** The volumes of the deployed services, and of those that the deployment leaves alone. */
+function mountedVolumes(
+  view: StoreView,
+  stack: string,
+  { services }: StackContent,
+): Pick<StackRecord, "volumes" | "externalVolumes"> {
+  const others = view
+    .services()
+    .filter((each) => stackOf(each) === stack && !services.some(({ spec }) => spec.name === each.spec.name));
+  const uses = [...services, ...others]
+    .flatMap(({ spec }) => expandedUsesOf(view, spec))
+    .filter(({ kind }) => kind === "volume");
+  const own = new Set(uses.filter(({ declared }) => declared).map(({ name }) => name));
+  const volumes = [...new Set(uses.map(({ name }) => name))].sort();
+  return { volumes, externalVolumes: volumes.filter((name) => !own.has(name)) };
+}
+
+function isSamePlace(a: StackPath, b: StackPath): boolean {
+  return a.volume === b.volume && a.subpath === b.subpath && a.nodePath === b.nodePath;
+}
+
+/** Records on which node each task has had a stack's data in folders, and removes the records of stacks of which nothing is left. */
+export const stackRecords: Loop = (view, changed) => {
+  const hasNewRecords = changed.full || changesOf(STACK_RECORDS, changed).length > 0;
+  const sources = [...changed.tasks.values()]
+    .flatMap(({ after }) => after?.spec.container?.mounts ?? [])
+    .flatMap(({ type, source }) => (type === "bind" ? source : []));
+  if (!hasNewRecords && sources.length === 0 && changed.nodes.size === 0) return { actions: [] };
+  const withUsers = (stack: string, path: StackPath): StackPath =>
+    isNodeData(path) && (hasNewRecords || sources.some((source) => isWithin(path.nodePath, source)))
+      ? { ...path, users: usersOfPath(view, stack, path, ({ containerId }) => containerId !== "") }
+      : path;
+  const writes = view
+    .of(STACK_RECORDS)
+    .list()
+    .flatMap((record) => {
+      const version = record.meta?.version;
+      if (!recordOf(view, record.id)) return STACK_RECORDS.remove(record.id, version);
+      const paths = record.paths.map((path) => withUsers(record.id, path));
+      return isDeepStrictEqual(paths, record.paths) ? [] : STACK_RECORDS.put({ ...record, paths }, version);
+    });
+  return { actions: writes.map((each) => write([each])) };
+};

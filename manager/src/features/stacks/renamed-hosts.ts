@@ -1,0 +1,28 @@
+// A host name belongs to a service's name. A renamed service gets the old one's data, but not the host name that is stored in it.
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { HOST_NAMES, keptHostname } from "@creel/shared/kinds/host-names";
+import { hostnameSource, policyOf } from "@creel/shared/policy";
+import { dataMounts } from "@creel/shared/volume-mounts";
+import { identityOf } from "../../orchestration/loops/identity/policy.ts";
+import { slotsOf } from "../../orchestration/loops/slots.ts";
+import { isJob, type StoreView } from "../../state/store/mod.ts";
+
+const dataSources = (spec: ServiceSpec): Set<string> =>
+  new Set(dataMounts(policyOf(spec).data.written).flatMap(({ source }) => source || []));
+
+/** Warns of the new services among `specs` that take over the data of a `removed` one under another host name. */
+export function renamedHostWarnings(view: StoreView, removed: Service, specs: ServiceSpec[]): string[] {
+  const record = view.of(HOST_NAMES).get(removed.spec.name);
+  if (!record || !identityOf(view, removed).hostname.isKept) return [];
+  const replicas = [...slotsOf(view, removed).keys()];
+  const name = keptHostname(record, replicas[0] ?? 1);
+  const advice = replicas.length > 1 ? "keep the service's name" : `set hostname: ${name}`;
+  const data = dataSources(removed.spec);
+  return specs
+    .filter((spec) => !view.serviceByName(spec.name) && !isJob({ spec }) && !hostnameSource(spec.task))
+    .filter((spec) => !data.isDisjointFrom(dataSources(spec)))
+    .map(
+      (spec) =>
+        `service ${spec.name} gets the data of ${removed.spec.name}, but another host name: if it finds its data by that name, as RabbitMQ and MongoDB replica sets do, ${advice}`,
+    );
+}

@@ -1,0 +1,321 @@
+import { isDeepStrictEqual } from "node:util";
+import { append, CreelError, invalid, messageOf } from "@creel/shared";
+import { CANCELLING, requireFeatures } from "@creel/shared/features";
+import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Deploy,
+  Deployment,
+  type StackContent,
+  type StackFile,
+  type StackService,
+  type StackValue,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import {
+  contentOf,
+  contentValue,
+  DEPLOYMENTS,
+  deploymentsOf,
+  hasEnded,
+  rollbackTarget,
+  STACK_VALUES,
+  stackValue,
+} from "@creel/shared/kinds/deployment";
+import { factsIn } from "@creel/shared/service-facts";
+import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
+import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import { checkSpecLimits } from "../../control/spec-limits.ts";
+import { findPortClash, isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { checkDeploymentIsolation } from "../environments/isolation.ts";
+import { checkTarget } from "../environments/target.ts";
+import { checkNotBeingRemoved } from "../removals/requests.ts";
+import { checkStackCallees } from "../sites/checks.ts";
+import { checkObjectOwners } from "../users/checks.ts";
+import { cancel } from "./cancel.ts";
+import { filesOf, valuesOf, workOf } from "./changes.ts";
+import { goesFirst, waitOf } from "./deployments/queue.ts";
+import { unchangedLocked } from "./locked.ts";
+import { isChangedManually } from "./manual-changes.ts";
+import { checkNotMigrating, checkNotOutdated } from "./migrations.ts";
+import { checkNetworks } from "./networks.ts";
+import { leaveOutJobs } from "./running-jobs.ts";
+
+const MAX_SERVICES = 500;
+/** Deployments of one stack that have not ended. */
+const MAX_OPEN = 5;
+const CONDITIONS = ["started", "healthy", "completed"];
+
+type Scope = { content: StackContent } & Pick<Deployment, "untouched" | "remove" | "rollbackTo">;
+
+/** Stores a deployment, which the loop then carries through. Returns the last one instead if it does or did the same. */
+export function deploy(request: Deploy, { view, checks }: RequestContext): Proposal {
+  const { stack, author, timeout, probation, immediate } = request;
+  if (immediate) requireFeatures([CANCELLING], view.nodes());
+  if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
+  checkNotBeingRemoved(view, stack);
+  checkNotMigrating(view, stack);
+  checkNotOutdated(view, request);
+  if (!request.resetEnvironment) checkTarget(view, stack, request.target);
+  const history = deploymentsOf(view, stack);
+  const sent = new Map(request.values.map((value) => [checked(value).id, value]));
+  const { content: wanted, ...scope } = request.content
+    ? scopeOfFiles(request, request.content, history, view)
+    : scopeOfRollback(request, history, view);
+  const content = checks.reduce(
+    (fitted, each) => each.fitDeployment?.(fitted, request, view) ?? fitted,
+    wanted,
+  );
+  checkObjectOwners(stack, content, view);
+  checkDeploymentIsolation(view, request, content);
+  scope.untouched = [...new Set([...scope.untouched, ...unchangedLocked(request, content, history, view)])];
+  const readValue = (id: string) => {
+    const value = id.startsWith(`${stack}/`) ? (sent.get(id) ?? view.of(STACK_VALUES).get(id)) : undefined;
+    if (!value) throw invalid(`the managers do not have the value ${id}: send it before the deployment`);
+    return value.data;
+  };
+  const used = valuesOf(content);
+  used.forEach(readValue);
+  const deployed = content.services.filter((each) => !scope.untouched.includes(nameOf(each)));
+  checkPorts(view, deployed, scope.remove);
+  checkStackCallees(
+    deployed.flatMap(({ spec }) => spec ?? []),
+    view,
+  );
+
+  const last = history.at(-1);
+  const number = (last?.number ?? 0) + 1;
+  const stored = checked(contentValue(stack, content));
+  const deployment = Deployment.fromPartial({
+    id: `${stack}/${number}`,
+    stack,
+    number,
+    author,
+    timeout,
+    probation,
+    immediate,
+    commit: request.content
+      ? request.commit
+      : history.find((each) => each.number === scope.rollbackTo)?.commit,
+    ...scope,
+    recreate: [...new Set(request.recreate).intersection(new Set(content.services.map(nameOf)))],
+    content: stored.id,
+    state: "queued",
+  });
+  const isFirst = goesFirst(view, deployment);
+  if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
+  const { changes, steps, warnings } = workOf({ view, deployment, content }, readValue);
+  append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
+  const isSame = last !== undefined && haveSameMeaning(contentOf(view, last.content), content);
+  const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
+  if (
+    isSame &&
+    open.includes(last) &&
+    (!isFirst || (goesFirst(view, last) && last.immediate === immediate)) &&
+    !content.services.some((each) => isChangedManually(view, last, nameOf(each))) &&
+    request.recreate.length === 0 &&
+    isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove])
+  )
+    return { actions: [], id: last.id, warnings };
+  if (isSame && last.state === "completed" && changes.length === 0) {
+    const renewed = [
+      STACK_VALUES.put(stored),
+      DEPLOYMENTS.put({ ...last, content: stored.id }, last.meta.version),
+    ];
+    return {
+      actions: last.content === stored.id || !request.content ? [] : [write(renewed)],
+      id: last.id,
+      warnings,
+    };
+  }
+  if (!isFirst && open.length >= MAX_OPEN)
+    throw new CreelError("conflict", {
+      message: `${MAX_OPEN} deployments of stack ${stack} are running or queued: see creel stack history ${stack}, or cancel them with creel stack cancel ${stack}`,
+    });
+  const values = [stored, ...used.flatMap((id) => (view.of(STACK_VALUES).get(id) ? [] : sent.get(id)!))];
+  const overtaken = isFirst ? open : [];
+  for (const each of overtaken)
+    warnings.push(`Cancelling deployment ${each.number}${each.author && ` by ${each.author}`}`);
+  const reason = `it was cancelled for deployment ${number}${author && ` by ${author}`}, ${immediate ? "made with --now" : "a rollback"}`;
+  const wait = isFirst ? undefined : waitOf(view, deployment, changes);
+  const writes = [
+    ...overtaken.map((each) => cancel(each, reason)),
+    ...values.map((value) => STACK_VALUES.put(value)),
+    DEPLOYMENTS.put({ ...deployment, changes, steps, wait }, ABSENT),
+  ];
+  return { actions: [write(writes)], id: deployment.id, warnings };
+}
+
+/** Stores a value for a deployment that follows soon. */
+export function storeStackValue(value: StackValue): Proposal {
+  return { actions: [write([STACK_VALUES.put(checked(value))])], id: value.id, warnings: [] };
+}
+
+/** Removes a stack's deployments, also those under way. */
+export function forgetStack(stack: string, { view }: RequestContext): Proposal {
+  const writes = deploymentsOf(view, stack).map(({ id }) => DEPLOYMENTS.remove(id));
+  return { actions: writes.length > 0 ? [write(writes)] : [], id: stack, warnings: [] };
+}
+
+/** Whether only lines of the compose file have moved, ignored keys differ, or files have changed that no image has taken. */
+function haveSameMeaning(a: StackContent, b: StackContent): boolean {
+  const meaning = (content: StackContent) =>
+    contentValue("", {
+      ...content,
+      services: content.services.map((each) => ({
+        ...each,
+        origin: "",
+        buildInputs: "",
+        ignored: [],
+        ownImage: undefined,
+        hasRun: undefined,
+      })),
+    }).id;
+  return meaning(a) === meaning(b);
+}
+
+function checked(value: StackValue): StackValue {
+  if (value.data.length > MAX_VALUE_BYTES)
+    throw invalid(`a part of the stack has ${value.data.length} bytes, but the limit is ${MAX_VALUE_BYTES}`);
+  if (value.id !== stackValue(value.id.split("/")[0], value.data).id)
+    throw invalid(`the value ${value.id} has another digest`);
+  return value;
+}
+
+const nameOf = ({ spec }: { spec?: { name: string } | undefined }) => spec?.name ?? "";
+
+/** With only some services, the deployment also records the others as they were last deployed, so that it can be restored as a whole. */
+function scopeOfFiles(
+  { stack, partial, prune, remove, immediate }: Deploy,
+  given: StackContent,
+  history: Deployment[],
+  view: StoreView,
+): Scope {
+  if (given.services.length > MAX_SERVICES)
+    throw invalid(`a stack can have at most ${MAX_SERVICES} services`);
+  for (const object of [
+    ...given.services,
+    ...given.secrets,
+    ...given.configs,
+    ...given.networks.map((spec) => ({ spec })),
+  ])
+    if (stackOf(object) !== stack)
+      throw invalid(`"${nameOf(object)}" does not have the label of stack ${stack}`);
+  for (const { spec } of given.services) {
+    if (!spec?.task?.container) throw invalid(`service ${spec?.name} has no container`);
+    checkSpecLimits(spec);
+    const existing = view.serviceByName(spec.name);
+    if (existing && stackOf(existing) !== stack)
+      throw new CreelError("service_name_taken", { name: spec.name });
+  }
+  const names = given.services.map(nameOf);
+  const ahead = immediate ? [] : history.filter((each) => !hasEnded(each) && !each.cancellation);
+  const last = partial ? (ahead.at(-1) ?? history.findLast(({ state }) => state === "completed")) : undefined;
+  // the deployments ahead may yet create services
+  const expected = [...view.services(), ...ahead.flatMap((each) => contentOf(view, each.content).services)];
+  const before = contentOf(view, last?.content ?? "");
+  const isHookOfGiven = ({ spec }: Service | StackService) =>
+    names.includes(factsIn(spec.labels).preStartOf ?? "");
+  const others = before.services.filter(
+    (each) =>
+      !names.includes(nameOf(each)) &&
+      !isHookOfGiven(each) &&
+      !remove.includes(nameOf(each)) &&
+      view.serviceByName(nameOf(each)),
+  );
+  const isObsolete = (service: Service | StackService) =>
+    stackOf(service) === stack &&
+    !names.includes(nameOf(service)) &&
+    factsIn(service.spec.labels).runOf === undefined &&
+    ((prune && !partial) || remove.includes(nameOf(service)) || isHookOfGiven(service));
+  const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
+  const otherFiles = (kind: "secrets" | "configs") =>
+    before[kind].filter((file) => !given[kind].some((each) => nameOf(each) === nameOf(file)));
+  const [secrets, configs] = [otherFiles("secrets"), otherFiles("configs")];
+  const byName = (a: string, b: string) => (a < b ? -1 : 1);
+  const sorted = (files: StackFile[]) => files.sort((a, b) => byName(nameOf(a), nameOf(b)));
+  return {
+    content: {
+      ...given,
+      networks: [...given.networks, ...networks].sort((a, b) => byName(a.name, b.name)),
+      secrets: sorted([...given.secrets, ...secrets]),
+      configs: sorted([...given.configs, ...configs]),
+      services: inOrder([...given.services, ...others]),
+    },
+    untouched: [
+      ...others.map(nameOf),
+      ...filesOf({ ...before, secrets, configs }).map(({ kind, name }) => `${kind.name} ${name}`),
+    ],
+    remove: [...new Set(expected.filter(isObsolete).map(nameOf))],
+    rollbackTo: 0,
+  };
+}
+
+/** The objects of an earlier deployment, without the services that later ones have added. */
+function scopeOfRollback(
+  { stack, rollbackTo, skipJobs }: Deploy,
+  history: Deployment[],
+  view: StoreView,
+): Scope {
+  const earlier = rollbackTarget(view, stack, rollbackTo);
+  const content = contentOf(view, earlier.content);
+  const names = content.services.map(nameOf);
+  const added = history
+    .filter(({ number }) => number > earlier.number)
+    .flatMap((each) => contentOf(view, each.content).services.map(nameOf));
+  const jobs = content.services.filter(isJob);
+  return {
+    content: { ...content, services: content.services.map((each) => withCurrentCredentials(each, view)) },
+    untouched: skipJobs ? jobs.map(nameOf) : [],
+    remove: [...new Set(added)].filter(
+      (name) => !names.includes(name) && stackOf(view.serviceByName(name)) === stack,
+    ),
+    rollbackTo: earlier.number,
+  };
+}
+
+/** Those of an earlier deployment may have expired. */
+function withCurrentCredentials(service: StackService, view: StoreView): StackService {
+  const { spec } = service;
+  const registryAuth = credentialsFor(spec.task.container.image, view.serviceByName(spec.name)?.spec);
+  if (!registryAuth) return service;
+  return {
+    ...service,
+    spec: { ...spec, task: { ...spec.task, container: { ...spec.task.container, registryAuth } } },
+  };
+}
+
+/** The services by name, but each after those that it depends on. */
+export function inOrder(services: StackService[]): StackService[] {
+  const byName = new Map(services.map((each) => [nameOf(each), each]));
+  if (byName.size < services.length) throw invalid("two services of the stack have the same name");
+  const ordered = new Set<StackService>();
+  const visit = (name: string, chain: string[]) => {
+    const service = byName.get(name);
+    if (!service || ordered.has(service)) return;
+    if (chain.includes(name)) throw invalid(`services depend on each other: ${[...chain, name].join(" → ")}`);
+    for (const { service: other, condition } of service.dependsOn) {
+      if (!CONDITIONS.includes(condition))
+        throw invalid(`unknown condition "${condition}": use ${CONDITIONS.join(", ")}`);
+      visit(other, [...chain, name]);
+    }
+    ordered.add(service);
+  };
+  for (const name of [...byName.keys()].sort()) visit(name, []);
+  return [...ordered];
+}
+
+/** Refuses a port that two services would publish after the deployment. */
+function checkPorts(view: StoreView, deployed: StackService[], remove: string[]): void {
+  const replaced = new Set([...deployed.map(nameOf), ...remove]);
+  const after = view.services().filter((service) => !replaced.has(nameOf(service)));
+  for (const { spec, origin } of deployed) {
+    const clash = findPortClash(after, "", spec, { ingressOnly: false });
+    const text = clash && messageOf(new CreelError("published_port_taken", clash));
+    if (text)
+      throw CreelError.withText(
+        "published_port_taken",
+        `${origin && `${origin}: `}service ${spec.name}: ${text}`,
+      );
+    after.push(Service.fromPartial({ id: spec.name, spec }));
+  }
+}

@@ -1,0 +1,91 @@
+// Decides which services get a rollout, and stores its first state.
+
+import { isDeepStrictEqual } from "node:util";
+import { append } from "@creel/shared";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { write } from "@creel/shared/kind";
+import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
+import { restartConditionOf } from "@creel/shared/stack";
+import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { isJob, isLive, taskPorts } from "../../../state/store/mod.ts";
+import { baselineTasks } from "../probes/baseline.ts";
+import type { Round } from "../round.ts";
+import { wasUnproven } from "../unrelated-failures.ts";
+import { stopKeptTask } from "./keep-old.ts";
+import { ordersFor } from "./machine.ts";
+import { hasPooledCallers, isInternalServer, overlapOf } from "./overlap.ts";
+
+/** A task that is restarted only after such a pause is meant to end. */
+const PERIODIC_MS = 30_000;
+
+/** The service's rollout in this deployment. */
+export function rolloutIn({ view, deployment }: Round, { id }: Service): Rollout | undefined {
+  const rollout = view.of(ROLLOUTS).get(id);
+  return rollout?.deployment === deployment.id ? rollout : undefined;
+}
+
+/** Whether the requests that try a service differ between two of its specs in more than their hosts. */
+export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpec | undefined): boolean {
+  const ways = (spec: ServiceSpec | undefined) =>
+    policyOf(spec).checks.map(({ port, path, h2c }) => `${port} ${path} ${h2c}`);
+  return ways(after).some((way) => !ways(before).includes(way));
+}
+
+/** Puts a service on probation that is about to get this spec, if that replaces its tasks or changes the way to them. */
+export function beginForUpdate(round: Round, service: Service, next: ServiceSpec): void {
+  const current = service.spec;
+  const whatRuns = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
+  if (isDeepStrictEqual(whatRuns(current), whatRuns(next)) && !changesChecks(current, next)) {
+    if (hasNoReplicas(current) && !hasNoReplicas(next)) beginRollout(round, service.id, next);
+    else if (wasUnproven(round.view, round.deployment, next.name)) beginRollout(round, service.id, next);
+    return;
+  }
+  const { keptTask } = updatePlanOf(round.view, service);
+  const earlier = round.view
+    .recordsOfService(service.id)
+    .filter((task) => isLive(task) && task.id !== keptTask);
+  const isInternal = isInternalServer(next, round.content);
+  beginRollout(round, service.id, next, {
+    earlier: earlier.map(({ id }) => id),
+    overlap: overlapOf(round.view, current, next, isInternal),
+    isInternal: hasPooledCallers(next, round.content),
+  });
+}
+
+/** Whether the service is scaled to nothing. */
+export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
+  mode?.$case === "replicated" && mode.value.replicas === 0;
+
+/** Puts a service on probation, unless its tasks are meant to exit. */
+export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollout> = {}): void {
+  const { view, deployment } = round;
+  const hasChecks = policyOf(spec).checks.length > 0;
+  const isPeriodic =
+    !hasChecks && restartConditionOf(spec) === "any" && (spec.task?.restart?.delay ?? 0) >= PERIODIC_MS;
+  if (isJob({ spec }) || isPeriodic) return;
+  const step = deployment.steps.find(({ service }) => service === spec.name);
+  if (step) step.wasOnProbation = true;
+  const stored = view.of(ROLLOUTS).get(id);
+  if (stored?.deployment === deployment.id) return;
+  const passed = round.planning || deployment.immediate === true;
+  const needsClearance = (hasChecks || isInternalServer(spec, round.content)) && !passed;
+  const plan = { isSupervised: true, needsClearance, cleared: more.earlier ?? [] };
+  const rollout = Probation.fromPartial({ id, deployment: deployment.id, hasChecks, passed, plan, ...more });
+  const canOverlap = startsBeside(rollout);
+  const needsBaseline = !canOverlap && baselineTasks(view, rollout).length > 0;
+  const phase = passed ? "finishing" : needsBaseline ? "baseline" : "starting";
+  const orders = ordersFor(phase, {
+    traffic: "both",
+    canOverlap,
+    isOldComplete: true,
+    isNewComplete: false,
+    isOldBroken: false,
+    mustDropOld: false,
+  });
+  append(round.actions, stopKeptTask(view, stored));
+  round.actions.push(
+    write([ROLLOUTS.put({ ...rollout, phase, phaseSince: round.now, plan: { ...rollout.plan, ...orders } })]),
+  );
+}

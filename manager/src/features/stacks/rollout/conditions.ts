@@ -1,0 +1,155 @@
+// Observes a service for the state machine.
+
+import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
+import { contextIn, ONE_OFF_MS, policyOf } from "@creel/shared/policy";
+import { hasSchedule } from "@creel/shared/schedule";
+import { isRecycled } from "../../../orchestration/loops/restart-policy.ts";
+import {
+  hasFailed,
+  isFinished,
+  isLive,
+  isReady,
+  isRebooting,
+  isUpdating,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { spareReplicas } from "../../scaling/give-way.ts";
+import { baselineTasks } from "../probes/baseline.ts";
+import { serviceIn } from "../round.ts";
+import { failsAsBefore, lastNodeOutage } from "../unrelated-failures.ts";
+import { changesChecks } from "./begin.ts";
+import { faultsOf, lostNodesCause } from "./faults.ts";
+import type { Capacity, Conditions, Wait } from "./machine.ts";
+import type { Observation } from "./observation.ts";
+
+export function conditionsOf(observed: Observation): Conditions {
+  const { round, service, rollout, verdict } = observed;
+  if (hasSchedule(service.spec)) return { hasConverged: true };
+  const faults = round.planning ? {} : faultsOf(observed);
+  const isLost = lostNodesCause(observed) !== undefined;
+  const hasConverged =
+    verdict.state === "converged" || keepsRunning(observed) || (round.planning && isPlanned(observed));
+  return {
+    ...faults,
+    wait: waitOf(observed, faults.stuck?.code),
+    needsBaseline: !!rollout && !startsBeside(rollout) && baselineTasks(round.view, rollout).length > 0,
+    isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting && observed.awaited.length === 0,
+    hasConverged: hasConverged && !isLost,
+    hasNothingToProve: hasNothingToProve(observed),
+    canAbort:
+      isUpdating(service) &&
+      service.spec.update?.failureAction !== "continue" &&
+      !failsAsBefore(observed, faults.regression),
+  };
+}
+
+export function capacityOf(observed: Observation, rollout: Rollout, isHalfway: boolean): Capacity {
+  const { round, phase, ready, verdict, deferred } = observed;
+  return {
+    traffic: rollout.plan.traffic,
+    canOverlap: startsBeside(rollout),
+    isOldComplete: ready.old.length >= Math.min(rollout.earlier.length, verdict.progress.wanted),
+    isNewComplete: deferred.length === 0,
+    isOldBroken: rollout.releasesOld,
+    mustDropOld:
+      (rollout.isInternal || round.deployment.rollbackTo > 0) &&
+      phase === "probation" &&
+      (isHalfway || !rollout.plan.keepsOld),
+  };
+}
+
+/** Whether a dependent may start. It waits for the new version to serve, but not for the probation. */
+export function meets(observed: Observation, condition: "started" | "healthy" | "completed"): boolean {
+  const { phase, rollout, ready } = observed;
+  const { progress } = observed.verdict;
+  if (condition === "completed") return progress.completed >= progress.wanted;
+  const isReplaced = progress.outdated.length === 0;
+  if (condition === "started" && isReplaced && progress.started >= progress.wanted) return true;
+  if (phase === "finishing") return isReplaced && progress.readyFor(0) >= progress.wanted;
+  return (
+    phase !== "aborting" &&
+    hasAllSlots(observed) &&
+    (rollout?.plan.traffic !== "old" || ready.old.length === 0)
+  );
+}
+
+/** Whether each slot has a new task that is ready or has completed, or waits for capacity or for a recycled worker. */
+export function hasAllSlots({
+  service,
+  rollout,
+  ready,
+  deferred,
+  verdict: { progress },
+}: Observation): boolean {
+  if (!rollout || (!startsBeside(rollout) && progress.outdated.length > 0)) return false;
+  // A later crash restarts the probation, even if it does not fail the deployment because of a node outage.
+  const crashed = progress.tasks.filter(hasFailed);
+  const hasCrashedSince = (task: TaskRecord): boolean =>
+    crashed.some(
+      (each) => progress.slotOf(each) === progress.slotOf(task) && each.createdAt > task.createdAt,
+    );
+  const recycled = progress.tasks.filter((task) => isRecycled(service, task) && !hasCrashedSince(task));
+  const filled = new Set([...ready.fresh, ...deferred, ...recycled].map((task) => progress.slotOf(task)));
+  return filled.size + progress.completed >= progress.wanted;
+}
+
+/** Whether a job has turned out to be a server. */
+export function keepsRunning({ round, step, verdict: { state, progress } }: Observation): boolean {
+  const { timeout } = round.deployment;
+  const { role } = policyOf(
+    serviceIn(round, step.service).spec,
+    contextIn(round.content.services, step.service),
+  );
+  return (
+    state !== "converged" &&
+    role.kind === "job" &&
+    role.isGuess &&
+    !progress.unheard &&
+    progress.readyFor(Math.min(timeout > 0 ? timeout / 2 : Infinity, ONE_OFF_MS)) >= progress.wanted
+  );
+}
+
+/** Whether a task has no node, or a global service none at all. */
+export function isUnplaced({ verdict: { state, progress } }: Observation): boolean {
+  return (
+    (progress.wanted === 0 && state === "stuck") ||
+    progress.tasks.some((task) => isLive(task) && task.nodeId === "" && task.err !== "")
+  );
+}
+
+/** A plan goes on where the deployment would fail, so that it shows the whole change. */
+function isPlanned(observed: Observation): boolean {
+  return observed.round.now >= observed.verdict.deadline || (isUnplaced(observed) && !observed.room.isComing);
+}
+
+function hasNothingToProve({ service, rollout, verdict: { progress } }: Observation): boolean {
+  if (progress.wanted === 0) return true;
+  const known = new Set(rollout?.earlier);
+  return (
+    progress.tasks.every(({ id }) => known.has(id)) && !changesChecks(service.previousSpec, service.spec)
+  );
+}
+
+function waitOf(
+  { round, service, room, deferred }: Observation,
+  stuckCode: string | undefined,
+): Wait | undefined {
+  const { view, deployment } = round;
+  // its holder has not had its turn
+  if (
+    stuckCode === "port-taken" &&
+    deployment.steps.some(({ state }) => state === "waiting" || state === "due")
+  )
+    return "WaitingForPort";
+  if (stuckCode !== "no-place" && stuckCode !== "node-down") return undefined;
+  if (room.isComing || deferred.length > 0 || spareReplicas(view, service) > 0) return "WaitingForCapacity";
+  const awaitsBoot = view.recordsOfService(service.id).some((task) => {
+    const node = view.node(task.nodeId);
+    // the scheduler may not have seen yet that it is back
+    const hasJustReturned =
+      isReady(node) && !isFinished(task) && task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN;
+    return hasJustReturned || isRebooting(node, round.now);
+  });
+  return awaitsBoot || lastNodeOutage(view, deployment) !== undefined ? "WaitingForNode" : undefined;
+}

@@ -1,0 +1,201 @@
+// What is wrong with a service that is being deployed. The state machine decides which of it counts.
+
+import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { Rollout } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
+import { restartConditionOf } from "@creel/shared/stack";
+import { endCause, type VerdictCause } from "../../../diagnostics/causes/cause.ts";
+import { progressTimeoutOf } from "../../../diagnostics/causes/deadline.ts";
+import { nodeName, taskName } from "../../../diagnostics/causes/format.ts";
+import { STARTED_MS } from "../../../diagnostics/causes/progress.ts";
+import { endedByItself, endedWithin, isRecycled } from "../../../orchestration/loops/restart-policy.ts";
+import { exceedsFailureRatio } from "../../../orchestration/loops/updater/failures.ts";
+import { listensElsewhere } from "../../../orchestration/loops/updater/port-guard.ts";
+import {
+  couldNotStart,
+  errorCodeOf,
+  hasFailed,
+  isDown,
+  isJob,
+  isMisdirected,
+  isPerNode,
+  isUpdating,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { isAwaitedAs } from "../round.ts";
+import { isRecovering, lastNodeOutage } from "../unrelated-failures.ts";
+import type { Faults } from "./machine.ts";
+import type { Observation } from "./observation.ts";
+import { brokenSiteOf } from "./sites.ts";
+
+/** After this long out of reach, a service is superseded by the next deployment. */
+const IN_TROUBLE_MS = 60_000;
+const SUPERSEDED = "was superseded by the next deployment";
+
+type Fault = VerdictCause | undefined;
+
+const headed = (heading: string, cause: Fault): Fault =>
+  cause && { ...cause, text: `${heading}: ${cause.text}` };
+
+export function faultsOf(observed: Observation): Faults {
+  const { round, rollout, phase } = observed;
+  const regression = regressionOf(observed);
+  const unready =
+    rollout && phase !== "finishing"
+      ? (unreachable(observed, rollout) ?? superseded(observed, rollout))
+      : undefined;
+  return {
+    fatal: updateFailure(observed),
+    regression: headed("failed during probation", regression && objectionCause(round.view, regression)),
+    urgent: unready ?? awaitedCrash(observed),
+    stuck: stuck(observed),
+    timedOut: timeout(observed),
+  };
+}
+
+/** The new task that shows that the release is bad, and how. */
+export function regressionOf(observed: Observation): Objection | undefined {
+  const { round, rollout, ready, step, phase } = observed;
+  if (!rollout) return undefined;
+  if (rollout.fault) return rollout.fault;
+  const crashed = crashedTask(observed, rollout);
+  if (crashed) return { taskId: crashed.id, text: "" };
+  const site = phase === "finishing" ? undefined : brokenSiteOf(round, step);
+  return site && { taskId: ready.fresh[0]?.id ?? "", text: `breaks the site: ${site.text}` };
+}
+
+/** An objection without a text is the task's exit. */
+export function objectionCause(view: StoreView, { taskId, text }: Objection): VerdictCause {
+  const task = view.record(taskId);
+  if (task && text === "") return endCause(view, task);
+  return { code: "bad-answers", text: `${task ? taskName(view, task) : "a new task"} ${text}`, task };
+}
+
+/** A global service wants no task once its nodes are down. That does not prove the tasks that were lost with them. */
+export function lostNodesCause({
+  round: { view },
+  service,
+  phase,
+  verdict: { progress },
+}: Observation): Fault {
+  if (phase === "finishing" || !isPerNode(service)) return undefined;
+  if (progress.wanted > 0 || progress.completed > 0 || progress.unheard) return undefined;
+  const task = progress.tasks.findLast(({ nodeId }) => isDown(view.node(nodeId)));
+  return (
+    task && {
+      code: "node-down",
+      text: `no task is known to be running: ${nodeName(view, task.nodeId)} is down`,
+    }
+  );
+}
+
+function crashedTask(
+  { round, step, service, verdict: { progress } }: Observation,
+  rollout: Rollout,
+): TaskRecord | undefined {
+  // The first tasks of a service may exit because others are not there yet, or not start on one node. They are restarted as usual.
+  const hasCompany = round.deployment.steps.some((other) => other !== step && other.changes);
+  const isFirstStart = (task: TaskRecord): boolean =>
+    rollout.earlier.length === 0 &&
+    !isUpdating(service) &&
+    (hasFailed(task) || restartConditionOf(service.spec) === "any") &&
+    endedWithin(task, STARTED_MS) &&
+    (hasCompany || couldNotStart(task) || task.state === TaskState.TASK_STATE_COMPLETE);
+  const crashed = progress.tasks
+    .filter(
+      (task) => task.updatedAt >= step.appliedAt && isBadExit(service, task, rollout) && !isFirstStart(task),
+    )
+    .filter((task) => !(hasFailed(task) && isRecovering(round.view, round.deployment, task.updatedAt)));
+  const slots = new Set(crashed.map((task) => progress.slotOf(task)));
+  return exceedsFailureRatio(service, slots.size, progress.wanted) ? crashed[0] : undefined;
+}
+
+/** Whether an exit speaks against the version, however long the task ran: it has failed, or was meant to keep running. */
+function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: Rollout): boolean {
+  const { spec } = service;
+  if (isRecycled(service, task) || !endedByItself(task)) return false;
+  const replacesServer = earlier.length > 0 && (hasChecks || spec.mayEnd === true);
+  return (
+    hasFailed(task) ||
+    restartConditionOf(spec) === "any" ||
+    replacesServer ||
+    policyOf(spec).routes.some(({ redirect }) => !redirect)
+  );
+}
+
+function updateFailure({ round: { view }, step, service, verdict: { state, cause } }: Observation): Fault {
+  if (!cause || (state !== "paused" && state !== "rolled-back")) return undefined;
+  if (service.updateStatus?.state === "paused") return headed("could not be updated", cause);
+  // a leader may be lost after it has begun the rollback, and before it has stored why
+  const task = cause.task
+    ? undefined
+    : view.recordsOfService(service.id).find((each) => hasFailed(each) && each.updatedAt >= step.appliedAt);
+  return headed(
+    "was rolled back",
+    task ? { ...cause, task, text: `${cause.text}; ${endCause(view, task).text}` } : cause,
+  );
+}
+
+/**
+ * A new task that does not serve a port. It has as long as in a `service update`, unless the deployment has its own timeout. One that
+ * is still starting has that timeout while old tasks serve, or if it is the first and may only be slow.
+ */
+function unreachable({ round, service, verdict, awaited }: Observation, { earlier }: Rollout): Fault {
+  const port = awaited.find(({ task, isDown, until }) => {
+    const isRunning = task.runningSince > 0;
+    if (round.deployment.timeout !== 0) return isRunning && round.now >= verdict.deadline;
+    const isWrong = earlier.length === 0 && isMisdirected(task) && listensElsewhere(service, task);
+    return (
+      round.now >= until &&
+      (isRunning || isDown || isWrong || task.errCode === TaskError.TASK_ERROR_UNROUTABLE)
+    );
+  });
+  if (!port) return undefined;
+  const { task, obstacle } = port;
+  const reason = task.err === "" ? `${obstacle}. To deploy it anyway: creel up --now` : obstacle;
+  const text = `${taskName(round.view, task)} cannot be reached: ${reason}`;
+  return headed(earlier.length > 0 ? "could not be updated" : "cannot converge", {
+    code: "unreachable",
+    text,
+    task,
+  });
+}
+
+/** Waiting is probably of no use, and the next deployment may be the fix. */
+function superseded({ round, step, verdict, awaited }: Observation, { waiting }: Rollout): Fault {
+  const isLate = (awaited.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
+  if (!round.isAwaited || !(isLate || awaited.some(({ task }) => isMisdirected(task)))) return undefined;
+  return headed(SUPERSEDED, waiting ? objectionCause(round.view, waiting) : verdict.cause);
+}
+
+/** One failed task is enough if others wait: dependents for its health, or the next deployment. */
+function awaitedCrash({ round, step, service, verdict }: Observation): Fault {
+  const task = verdict.progress.tasks.findLast(hasFailed);
+  if (isJob(service) || isUpdating(service) || !task || task.updatedAt < step.appliedAt) return undefined;
+  const wasNeverHealthy = errorCodeOf(task) === "unhealthy" && task.runningSince === 0;
+  if (wasNeverHealthy && isAwaitedAs(round, step.service, "healthy"))
+    return headed("did not become healthy", endCause(round.view, task));
+  return round.isAwaited ? headed(SUPERSEDED, endCause(round.view, task)) : undefined;
+}
+
+function stuck(observed: Observation): Fault {
+  const { state, cause } = observed.verdict;
+  if (state !== "stuck" || !cause) return headed("failed during probation", lostNodesCause(observed));
+  const isEndOfJob = isJob(observed.service) && cause.task !== undefined && hasFailed(cause.task);
+  return isEndOfJob || cause.code === "keeps-ending" ? cause : headed("cannot converge", cause);
+}
+
+/** A node's outage restarts the timeout. Otherwise, a service that waits for capacity or a port depends on the timeouts of others. */
+function timeout(observed: Observation): Fault {
+  const { round, service, rollout, verdict } = observed;
+  if (round.now < verdict.deadline) return undefined;
+  const outage = lastNodeOutage(round.view, round.deployment);
+  const limit = progressTimeoutOf(service, verdict.progress.tasks, round.deployment.timeout);
+  if (outage !== undefined && round.now < outage + limit) return undefined;
+  if (rollout?.waiting)
+    return headed("did not become ready in time", objectionCause(round.view, rollout.waiting));
+  if (verdict.state === "timed-out") return headed("did not converge", verdict.cause);
+  return outage === undefined ? undefined : stuck(observed);
+}

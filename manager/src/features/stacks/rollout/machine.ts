@@ -1,0 +1,119 @@
+// The state machine of one service in a deployment. It is pure, and docs/architecture.md has its table.
+import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { VerdictCause } from "../../../diagnostics/causes/cause.ts";
+
+/** The states of a service that has its new spec. One without a rollout, such as a job, begins in `finishing`. */
+export type Phase = "baseline" | "starting" | "probation" | "finishing" | "aborting";
+
+export type State = "waiting" | "due" | "applied" | Phase | "done" | "failed" | "skipped" | "undone";
+
+/** Why a service that is stuck may still get through. */
+export type Wait = "WaitingForCapacity" | "WaitingForNode" | "WaitingForPort";
+
+/** Each text follows the service's name. */
+export interface Faults {
+  /** The update was paused or rolled back, or a user has changed or removed the service. */
+  fatal?: VerdictCause | undefined;
+  /** A new task has crashed or responds badly, or a site has broken. */
+  regression?: VerdictCause | undefined;
+  /** A new task is in trouble, and visitors, dependents or the next deployment cannot wait for the timeout. */
+  urgent?: VerdictCause | undefined;
+  stuck?: VerdictCause | undefined;
+  timedOut?: VerdictCause | undefined;
+}
+
+/** All that decides the next state. */
+export interface Conditions extends Faults {
+  dependencies?: "pending" | "met" | "failed";
+  /** What the deployment has to do: store a new spec, repeat a failed probation, wait for convergence, or nothing. */
+  work?: "update" | "probation" | "converge" | "none";
+  /** The phase to begin in, once the new spec is stored. */
+  firstPhase?: Phase | undefined;
+  wait?: Wait | undefined;
+  /** The old tasks have not been probed yet, and would be stopped. */
+  needsBaseline?: boolean;
+  /** Each slot has a new task that has passed its checks. */
+  isReady?: boolean;
+  /** The probation that all services of the deployment share is over, and its last checks were good. */
+  hasPassed?: boolean;
+  hasConverged?: boolean;
+  /** No task or route is new. */
+  hasNothingToProve?: boolean;
+  /** An update is under way, which must be paused or rolled back on a failure. */
+  canAbort?: boolean;
+}
+
+export interface Transition {
+  state: State;
+  /** Why it fails. */
+  cause?: VerdictCause;
+  wait?: Wait | undefined;
+}
+
+const ABORTED: VerdictCause = { code: "update-failed", text: "failed during probation" };
+const AFTER_WAITING = { update: "due", probation: "applied", converge: "finishing", none: "done" } as const;
+
+export const isPhase = (state: string): state is Phase =>
+  ["baseline", "starting", "probation", "finishing", "aborting"].includes(state);
+
+/** The next state. Only the stack's decision leads from `due` to `applied`, and to `undone`. */
+export function transition(state: State, conditions: Conditions): Transition {
+  const { fatal, dependencies, work = "update", regression, hasConverged, wait } = conditions;
+  if (fatal) return { state: "failed", cause: fatal };
+  if (state === "waiting" && dependencies === "failed") return { state: "skipped" };
+  if (state === "waiting" && dependencies === "met") return { state: AFTER_WAITING[work] };
+  if (state === "applied") return { state: conditions.firstPhase ?? "due" };
+  if (!isPhase(state)) return { state };
+
+  if (state === "aborting" || regression) {
+    if (conditions.canAbort) return { state: "aborting" };
+    if (state !== "finishing") return { state: "failed", cause: regression ?? ABORTED };
+  }
+  if (hasConverged && (state === "finishing" || conditions.hasNothingToProve)) return { state: "done" };
+  if (state !== "finishing" && conditions.isReady)
+    return { state: state === "probation" && conditions.hasPassed ? "finishing" : "probation" };
+  // A task was lost through no fault of its own. Its replacement gets a whole probation.
+  if (state === "probation") return { state: "starting", wait };
+
+  const cause = conditions.urgent ?? (wait ? undefined : conditions.stuck) ?? conditions.timedOut;
+  if (cause) return { state: "failed", cause };
+  if (state === "finishing") return { state, wait };
+  return { state: conditions.needsBaseline ? "baseline" : "starting", wait };
+}
+
+/** What decides, besides the phase, which tasks run and get traffic. */
+export interface Capacity {
+  /** Who has the traffic now. */
+  traffic: UpdatePlan["traffic"];
+  canOverlap: boolean;
+  /** Whether each version has enough ready tasks to carry the load alone. */
+  isOldComplete: boolean;
+  isNewComplete: boolean;
+  isOldBroken: boolean;
+  /** The old tasks stop before the probation ends: callers may have pooled connections to them, or a user is rolling them back. */
+  mustDropOld: boolean;
+}
+
+type Orders = Pick<UpdatePlan, "startFirst" | "isHeld" | "keepsOld" | "staysOpen" | "traffic">;
+
+/** What the updater and the dispatcher do in a phase. */
+export function ordersFor(phase: Phase, capacity: Capacity): Orders {
+  const { canOverlap, isOldBroken, mustDropOld } = capacity;
+  const staysOpen = phase !== "finishing";
+  return {
+    startFirst: canOverlap,
+    isHeld: phase === "baseline",
+    keepsOld: canOverlap && staysOpen && !isOldBroken && !mustDropOld,
+    staysOpen,
+    traffic: trafficIn(phase, capacity),
+  };
+}
+
+function trafficIn(phase: Phase, capacity: Capacity): UpdatePlan["traffic"] {
+  if (phase === "aborting") return "old";
+  // visitors switch once
+  if (capacity.traffic === "new" || capacity.isOldBroken) return "new";
+  if (!capacity.canOverlap || phase === "finishing") return "both";
+  if (phase === "probation") return capacity.isNewComplete ? "new" : "both";
+  return capacity.isOldComplete ? "old" : "both";
+}

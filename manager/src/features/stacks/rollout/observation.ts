@@ -1,0 +1,67 @@
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { Rollout } from "@creel/shared/kinds/rollout";
+import { type Verdict, verdictOf } from "../../../diagnostics/causes/verdict.ts";
+import { type AwaitedPort, awaitedPorts } from "../../../orchestration/loops/updater/port-guard.ts";
+import { type ReadyTasks, readyTasks } from "../../../state/feature-state/mod.ts";
+import { acceptsTraffic, canAskTasks, type TaskRecord } from "../../../state/store/mod.ts";
+import { isAwaitedAs, type Round } from "../round.ts";
+import { rolloutIn } from "./begin.ts";
+import { isPhase, type Phase } from "./machine.ts";
+
+/** What the lack of room means for the deployment's services. */
+export interface Room {
+  /** A task without a node may get one soon. */
+  isComing: boolean;
+  /** New tasks that get their node when the probation is over. */
+  deferred: TaskRecord[];
+}
+
+/** A service that has got its new spec, as one round of the deployment finds it. */
+export interface Observation {
+  round: Round;
+  step: DeploymentStep;
+  service: Service;
+  rollout: Rollout | undefined;
+  phase: Phase;
+  verdict: Verdict;
+  /** The ids of the new tasks that have passed their checks or need none, while that matters. */
+  cleared: string[];
+  /** The new tasks that do not serve a port that the old version served. */
+  awaited: AwaitedPort[];
+  ready: ReadyTasks;
+  room: Room;
+  /** New tasks that get a node only after the probation. */
+  deferred: TaskRecord[];
+}
+
+export function observe(round: Round, step: DeploymentStep, service: Service, room: Room): Observation {
+  const { view, now, planning, deployment } = round;
+  const rollout = rolloutIn(round, service);
+  const phase = phaseOf(round, rollout);
+  const verdict = verdictOf(view, service, now, {
+    since: Math.max(step.appliedAt, round.leadsSince, rollout?.passed ? deployment.probationUntil : 0),
+    timeoutMs: deployment.timeout,
+    goal: isAwaitedAs(round, step.service, "completed")
+      ? "completed"
+      : planning || rollout?.passed
+        ? "ready"
+        : "steady",
+    failsWithRollback: step.changes ? "begun" : undefined,
+  });
+  const { tasks, outdated } = verdict.progress;
+  const passed = new Set([...(rollout?.earlier ?? []), ...(rollout?.admitted ?? [])]);
+  const awaited = awaitedPorts(view, service);
+  const cleared = (rollout?.plan.needsClearance && outdated.length > 0 ? tasks : [])
+    .filter((task) => acceptsTraffic(task) && (passed.has(task.id) || !canAskTasks(view.node(task.nodeId))))
+    .filter((task) => !awaited.some((each) => each.task === task))
+    .map(({ id }) => id);
+  const ready = readyTasks(view, service, rollout && { ...rollout.plan, cleared });
+  const deferred = room.deferred.filter(({ serviceId }) => serviceId === service.id);
+  return { round, step, service, rollout, phase, verdict, cleared, awaited, ready, room, deferred };
+}
+
+/** In a plan, no service has a probation. */
+export function phaseOf({ planning }: Round, rollout: Rollout | undefined): Phase {
+  return rollout && isPhase(rollout.phase) && !planning ? rollout.phase : "finishing";
+}

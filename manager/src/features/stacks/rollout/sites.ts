@@ -1,0 +1,96 @@
+// A release can break a site whose own service does not change, as php-fpm does behind nginx. So a deployment watches all sites of its
+// stack. probes/site-probe.ts sends the requests.
+
+import { type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { isStepOver } from "@creel/shared/kinds/deployment";
+import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { policyOf } from "@creel/shared/policy";
+import { servingTasks } from "../../../state/feature-state/mod.ts";
+import { canAskTasks, isJob, stackOf } from "../../../state/store/mod.ts";
+import { HTTP_PORT } from "../../sites/claims.ts";
+import { brokenBefore, isExposed, pageKey } from "../probes/site-probe.ts";
+import { dependenciesOf, isDue, type Round } from "../round.ts";
+
+const MAX_PAGES = 32;
+/** A site that hangs must not delay its fix for long. */
+const BASELINE_TIMEOUT_MS = 8_000;
+
+export function siteWatchOf({ view, deployment }: Round): SiteWatch | undefined {
+  const watch = view.of(SITE_WATCHES).get(deployment.stack);
+  return watch?.deployment === deployment.id ? watch : undefined;
+}
+
+/** Starts the watch before any service changes. Returns false while the deployment waits for the sites' baseline. */
+export function watchSites(round: Round): boolean {
+  const { deployment, now } = round;
+  if (deployment.state !== "preparing" || deployment.immediate || round.planning) return true;
+  const stored = siteWatchOf(round);
+  const watch = stored ?? newWatch(round);
+  if (!stored && watch.pages.length > 0) round.actions.push(write([SITE_WATCHES.put(watch)]));
+  const until = (watch.meta?.createdAt ?? now) + BASELINE_TIMEOUT_MS;
+  return watch.hasBaseline || !watch.pages.some((page) => isExposed(deployment, page)) || isDue(round, until);
+}
+
+function newWatch(round: Round): SiteWatch {
+  const { view, deployment } = round;
+  const hasUpdates = deployment.changes.some(({ kind, action }) => kind === "service" && action === "update");
+  const pages = (hasUpdates ? view.services() : [])
+    .filter(
+      (service) =>
+        stackOf(service) === deployment.stack &&
+        !isJob(service) &&
+        !deployment.remove.includes(service.spec.name),
+    )
+    .filter((service) => servingTasks(view, service).some(({ nodeId }) => canAskTasks(view.node(nodeId))))
+    .flatMap(({ spec }) =>
+      policyOf(spec)
+        .checks // a database on a published port would log each request as an attack
+        .filter(
+          ({ isRoute, port }) =>
+            isRoute || port === HTTP_PORT || dependenciesOf(round.content, spec.name).size > 1,
+        )
+        .map((check) => ({ service: spec.name, check: pageKey(check) })),
+    );
+  return SiteWatch.fromPartial({
+    id: deployment.stack,
+    deployment: deployment.id,
+    pages: pages.slice(0, MAX_PAGES),
+  });
+}
+
+/** A broken site counts against the new versions that it depends on, or against all if it names none. */
+export function brokenSiteOf(round: Round, step: DeploymentStep): SiteError | undefined {
+  const error = siteWatchOf(round)?.error;
+  if (!error?.isFinal) return undefined;
+  const needed = dependenciesOf(round.content, error.service);
+  const open = round.deployment.steps.filter(
+    ({ state, wasOnProbation }) => state === "running" && wasOnProbation,
+  );
+  const suspects = open.filter(({ service }) => needed.has(service));
+  return suspects.length === 0 || suspects.includes(step) ? error : undefined;
+}
+
+/** Whether a site works that a rollback would break again. If only a changed dependency has broken its old tasks, the rollback fixes them. */
+export function fixesSite(round: Round, step: DeploymentStep, rollout: Rollout | undefined): boolean {
+  const watch = siteWatchOf(round);
+  if (watch?.isFixed || !rollout?.releasesOld) return watch?.isFixed ?? false;
+  const needed = dependenciesOf(round.content, step.service);
+  const followsChange = round.deployment.steps.some(
+    (other) => other !== step && other.wasOnProbation && needed.has(other.service),
+  );
+  return !followsChange || brokenBefore(watch).includes(step.service);
+}
+
+/** Whether the deployment may yet fix a broken site, although this step has failed. */
+export function mayFixWithout(round: Round, step: DeploymentStep): boolean {
+  const { steps, probationUntil } = round.deployment;
+  const isChecked = probationUntil > 0 && (siteWatchOf(round)?.passedAt ?? 0) >= probationUntil;
+  const isOpen = steps.some((each) => each.changes && !isStepOver(each));
+  return (
+    isOpen &&
+    !isChecked &&
+    brokenBefore(siteWatchOf(round)).some((site) => !dependenciesOf(round.content, site).has(step.service))
+  );
+}

@@ -1,0 +1,98 @@
+import type { Clock, Millis, Random } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type {
+  Dependency,
+  Deployment,
+  StackChange,
+  StackContent,
+  StackService,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { policyOf } from "@creel/shared/policy";
+import { coreProposalFor } from "../../control/core-requests.ts";
+import { checkFeatures } from "../../control/features.ts";
+import type { RequestContext } from "../../control/proposal.ts";
+import type { LoopContext } from "../../orchestration/loops/mod.ts";
+import type { StoreView } from "../../state/store/mod.ts";
+
+/** One round of the loop for one deployment. */
+export interface Round {
+  view: StoreView;
+  now: Millis;
+  /** When this leader has begun to lead. */
+  leadsSince: Millis;
+  /** A copy of the deployment, which the round changes and then stores. */
+  deployment: Deployment;
+  content: StackContent;
+  /** For requests, which get the checks that a user's get. */
+  requests: RequestContext;
+  /** In a plan nothing fails for tasks that do not run, so that it shows the whole change. */
+  planning: boolean;
+  /** Whether a later deployment of the stack waits. */
+  isAwaited: boolean;
+  actions: Action[];
+  warnings: string[];
+  wakeAt: Millis;
+}
+
+export type Timer = Pick<Round, "now" | "wakeAt">;
+
+/** Whether it is time; otherwise the loop runs again when it is. */
+export function isDue(timer: Timer, time: Millis): boolean {
+  if (time > timer.now) timer.wakeAt = Math.min(timer.wakeAt, time);
+  return time <= timer.now;
+}
+
+/** What requests need of a loop's context: the time, and bytes for ids. None of a deployment's requests looks at Raft's status. */
+export function requestContext(
+  view: StoreView,
+  { now, newSecret }: LoopContext,
+  checks: RequestContext["checks"],
+): RequestContext {
+  const clock: Pick<Clock, "now"> = { now: () => now };
+  const random: Pick<Random, "bytes"> = { bytes: (count) => newSecret().subarray(0, count) };
+  return { view, clock, random, checks } as RequestContext;
+}
+
+/** Adds the actions of a request; throws if the managers refuse it. Returns the id of its object. */
+export function request(round: Round, kind: NonNullable<ControlRequest["kind"]>): string {
+  checkFeatures({ kind }, round.requests.view);
+  const { id, actions, warnings } = coreProposalFor({ kind }, round.requests);
+  for (const action of actions) round.actions.push(action);
+  for (const warning of warnings) round.warnings.push(warning);
+  return id;
+}
+
+const byName = new WeakMap<StackContent, Map<string, StackService>>();
+
+/** The service of this name among the deployment's objects. */
+export function serviceIn({ content }: Round, name: string): StackService {
+  const index = () => new Map(content.services.map((each) => [each.spec.name, each]));
+  return byName.getOrInsertComputed(content, index).get(name)!;
+}
+
+/** The `depends_on` entries of the deployment's services that name this one. */
+export function dependenciesOn(round: Round, name: string): Dependency[] {
+  return round.deployment.steps
+    .flatMap((other) => serviceIn(round, other.service).dependsOn)
+    .filter(({ service }) => service === name);
+}
+
+export const isAwaitedAs = (round: Round, name: string, condition: Dependency["condition"]): boolean =>
+  dependenciesOn(round, name).some((each) => each.condition === condition);
+
+/** The service, and those of the stack that it needs directly or through others. */
+export function dependenciesOf({ services }: StackContent, name: string): Set<string> {
+  const needed = new Set(services.filter(({ spec }) => spec.name === name));
+  for (const { spec, dependsOn } of needed) {
+    const names = [...dependsOn, ...policyOf(spec).dependencies()].map(({ service }) => service);
+    for (const other of services) if (names.includes(other.spec.name)) needed.add(other);
+  }
+  return new Set([name, ...needed.values().map(({ spec }) => spec.name)]);
+}
+
+export const actionFor = ({ changes }: Deployment, service: string): StackChange["action"] | undefined =>
+  changes.find(({ kind, name }) => kind === "service" && name === service)?.action;
+
+export const isUpdated = (deployment: Deployment, service: string): boolean =>
+  actionFor(deployment, service) === "update";

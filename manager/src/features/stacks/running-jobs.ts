@@ -1,0 +1,58 @@
+// A job that a deployment has started may be a migration, so only the user ends it.
+
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deployment, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { contextIn, policyOf } from "@creel/shared/policy";
+import { hasSchedule } from "@creel/shared/schedule";
+import { isUnderWay } from "../../orchestration/loops/jobs/run.ts";
+import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+
+/** A job with a task that a node has been told to run. */
+export interface RunningJob {
+  service: Service;
+  name: string;
+  /** The number of the deployment that has started it. */
+  startedBy: number;
+}
+
+/** The stack's running jobs, without scheduled ones, and those that may be servers once their deployment has stopped waiting. */
+export function runningJobs(view: StoreView, stack: string): RunningJob[] {
+  return view.services().flatMap((service) => {
+    if (!isJob(service) || stackOf(service) !== stack || hasSchedule(service.spec)) return [];
+    const tasks = view.recordsOfService(service.id);
+    if (!tasks.some((task) => task.desiredState === TaskState.TASK_STATE_RUNNING && isUnderWay(view, task)))
+      return [];
+    const { name } = service.spec;
+    const stepIn = ({ steps }: Deployment) =>
+      steps.find((step) => step.service === name && step.attempts > 0);
+    const starter = deploymentsOf(view, stack).findLast(stepIn);
+    if (!starter) return [];
+    const { services } = contentOf(view, starter.content);
+    const mayBeServer = policyOf(service.spec, contextIn(services, name)).role.isGuess;
+    const isAwaited = starter.state === "running" && stepIn(starter)?.state !== "done";
+    return mayBeServer && !isAwaited ? [] : [{ service, name, startedBy: starter.number }];
+  });
+}
+
+/** The command that kills the job. */
+export const killCommand = (stack: string, { startedBy }: RunningJob): string =>
+  `creel stack cancel --kill-jobs ${stack} ${startedBy}`;
+
+/**
+ * Takes the jobs out of a deployment that cannot wait, if one is running: the others may depend on it. Returns warnings about that.
+ */
+export function leaveOutJobs(view: StoreView, deployment: Deployment, content: StackContent): string[] {
+  const running = runningJobs(view, deployment.stack);
+  if (running.length === 0) return [];
+  const names = running.map(({ name }) => name);
+  const jobs = content.services.filter((each) => isJob(each) && !hasSchedule(each.spec));
+  deployment.untouched = [
+    ...new Set([...deployment.untouched, ...names, ...jobs.map(({ spec }) => spec.name)]),
+  ];
+  deployment.remove = deployment.remove.filter((name) => !names.includes(name));
+  return running.map(
+    (job) =>
+      `WARNING: job ${job.name} is still running, so this deployment runs no jobs. To kill it: ${killCommand(deployment.stack, job)}`,
+  );
+}

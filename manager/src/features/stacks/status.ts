@@ -1,0 +1,63 @@
+import { commitText, toCommit } from "@creel/shared/commit";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
+import type { Facts, Finding } from "../../diagnostics/causes/finding.ts";
+import type { ServiceHealth } from "../../diagnostics/status/services.ts";
+import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { isUpdated } from "./round.ts";
+
+const MAX_LINES = 4;
+
+/**
+ * The stacks whose last deployment has failed or is under way. The failed updates and jobs of `services` that are part of such a
+ * deployment are marked as its consequences.
+ */
+export function deploymentFindings({ view }: Pick<Facts, "view">, services: ServiceHealth[]): Finding[] {
+  const failures = services
+    .flatMap(({ findings }) => findings)
+    .filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
+  return latestDeployments(view).flatMap((deployment): Finding[] => {
+    const { stack, number, state, error, steps } = deployment;
+    if (state === "completed") return [];
+    const ID = `deployment/${stack}`;
+    const commit = toCommit(deployment.commit);
+    const hasFailed = hasEnded(deployment);
+    // one that is under way may not have its steps yet
+    const concerns = ({ ID, Name }: Finding["Subject"]) =>
+      hasFailed
+        ? steps.some((step) => step.changes && step.service === Name)
+        : stackOf(view.service(ID)) === stack;
+    for (const finding of failures) if (concerns(finding.Subject)) finding.CausedBy = ID;
+    return [
+      {
+        ID,
+        Kind: "deployment-failed",
+        Severity: hasFailed ? "warning" : "pending",
+        Subject: { Kind: "stack", ID: stack, Name: stack },
+        Summary: `deployment ${number} of ${stack} ${hasFailed ? outcomeOf(view, deployment) : "is in progress"}`,
+        since: deployment.endedAt || deployment.meta!.createdAt,
+        alertDelay: 0,
+        causes: () => [
+          ...error
+            .split("\n", MAX_LINES)
+            .map((line) => line.trim())
+            .filter(Boolean),
+          ...(commit && hasFailed ? [`deployed from ${commitText(commit)}`] : []),
+        ],
+      },
+    ];
+  });
+}
+
+function outcomeOf(view: StoreView, deployment: Deployment): string {
+  const outcome = deployment.cancellation ? "was cancelled" : "has failed";
+  if (!deployment.undone) return outcome;
+  const kept = deployment.steps
+    .filter(({ attempts, state }) => attempts > 0 && state !== "undone")
+    .flatMap(({ service }) => view.serviceByName(service) ?? [])
+    .filter((service) => !isJob(service) && isUpdated(deployment, service.spec.name))
+    .map(({ spec }) => spec.name);
+  return kept.length > 0
+    ? `${outcome}; not rolled back: ${kept.join(", ")}`
+    : `${outcome} and was rolled back`;
+}

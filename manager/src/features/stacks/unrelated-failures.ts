@@ -1,0 +1,96 @@
+// Failures that are not the release's fault: those that predate it, and those that follow a node's reboot or loss.
+import { type Millis, maxOf } from "@creel/shared";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Crash, Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { deploymentsOf } from "@creel/shared/kinds/deployment";
+import type { Rollout } from "@creel/shared/kinds/rollout";
+import type { VerdictCause } from "../../diagnostics/causes/cause.ts";
+import { currentTasks } from "../../diagnostics/causes/progress.ts";
+import { byAge } from "../../orchestration/loops/slots.ts";
+import type { ReadyTasks } from "../../state/feature-state/mod.ts";
+import {
+  acceptsTraffic,
+  errorCodeOf,
+  hasFailed,
+  isJob,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+
+/** After a reboot, tasks start in any order, and may fail until their database is back. */
+const RECOVERY_MS = 60_000;
+/** Run times that differ by less are alike. */
+const TOLERANCE_MS = 3_000;
+
+const outages = new WeakMap<StoreView, Map<string, Millis | undefined>>();
+
+const endedWithNode = ({ state, stoppedBy }: TaskRecord): boolean =>
+  stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN ||
+  (state === TaskState.TASK_STATE_SHUTDOWN && (!stoppedBy || stoppedBy.kind === CauseKind.CAUSE_ENDED));
+
+/** When a task of the stack last ended with its node during the deployment. */
+export function lastNodeOutage(view: StoreView, { id, stack, startedAt }: Deployment): Millis | undefined {
+  return outages
+    .getOrInsertComputed(view, () => new Map())
+    .getOrInsertComputed(id, () => {
+      const times = view
+        .services()
+        .filter((service) => stackOf(service) === stack)
+        .flatMap((service) => view.recordsOfService(service.id))
+        .filter((task) => task.updatedAt >= startedAt && endedWithNode(task))
+        .map(({ updatedAt }) => updatedAt);
+      return times.length > 0 ? maxOf(times, 0) : undefined;
+    });
+}
+
+/** Whether the stack may still be recovering from a node's outage at this time. */
+export function isRecovering(view: StoreView, deployment: Deployment, at: Millis): boolean {
+  return at < (lastNodeOutage(view, deployment) ?? -Infinity) + RECOVERY_MS;
+}
+
+const runTimeOf = ({ runningSince, updatedAt }: TaskRecord): Millis =>
+  runningSince && updatedAt - runningSince;
+
+/** The service's last crash, unless a task has run clearly longer since. */
+export function ongoingCrash(view: StoreView, service: Service | undefined, now: Millis): Crash | undefined {
+  const tasks = service && !isJob(service) ? currentTasks(view, service).sort(byAge) : [];
+  const crashed = tasks.findLast(hasFailed);
+  if (!crashed) return undefined;
+  const ranFor = runTimeOf(crashed);
+  const hasRecovered = tasks.some(
+    (task) =>
+      task.state === TaskState.TASK_STATE_COMPLETE ||
+      (acceptsTraffic(task) && now - task.runningSince > 2 * ranFor + TOLERANCE_MS),
+  );
+  return hasRecovered
+    ? undefined
+    : { error: crashed.err, code: errorCodeOf(crashed), exitCode: crashed.exitCode, ranFor };
+}
+
+/** Whether a task has crashed as the service did before the deployment, so that a rollback would gain nothing. */
+export function failsAsBefore(
+  {
+    step: { earlierCrash },
+    rollout,
+    ready,
+  }: { step: DeploymentStep; rollout: Rollout | undefined; ready: ReadyTasks },
+  cause: VerdictCause | undefined,
+): boolean {
+  const task = cause?.task;
+  if (!earlierCrash || !task || !hasFailed(task) || (rollout?.hasChecks && ready.old.length > 0))
+    return false;
+  const isSame = errorCodeOf(task) === earlierCrash.code && task.exitCode === earlierCrash.exitCode;
+  return isSame && 2 * runTimeOf(task) + TOLERANCE_MS >= earlierCrash.ranFor;
+}
+
+/** Whether a deployment finds the service with a version that has not passed its probation. Its errors excuse nothing. */
+export function wasUnproven(view: StoreView, { stack, number }: Deployment, serviceName: string): boolean {
+  const last = deploymentsOf(view, stack)
+    .filter((each) => each.number < number)
+    .flatMap(({ steps, immediate }) =>
+      steps.map((step) => ({ ...step, hasPassed: step.state === "done" && !immediate })),
+    )
+    .findLast(({ service, state }) => service === serviceName && state !== "skipped" && state !== "undone");
+  return last !== undefined && !last.hasPassed && last.wasOnProbation;
+}

@@ -1,0 +1,101 @@
+import { elapsed, type Millis, messageOf } from "@creel/shared";
+import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { write } from "@creel/shared/kind";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
+import { policyOf } from "@creel/shared/policy";
+import type { ManagerParts } from "../../feature.ts";
+import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
+import { type ChangeSet, isReady } from "../../state/store/mod.ts";
+import { ask, type Refreshing } from "../backups/standby-steps.ts";
+import { type Fate, fateOf } from "./disposal.ts";
+import { currentCopy, groupsIn, isCopyable } from "./groups.ts";
+import { refresh } from "./refresh.ts";
+import { serveLastCopies } from "./shutdown.ts";
+
+const TICK_MS = 2_000;
+const RETRY_MS = 60_000;
+const MAX_AT_ONCE = 8;
+
+/** Refreshes each standby copy at its interval, and disposes of those that are no longer needed. */
+export class StandbyController implements Controller {
+  readonly #parts: ManagerParts;
+  #leavingNodes: ReadonlySet<string> | undefined;
+  /** Volumes of nodes with work under way. */
+  readonly #busy = new Set<string>();
+  /** When the last work for a group or copy began. */
+  #began = new Map<string, number>();
+  #running = 0;
+
+  constructor(parts: ManagerParts) {
+    this.#parts = parts;
+  }
+
+  concerns({ services }: ChangeSet): boolean {
+    return [...services.values()].some(({ after }) => after && policyOf(after.spec).standby);
+  }
+
+  async run(given: ControllerContext): Promise<Millis | undefined> {
+    const context = { ...given, peers: this.#parts.peers };
+    this.#leavingNodes ??= serveLastCopies(this.#parts, context);
+    const view = context.view();
+    const [groups, copies] = [groupsIn(view), view.of(STANDBY_COPIES).list()];
+    const jobs: Job[] = [];
+    for (const group of groups.filter((each) => isCopyable(view, each))) {
+      // it would interrupt the last copy
+      if (this.#leavingNodes.has(group.holdings[0].nodeId)) continue;
+      const volumes = group.holdings.map(({ nodeId, name }) => `${nodeId} ${name}`);
+      const everyMs = Math.min(
+        group.intervalMs,
+        currentCopy(view, group)?.error === "" ? Infinity : RETRY_MS,
+      );
+      jobs.push({ key: volumes.join(), volumes, everyMs, run: () => refresh(context, group) });
+    }
+    for (const copy of copies) {
+      const fate = fateOf(view, copy, groups);
+      const volumes = copy.sources.map(({ name }) => `${copy.sourceNodeId} ${name}`);
+      const node = view.node(copy.nodeId);
+      if (fate !== "keep" && (!node || isReady(node)))
+        jobs.push({ key: copy.id, volumes, everyMs: RETRY_MS, run: () => dispose(context, copy, fate) });
+    }
+    this.#began = new Map([...this.#began].filter(([key]) => jobs.some((job) => job.key === key)));
+    for (const job of jobs.sort((a, b) => (this.#began.get(a.key) ?? 0) - (this.#began.get(b.key) ?? 0)))
+      this.#startIfDue(context, job);
+    return copies.length > 0 || view.services().some(({ spec }) => policyOf(spec).standby)
+      ? context.clock.now() + TICK_MS
+      : undefined;
+  }
+
+  #startIfDue({ clock, logger, signal }: Refreshing, { key, volumes, everyMs, run }: Job): void {
+    const isDue = elapsed(clock) >= (this.#began.get(key) ?? -Infinity) + everyMs;
+    if (!isDue || this.#running >= MAX_AT_ONCE || volumes.some((each) => this.#busy.has(each))) return;
+    this.#began.set(key, elapsed(clock));
+    this.#running++;
+    for (const each of volumes) this.#busy.add(each);
+    void run()
+      .catch(
+        (error: unknown) =>
+          signal.aborted ||
+          logger.warn({ volumes, error: messageOf(error) }, "work on a standby copy has failed"),
+      )
+      .finally(() => {
+        this.#running--;
+        for (const each of volumes) this.#busy.delete(each);
+      });
+  }
+}
+
+interface Job {
+  key: string;
+  volumes: string[];
+  everyMs: number;
+  run(): Promise<void>;
+}
+
+/** The record gives the data up before the node deletes it, so that no restore finds a part of it. */
+async function dispose(context: Refreshing, copy: StandbyCopy, fate: Fate): Promise<void> {
+  const emptied = { ...copy, sources: [], generation: "" };
+  if (fate === "set-aside") await ask(context, copy.nodeId, { action: "set-aside", copy });
+  await context.propose([write([STANDBY_COPIES.put(emptied, copy.meta?.version)])]);
+  if (context.view().node(copy.nodeId)) await ask(context, copy.nodeId, { action: "prune", copy: emptied });
+  await context.propose([write([STANDBY_COPIES.remove(copy.id)])]);
+}

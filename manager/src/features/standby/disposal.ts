@@ -1,0 +1,44 @@
+// A standby copy may be the last one of its data, so it is deleted only if the data is known to be elsewhere, or its owner has removed it.
+
+import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { isCopyOf, operationsIn, replacementOf, standbyOf } from "../../state/locations/mod.ts";
+import { isReady, type StoreView } from "../../state/store/mod.ts";
+import { allHoldings } from "../backups/inventory.ts";
+import { currentCopy, type Group } from "./groups.ts";
+
+/** What becomes of a copy. */
+export type Fate = "keep" | "set-aside" | "delete";
+
+/** The most careful of its sources' fates. */
+export function fateOf(view: StoreView, copy: StandbyCopy, groups: Group[]): Fate {
+  if (groups.some((group) => currentCopy(view, group)?.id === copy.id)) return "keep";
+  if (copy.sources.some(({ name }) => replacementOf(view, name))) return "keep";
+  if (copy.generation === "" || !view.node(copy.nodeId)) return "delete";
+  const fates = copy.sources.map(({ name }) => fateOfSource(view, copy, name, groups));
+  return (["keep", "set-aside"] as const).find((fate) => fates.includes(fate)) ?? "delete";
+}
+
+function fateOfSource(view: StoreView, copy: StandbyCopy, name: string, groups: Group[]): Fate {
+  const named = allHoldings(view).filter((each) => each.name === name);
+  const original = named.find((each) => isCopyOf(copy, each));
+  if (original) {
+    const isWanted = groups.some(({ holdings }) => holdings.includes(original));
+    return original.state !== "present" || (isWanted && standbyOf(view, original)?.id === copy.id)
+      ? "keep"
+      : "delete";
+  }
+  const isCarriedOn = operationsIn(view).some(
+    ({ kind, fromNodeId, phaseSince, volumes }) =>
+      fromNodeId === copy.sourceNodeId &&
+      phaseSince >= copy.time &&
+      volumes.some(
+        (each) =>
+          each.name === name &&
+          each.toCreatedAt !== 0 &&
+          (kind === "move" || (each.points?.reached ?? 0) >= copy.time),
+      ),
+  );
+  return isCarriedOn || (named.length === 0 && isReady(view.node(copy.sourceNodeId)))
+    ? "delete"
+    : "set-aside";
+}

@@ -1,0 +1,92 @@
+// Which volumes need a standby copy.
+
+import { minOf, type NonEmpty } from "@creel/shared";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import type { WithMeta } from "@creel/shared/kind";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
+import { policyOf } from "@creel/shared/policy";
+import { isPreview } from "../../state/feature-state/mod.ts";
+import { isCopyOf, replacementOf } from "../../state/locations/mod.ts";
+import { isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
+import type { Holding } from "../backups/holding.ts";
+import { allHoldings, isPerNodeHolding } from "../backups/inventory.ts";
+import { owningServices } from "../backups/labels.ts";
+
+/** The volumes and folders of one node that share tasks. They are copied at one moment, and restored together. */
+export interface Group {
+  holdings: NonEmpty<Holding>;
+  intervalMs: number;
+}
+
+/** Also those whose node is down. Previews get no copies. */
+export function groupsIn(view: StoreView): Group[] {
+  if (!view.services().some(({ spec }) => policyOf(spec).standby)) return [];
+  return sharingTasks(view).flatMap(({ holdings, services }) => {
+    const intervals = services.flatMap(({ spec }) => policyOf(spec).standby?.intervalMs ?? []);
+    return intervals.length > 0 ? { holdings, intervalMs: minOf(intervals) } : [];
+  });
+}
+
+interface Sharing {
+  holdings: NonEmpty<Holding>;
+  /** The owners of the data, without those of previews. */
+  services: Service[];
+}
+
+const sharings = new WeakMap<StoreView, Sharing[]>();
+
+/** All volumes and folders, in sets that have to be on one node. */
+export function sharingTasks(view: StoreView): Sharing[] {
+  return sharings.getOrInsertComputed(view, findSharing);
+}
+
+function findSharing(view: StoreView): Sharing[] {
+  const left = new Set(
+    allHoldings(view).filter((each) => !isPerNodeHolding(each) || !each.services.every(isPerNode)),
+  );
+  const groups: Sharing[] = [];
+  for (const first of left) {
+    const holdings: NonEmpty<Holding> = [first];
+    left.delete(first);
+    for (const known of holdings)
+      for (const other of left)
+        if (belongTogether(known, other)) {
+          left.delete(other);
+          holdings.push(other);
+        }
+    const services = holdings
+      .flatMap((each) => owningServices(each.services, each.name))
+      .filter((service) => !isPreview(view, stackOf(service)));
+    groups.push({ holdings, services });
+  }
+  return groups;
+}
+
+/** A service that only reads another stack's data ties its own to that only if both stacks want copies. */
+function belongTogether(a: Holding, b: Holding): boolean {
+  const shared =
+    a.nodeId === b.nodeId ? a.services.filter((each) => !isPerNode(each) && b.services.includes(each)) : [];
+  if (shared.length === 0) return false;
+  const owners = [a, b].map(({ services, name }) => owningServices(services, name));
+  return (
+    shared.some((service) => owners.every((each) => each.includes(service))) ||
+    owners.every((each) => each.some(({ spec }) => policyOf(spec).standby))
+  );
+}
+
+/** The record that is refreshed for the group: its newest. */
+export function currentCopy(view: StoreView, { holdings }: Group): WithMeta<StandbyCopy> | undefined {
+  return view
+    .of(STANDBY_COPIES)
+    .list()
+    .filter(
+      (copy) => copy.sources.length === holdings.length && holdings.every((each) => isCopyOf(copy, each)),
+    )
+    .sort((a, b) => b.meta.version - a.meta.version)[0];
+}
+
+/** Whether the data is there, and is not about to be replaced. */
+export function isCopyable(view: StoreView, { holdings }: Group): boolean {
+  return holdings.every(({ name, state }) => state === "present" && !replacementOf(view, name));
+}

@@ -1,0 +1,66 @@
+// One refresh of a standby copy.
+
+import { messageOf } from "@creel/shared";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
+import { replacementOf } from "../../state/locations/mod.ts";
+import { hasFailedDisk, isDown, isDrained, type StoreView } from "../../state/store/mod.ts";
+import type { Holding } from "../backups/holding.ts";
+import { ask, blankCopy, prepare, type Refreshing, store, transfer } from "../backups/standby-steps.ts";
+import { chooseTarget } from "../backups/targets.ts";
+import { currentCopy, type Group } from "./groups.ts";
+
+/** A node that reboots keeps its copies. */
+const REPLACE_AFTER_MS = 5 * 60_000;
+
+/** Brings the group's copy up to date, or records why that fails. A last copy ends a refresh that is under way. */
+export async function refresh(context: Refreshing, group: Group, isLast = false): Promise<void> {
+  const [{ nodeId: sourceNodeId }] = group.holdings;
+  const blank = blankCopy(context, group.holdings);
+  let copy = currentCopy(context.view(), group) ?? blank;
+  try {
+    if (isLast) copy = await store(context, copy, {});
+    else if (needsNode(context, copy, group))
+      copy = await store(context, blank, { nodeId: chooseNode(context, group) });
+    const prepared = await prepare(context, copy);
+    copy = prepared.copy;
+    const update = await transfer(context, copy, { room: prepared.room });
+    // a restore may have been planned with the last generation meanwhile
+    if (copy.sources.some(({ name }) => replacementOf(context.view(), name))) return;
+    copy = await store(context, copy, { ...update, error: "" });
+    if (isLast) return;
+    if (update.generation) await ask(context, copy.nodeId, { action: "prune", copy });
+    const prefetch = [...new Set(group.holdings.flatMap(({ services }) => services))].map(
+      ({ spec }) => spec.task.container,
+    );
+    await ask(context, copy.nodeId, { action: "prefetch", copy, prefetch });
+  } catch (error) {
+    // the receiving node knows the source only by its id
+    const text = messageOf(error).replaceAll(sourceNodeId, nodeName(context.view(), sourceNodeId));
+    if (text !== copy.error) await store(context, copy, { error: text });
+  }
+}
+
+function needsNode({ view, clock }: Refreshing, { nodeId }: StandbyCopy, group: Group): boolean {
+  const node = view().node(nodeId);
+  if (!node || isDrained(node) || hasFailedDisk(node)) return true;
+  if (isDown(node)) return clock.now() > (node.status?.since ?? 0) + REPLACE_AFTER_MS;
+  return !fits(group, node) && !isPinned(view(), group);
+}
+
+/** A service that is pinned to its node gets a copy too, which can be restored once its constraints are changed. */
+function chooseNode({ view, clock }: Refreshing, group: Group): string {
+  const [first, ...rest] = group.holdings;
+  const needs = (each: Holding): Holding => (isPinned(view(), group) ? { ...each, services: [] } : each);
+  return chooseTarget(view(), [needs(first), ...rest.map(needs)], clock.now());
+}
+
+function isPinned(view: StoreView, group: Group): boolean {
+  return !view.nodes().some((node) => node.id !== group.holdings[0].nodeId && fits(group, node));
+}
+
+function fits({ holdings }: Group, node: Node): boolean {
+  return holdings.every(({ services }) => services.every(({ spec }) => fitsSpec(spec.task, node)));
+}

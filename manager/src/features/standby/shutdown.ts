@@ -1,0 +1,60 @@
+// A node that shuts down may never return, so its standby copies get all that was written.
+
+import { sleep } from "@creel/shared";
+import { CauseKind, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type StandbysServer, StandbysService } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { isUnderLease } from "@creel/shared/leases";
+import { unaryMethod } from "../../cluster/grpc/unary-method.ts";
+import type { ManagerParts } from "../../feature.ts";
+import { newCause, setDesiredState } from "../../orchestration/loops/actions.ts";
+import { isReady, isShuttingDown, isWanted, occupiesNode } from "../../state/store/mod.ts";
+import type { Refreshing } from "../backups/standby-steps.ts";
+import { currentCopy, type Group, groupsIn, isCopyable } from "./groups.ts";
+import { refresh } from "./refresh.ts";
+
+const POLL_MS = 250;
+
+/** Serves the nodes' requests for last copies until this term of leadership ends. The result has the nodes that are waiting for theirs. */
+export function serveLastCopies({ server, replica }: ManagerParts, context: Refreshing): ReadonlySet<string> {
+  const waiting = new Set<string>();
+  const service: StandbysServer = {
+    makeLastCopies: unaryMethod(
+      () => replica.leaderAddr(),
+      async (_, call) => {
+        const { nodeId } = server.identityOf(call);
+        const groups = groupsIn(context.view()).filter(({ holdings }) => holdings[0].nodeId === nodeId);
+        waiting.add(nodeId);
+        await Promise.all(groups.map((group) => stopAndCopy(context, group))).finally(() =>
+          waiting.delete(nodeId),
+        );
+        return {};
+      },
+    ),
+  };
+  context.signal.throwIfAborted();
+  server.add(StandbysService, service, {
+    makeLastCopies: [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER],
+  });
+  context.signal.addEventListener("abort", () => server.remove(StandbysService));
+  return waiting;
+}
+
+/** The node limits the wait: it goes down without the copy. */
+async function stopAndCopy(context: Refreshing, group: Group): Promise<void> {
+  const { view, clock, signal, propose } = context;
+  const [{ nodeId }] = group.holdings;
+  const volumes = group.holdings.map(({ name }) => name);
+  if (!isCopyable(view(), group) || !isReady(view().node(currentCopy(view(), group)?.nodeId ?? ""))) return;
+  while (!signal.aborted && isReady(view().node(nodeId)) && isShuttingDown(view().node(nodeId))) {
+    const writers = view()
+      .recordsOnNode(nodeId)
+      .filter((task) => occupiesNode(task) && isUnderLease({ volumes }, task.spec.container.mounts));
+    if (writers.length === 0) return await refresh(context, group, true);
+    const ids = writers.filter(isWanted).map(({ id }) => id);
+    const cause = newCause(CauseKind.CAUSE_VOLUME, {
+      detail: "its node makes a last standby copy and shuts down",
+    });
+    if (ids.length > 0) await propose(setDesiredState(ids, TaskState.TASK_STATE_SHUTDOWN, cause));
+    await sleep(clock, POLL_MS, signal);
+  }
+}

@@ -1,0 +1,24 @@
+import type { ManagerFeature } from "../../feature.ts";
+import { userAdmin } from "./admin.ts";
+import { checkStackCase, checkVolumeOwners, imageWarnings } from "./checks.ts";
+import { owners } from "./owners.ts";
+import { upgradeUsers } from "./upgrade.ts";
+import { USER_WRITES } from "./writes.ts";
+
+/** Users, and what belongs to whose stacks. */
+export const users = {
+  writes: USER_WRITES,
+  checkService(spec, existing, { view }) {
+    checkVolumeOwners(spec, view);
+    checkStackCase(spec, existing?.spec, view);
+    return imageWarnings(spec, existing?.spec, view);
+  },
+  loops: ({ planning }) =>
+    planning
+      ? []
+      : [
+          { name: "owners", run: owners() },
+          { name: "upgrade-users", run: upgradeUsers },
+        ],
+  serve: userAdmin,
+} satisfies ManagerFeature;

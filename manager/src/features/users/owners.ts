@@ -1,0 +1,64 @@
+import { isDeepStrictEqual } from "node:util";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { ABSENT, type Stored, write } from "@creel/shared/kind";
+import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
+import { isLasting, OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
+import { directoryOf, USERS } from "@creel/shared/kinds/users";
+import { Owners } from "@creel/shared/owners";
+import type { Loop } from "../../orchestration/loops/loop.ts";
+import { type ChangeSet, changesOf } from "../../state/store/mod.ts";
+
+/** How long a record waits for what a deployer is about to make. */
+const UNUSED_MS = 10 * 60_000;
+const MAX_WRITES = 500;
+
+/** In a cluster with users, records the owner of what has no record, and removes the records of what is gone. */
+export function owners(): Loop {
+  let wakeAt = Number.POSITIVE_INFINITY;
+  return (view, changed, { now }) => {
+    if (!directoryOf(view)) return { actions: [] };
+    if (wakeAt > now && !concerns(changed))
+      return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
+    wakeAt = Number.POSITIVE_INFINITY;
+    const isOld = ({ meta }: Stored): boolean => {
+      const time = (meta?.updatedAt ?? 0) + UNUSED_MS;
+      if (time > now) wakeAt = Math.min(wakeAt, time);
+      return time <= now;
+    };
+    const found = new Owners(view);
+    const [records, limits] = [view.of(OWNERSHIPS), view.of(SERVICE_LIMITS)];
+    const present = new Set(found.list().map(({ id }) => id));
+    // a deployment that waits for its turn has made nothing yet
+    const isIdle = view.of(DEPLOYMENTS).list().every(hasEnded);
+    const writes = [
+      ...found
+        .unrecorded()
+        .map((owner) =>
+          OWNERSHIPS.put({ ...owner, meta: undefined }, records.get(owner.id)?.meta?.version ?? ABSENT),
+        ),
+      ...records
+        .list()
+        .filter((each) => isIdle && !present.has(each.id) && !isLasting(each.id) && isOld(each))
+        .map(({ id, meta }) => OWNERSHIPS.remove(id, meta?.version)),
+      ...limits
+        .list()
+        .filter((each) => isIdle && !view.serviceByName(each.id) && isOld(each))
+        .map(({ id, meta }) => SERVICE_LIMITS.remove(id, meta?.version)),
+    ];
+    const actions = writes.length > 0 ? [write(writes.slice(0, MAX_WRITES))] : [];
+    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  };
+}
+
+function concerns(changed: ChangeSet): boolean {
+  const { full, services, networks, secrets, configs, nodes } = changed;
+  const volumesOf = (node: Node | undefined) => [node?.description?.volumes, node?.description?.volumeFacts];
+  return (
+    full ||
+    services.size + networks.size + secrets.size + configs.size > 0 ||
+    changesOf(USERS, changed).length + changesOf(OWNERSHIPS, changed).length > 0 ||
+    changesOf(SERVICE_LIMITS, changed).length > 0 ||
+    changesOf(DEPLOYMENTS, changed).some(({ after }) => !after || hasEnded(after)) ||
+    nodes.values().some(({ before, after }) => !isDeepStrictEqual(volumesOf(before), volumesOf(after)))
+  );
+}

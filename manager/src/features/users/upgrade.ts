@@ -1,0 +1,49 @@
+import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Grants } from "@creel/shared/gen/cluster/v1/users.ts";
+import { write } from "@creel/shared/kind";
+import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
+import { directoryOf, USERS } from "@creel/shared/kinds/users";
+import { inheritedVolumes, Owners, onlyReads } from "@creel/shared/owners";
+import type { Loop } from "../../orchestration/loops/loop.ts";
+
+/** Stores what the deployers of release 0.3.0 keep, and from when on owners are recorded. Until then, the API finds the same by itself. */
+export const upgradeUsers: Loop = (view, _, { now }) => {
+  const directory = directoryOf(view);
+  if (!directory || (directory.ownersSince > 0 && directory.hasInherited)) return { actions: [] };
+  const nodes = view.nodes();
+  const version = directory.meta?.version;
+  if (directory.ownersSince === 0)
+    return { actions: [write([USERS.put({ ...directory, ownersSince: now }, version)])] };
+  // only a node of this release says which of its volumes have a driver
+  if (
+    !nodes.every(
+      ({ description, status }) => description?.volumeFacts || status?.state === NodeState.NODE_STATE_DOWN,
+    )
+  )
+    return { actions: [] };
+  const owners = new Owners(view);
+  const granted = new Set<string>();
+  const users = directory.users.map((user) => {
+    const inherited = inheritedVolumes(view, owners, user.stacks);
+    for (const grant of inherited) granted.add(grant);
+    if (inherited.length === 0) return user;
+    const volumes = [...new Set([...(user.grants?.volumes ?? []), ...inherited])].sort();
+    return { ...user, grants: Grants.fromPartial({ ...user.grants, volumes }) };
+  });
+  // a deployer may have changed a service while its node could not say so, and the node would refuse its next task
+  const limits = view
+    .of(SERVICE_LIMITS)
+    .list()
+    .flatMap((each) => {
+      const all = Object.entries(each.volumes);
+      const container = view.serviceByName(each.id)?.spec?.task?.container;
+      const isOnlyRead = (source: string) =>
+        container?.mounts.every((mount) => mount.source !== source || onlyReads(container, mount));
+      const kept = all.filter(
+        ([source]) => !granted.has(source) && !(granted.has(`${source}:ro`) && isOnlyRead(source)),
+      );
+      if (kept.length === all.length) return [];
+      return SERVICE_LIMITS.put({ ...each, volumes: Object.fromEntries(kept) }, each.meta?.version);
+    });
+  return { actions: [write([USERS.put({ ...directory, users, hasInherited: true }, version), ...limits])] };
+};

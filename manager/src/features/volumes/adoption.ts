@@ -1,0 +1,27 @@
+import { nodesWithout, PLACES } from "@creel/shared/features";
+import { isFolder } from "@creel/shared/volume-mounts";
+import type { ManagerParts } from "../../feature.ts";
+import { servicesWriting } from "../../state/locations/places.ts";
+import { isReady } from "../../state/store/mod.ts";
+import { doStep } from "../backups/steps.ts";
+
+const TIMEOUT_MS = 60_000;
+
+/** Accepts a volume or host directory as it is on a node: first in the managers' records, then in the node's. */
+export async function adopt(
+  { replica, peers, control }: ManagerParts,
+  name: string,
+  nodeId: string,
+): Promise<void> {
+  await control({ kind: { $case: "adoptVolume", value: { name, nodeId } } });
+  const view = replica.view();
+  const node = view.node(nodeId);
+  if (!node || !isReady(node) || nodesWithout(PLACES, [node]).length > 0) return;
+  const serviceIds = isFolder(name) ? servicesWriting(view, name).map(({ id }) => id) : [];
+  await doStep(
+    peers,
+    node,
+    { kind: { $case: "acceptPlace", value: { name, serviceIds } } },
+    { timeoutMs: TIMEOUT_MS },
+  );
+}

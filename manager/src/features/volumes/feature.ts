@@ -1,0 +1,12 @@
+import type { ManagerFeature } from "../../feature.ts";
+import { adopt } from "./adoption.ts";
+import { volumeRecords } from "./loop.ts";
+import { adoptVolume, volumeWarnings } from "./requests.ts";
+
+/** Keeps the records of where the data of volumes is. */
+export const volumes = {
+  requests: { adoptVolume: { propose: adoptVolume } },
+  checkService: (spec, existing, { view }) => volumeWarnings(spec, existing?.spec, view),
+  loops: () => [{ name: "volumes", run: volumeRecords }],
+  serve: (parts) => ({ adopt: (name: string, nodeId: string): Promise<void> => adopt(parts, name, nodeId) }),
+} satisfies ManagerFeature;

@@ -1,0 +1,139 @@
+import { CreelError, invalid } from "@creel/shared";
+import { PLACES, requireFeatures } from "@creel/shared/features";
+import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { placeOn } from "@creel/shared/places";
+import { isTemplate, policyOf } from "@creel/shared/policy";
+import { isFolder } from "@creel/shared/volume-mounts";
+import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import {
+  createdOn,
+  hasUnreportedVolumes,
+  Locations,
+  newCopy,
+  nodePathsOf,
+  putVolume,
+  stateOf,
+} from "../../state/locations/mod.ts";
+import { servicesWriting } from "../../state/locations/places.ts";
+import { isDown, isReady, occupiesNode, type StoreView } from "../../state/store/mod.ts";
+import { requireIdle } from "../backups/requests.ts";
+
+/**
+ * Takes the user's word that a node's volume has the data, or that it may be empty. It replaces the copies that are missing or
+ * on nodes that are down; if there are none, all others.
+ */
+export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
+  const node = view.node(nodeId);
+  if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  requireIdle(view, name);
+  const isRecordedByNode = isFolder(name) || placeOn(node, name) !== undefined;
+  if (isRecordedByNode && !isReady(node)) throw invalid(`${hostnameOf(node)} is not connected`);
+  if (isFolder(name)) return adoptDirectory(view, name, node);
+  const locations = Locations.of(view);
+  const copies = locations.copiesOf(name);
+  if (copies.length === 0 && locations.servicesOf(name).length === 0 && createdOn(node, name) === undefined)
+    throw new CreelError("no_such_volume", { name });
+  const unusable = copies.filter((c) => stateOf(view, name, c) !== "present" || isDown(view.node(c.nodeId)));
+  const isHere = (copy: VolumeCopy) => copy.nodeId === nodeId;
+  const replaced = unusable.some(isHere) ? unusable.filter(isHere) : unusable.length > 0 ? unusable : copies;
+  const user = locations
+    .tasksOf(name)
+    .find(
+      (t) =>
+        occupiesNode(t) &&
+        t.nodeId !== nodeId &&
+        !isDown(view.node(t.nodeId)) &&
+        replaced.some((c) => c.nodeId === t.nodeId),
+    );
+  if (user) {
+    const where = hostnames([view.node(user.nodeId)!]);
+    const message = `volume ${name} is in use by service ${user.group.serviceName} on ${where}: stop it first, with creel service scale ${user.group.serviceName}=0`;
+    throw new CreelError("volume_in_use", { message });
+  }
+  const merged = copies.filter((copy) => replaced.includes(copy) || isHere(copy));
+  // without their services' ids, since no service has used this copy yet
+  const users = Object.fromEntries(
+    merged.flatMap((copy) => Object.keys(copy.users)).map((each) => [each, ""]),
+  );
+  const adopted = { ...newCopy(node), settled: true, users };
+  return {
+    actions: [putVolume(name, [...copies.filter((copy) => !merged.includes(copy)), adopted])],
+    id: name,
+    warnings: [],
+  };
+}
+
+/** Only checks the request, since a directory's disk is recorded by its node. */
+function adoptDirectory(view: StoreView, path: string, node: Node): Proposal {
+  requireFeatures([PLACES], [node]);
+  const services = servicesWriting(view, path);
+  if (!placeOn(node, path)) {
+    if (services.length === 0) throw invalid(`no service writes to ${path}`);
+    for (const { nodePath, users, path: inFile } of services.flatMap((service) => nodePathsOf(view, service)))
+      if (nodePath === path && !Object.values(users).includes(node.id))
+        throw invalid(
+          `its stack has ${path} on another node: to move it, run creel up --reset-path ${inFile}`,
+        );
+  }
+  return { actions: [], id: path, warnings: [] };
+}
+
+/** What a user should know about the volumes of a spec, without what applied to the service's `existing` spec already. */
+export function volumeWarnings(
+  spec: ServiceSpec,
+  existing: ServiceSpec | undefined,
+  view: StoreView,
+): string[] {
+  const before = existing ? sharingWarnings(existing) : [];
+  const known = policyOf(existing).data.volumes.map(({ source }) => source);
+  const added = policyOf(spec).data.volumes.filter(
+    ({ source }) => !isTemplate(source) && !known.includes(source),
+  );
+  return [
+    ...sharingWarnings(spec).filter((warning) => !before.includes(warning)),
+    ...(replicasOf(spec) === 1 ? added.flatMap(({ source }) => ambiguity(source, view) ?? []) : []),
+  ];
+}
+
+/** Where the spec asks for two tasks that write to one volume. */
+function sharingWarnings(spec: ServiceSpec): string[] {
+  if (spec.task?.members) return [];
+  const written = policyOf(spec).data.volumes.filter(({ readOnly }) => !readOnly);
+  const isStartFirst = spec.update?.order === "start-first" || spec.rollback?.order === "start-first";
+  const isOnePerNode = spec.task?.placement?.maxReplicas === 1;
+  return written.flatMap(({ source }) => [
+    ...(isStartFirst
+      ? [
+          `service ${spec.name}: with the order start-first, the old and the new task write to volume ${source} at the same time, which corrupts a database: use stop-first for databases`,
+        ]
+      : []),
+    ...(replicasOf(spec) > 1 && !isTemplate(source) && !isOnePerNode
+      ? [
+          `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which corrupts a database, and replicas on other nodes see different data: unless they are meant to share it, name it ${source}-{{.Task.Slot}}`,
+        ]
+      : []),
+  ]);
+}
+
+/** Why the cluster may not find the data that the user means by a volume without a record. */
+function ambiguity(name: string, view: StoreView): string | undefined {
+  if (Locations.of(view).copiesOf(name).length > 0) return undefined;
+  const having = view.nodes().filter((node) => createdOn(node, name) !== undefined);
+  const choose = `if its data is on another node, scale the service to 0 and run creel volume adopt ${name} NODE`;
+  if (having.length > 1)
+    return `volume ${name} exists on ${hostnames(having)}, and the task takes the oldest: ${choose}`;
+  const crowded = having.length === 0 ? view.nodes().filter(hasUnreportedVolumes) : [];
+  return crowded.length === 0
+    ? undefined
+    : `volume ${name} starts empty, but nodes with too many volumes to report all (${hostnames(crowded)}) may have it: ${choose}`;
+}
+
+function replicasOf({ mode }: ServiceSpec): number {
+  return mode?.$case === "replicated" ? mode.value.replicas : 0;
+}
+
+function hostnames(nodes: Node[]): string {
+  return nodes.map(hostnameOf).join(", ");
+}

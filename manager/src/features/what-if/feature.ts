@@ -1,0 +1,42 @@
+import { invalid, Semaphore } from "@creel/shared";
+import type { NodeFailure } from "@creel/shared/api/failover";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import type { ManagerFeature } from "../../feature.ts";
+import { isDown } from "../../state/store/mod.ts";
+import { imagesOnlyOn } from "./images.ts";
+import { impactOf } from "./impact.ts";
+import { rehearseDeath } from "./rehearsal.ts";
+
+const MAX_QUEUED = 16;
+
+/** Answers "what if this node dies?". */
+export const whatIf = {
+  serve({ replica, clock, peers, rehearse }) {
+    const turn = new Semaphore(1, MAX_QUEUED);
+    return {
+      /** For one node, or for each that is not down. */
+      nodeFailures: (nodeId?: string): Promise<NodeFailure[]> =>
+        turn.run(async () => {
+          await replica.linearizableView();
+          const [store, now] = [replica.fork(), clock.now()];
+          const view = store.view();
+          if (nodeId && isDown(view.node(nodeId)))
+            throw invalid(`${nodeName(view, nodeId)} is down already: see creel status`);
+          const failures: NodeFailure[] = [];
+          for (const node of view.nodes().filter((each) => (nodeId ? each.id === nodeId : !isDown(each))))
+            failures.push(
+              impactOf(
+                view,
+                node,
+                {
+                  ...(await rehearseDeath(view, rehearse(store.fork()), node, now)),
+                  lostImages: await imagesOnlyOn(peers, view, node),
+                },
+                now,
+              ),
+            );
+          return failures.sort((a, b) => a.Node.localeCompare(b.Node, "en", { numeric: true }));
+        }),
+    };
+  },
+} satisfies ManagerFeature;

@@ -1,0 +1,175 @@
+// What a node's death means for each service, volume and site.
+
+import type { Millis } from "@creel/shared";
+import type { DataImpact, NodeFailure, Outcome, ServiceImpact, SiteImpact } from "@creel/shared/api/failover";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { withoutDigest } from "@creel/shared/image-reference";
+import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
+import { restartConditionOf } from "@creel/shared/stack";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import { standbyOf } from "../../state/locations/mod.ts";
+import { acceptsTraffic, isJob, isLive, isPerNode, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { type Holding, holdingText } from "../backups/holding.ts";
+import { allHoldings } from "../backups/inventory.ts";
+import { continuousOf, writersOf } from "../backups/labels.ts";
+import { followedHost } from "../dns/hosts.ts";
+import { leaseOf, protectedIn } from "../failover/policy.ts";
+import { type Blocker, bestSource } from "../failover/readiness.ts";
+import { type Claim, claimsOf } from "../sites/claims.ts";
+import { type Aftermath, NEEDS_CAPACITY } from "./rehearsal.ts";
+
+const BY_SEVERITY: Outcome[] = ["down", "fails over", "restarts", "stays up"];
+const MORE_MANAGERS = "run three managers: creel node promote, or creel node add --role manager";
+
+/** Compares the cluster with what is left of it. */
+export function impactOf(view: StoreView, node: Node, after: Aftermath, now: Millis): NodeFailure {
+  const holdings = allHoldings(view).filter(
+    (each) => each.nodeId === node.id && each.services.some((service) => !isPerNode(service)),
+  );
+  const leased = new Set(
+    protectedIn(view)
+      .filter((group) => leaseOf(view, group))
+      .flatMap((group) => group.holdings.flatMap(({ services, name }) => writersOf(services, name))),
+  );
+  const impacts = new Map<Service, ServiceImpact>();
+  for (const service of view.services().filter((each) => !isJob(each))) {
+    const own = holdings.filter(({ services }) => services.includes(service));
+    const impact: Omit<ServiceImpact, "Name"> | undefined =
+      !after.hasMajority && leased.has(service)
+        ? {
+            Outcome: "down",
+            Reason: "its failover lease expires without a majority of managers",
+            Fix: MORE_MANAGERS,
+          }
+        : serviceImpact(view, node, after, service, own);
+    if (impact) impacts.set(service, { Name: service.spec.name, ...impact });
+  }
+  const Services = [...impacts.values()].sort(bySeverity);
+  const Sites = [...claimsOf(view).served]
+    .map(([id, claim]) => siteImpact(view, id, claim, impacts))
+    .sort(bySeverity);
+  return {
+    NodeID: node.id,
+    Node: hostnameOf(node),
+    KeepsQuorum: after.hasMajority,
+    HasCapacity: !Services.some(({ Fix }) => Fix === NEEDS_CAPACITY),
+    Sites,
+    Services,
+    Data: holdings.map((holding) => dataImpact(view, holding, now)),
+  };
+}
+
+const bySeverity = (a: { Outcome: Outcome }, b: { Outcome: Outcome }): number =>
+  BY_SEVERITY.indexOf(a.Outcome) - BY_SEVERITY.indexOf(b.Outcome);
+
+/** Undefined if the service has nothing on the node. */
+function serviceImpact(
+  view: StoreView,
+  node: Node,
+  after: Aftermath,
+  service: Service,
+  data: Holding[],
+): Omit<ServiceImpact, "Name"> | undefined {
+  const tasks = view.recordsOfService(service.id).filter(isLive);
+  if (data.length === 0 && !tasks.some(({ nodeId }) => nodeId === node.id)) return undefined;
+  const survivors = tasks.filter((task) => task.nodeId !== node.id && acceptsTraffic(task)).length;
+  const obstacle = obstacleOf(after, service, data);
+  if (survivors > 0)
+    return obstacle && !isPerNode(service)
+      ? {
+          Outcome: "stays up",
+          Reason: `with ${survivors} of ${tasks.length} replicas: ${obstacle.cause}`,
+          Fix: service.spec.task.members ? undefined : obstacle.fix,
+        }
+      : { Outcome: "stays up", Reason: "it has replicas on other nodes" };
+  const placed = after.view
+    .recordsOfService(service.id)
+    .find((task) => isLive(task) && task.nodeId !== "" && task.nodeId !== node.id);
+  if (obstacle && (!placed || obstacle.fix !== NEEDS_CAPACITY))
+    return { Outcome: "down", Reason: obstacle.cause, Fix: obstacle.fix };
+  const to = placed ? `on ${nodeName(view, placed.nodeId)}` : "when it is next started";
+  if (data.length > 0)
+    return { Outcome: "fails over", Reason: `it runs again ${to}, after about a minute`, Fix: obstacle?.fix };
+  return {
+    Outcome: "restarts",
+    Reason: `it starts ${to} once the node counts as down`,
+    Fix: obstacle?.fix ?? "run replicas on two nodes",
+  };
+}
+
+/** Why not all of the service's tasks are replaced. */
+function obstacleOf(
+  { view, hasMajority, failedOver, blockers, lostImages }: Aftermath,
+  service: Service,
+  data: Holding[],
+): Blocker | undefined {
+  if (!hasMajority) return { cause: "no majority of managers is left to replace it", fix: MORE_MANAGERS };
+  if (isPerNode(service)) return { cause: "it runs on no other node", fix: "let it run on a second node" };
+  const stranded = data.find((each) => !failedOver.has(each));
+  if (stranded) {
+    const labels =
+      standbyOf(view, stranded) || continuousOf(stranded.services, stranded.name)
+        ? "label creel.failover"
+        : "labels creel.standby and creel.failover";
+    return (
+      blockers.get(stranded) ?? {
+        cause: `its data is on this node, in ${holdingText(stranded.name)}`,
+        fix: `add the ${labels}`,
+      }
+    );
+  }
+  if (restartConditionOf(service.spec) === "none")
+    return { cause: "its restart policy never restarts it", fix: "set restart: unless-stopped" };
+  const { image } = service.spec.task.container;
+  if (lostImages?.has(image))
+    return {
+      cause: "no other node has its image",
+      fix: `run replicas on two nodes, or after each build: creel image push --cluster ${withoutDigest(image)}`,
+    };
+  const waiting = view.recordsOfService(service.id).find((task) => isLive(task) && task.nodeId === "");
+  return waiting && { cause: waiting.err || "no node can run it", fix: NEEDS_CAPACITY };
+}
+
+function dataImpact(view: StoreView, holding: Holding, now: Millis): DataImpact {
+  const source = bestSource(view, holding, now);
+  const Fix =
+    source && source.kind !== "backup"
+      ? undefined
+      : "add the label creel.standby, or for PostgreSQL creel.backup.continuous";
+  return {
+    Name: holding.name,
+    Source: source?.kind ?? "none",
+    LossSeconds: source && Math.ceil(source.lossMs / 1000),
+    Fix,
+  };
+}
+
+/** Creel cannot know which services a site calls, so it counts all of its stack's that have no site of their own. */
+function siteImpact(
+  view: StoreView,
+  Name: string,
+  { route, service }: Claim,
+  impacts: Map<Service, ServiceImpact>,
+): SiteImpact {
+  const stack = stackOf(service);
+  const others = [...impacts].filter(
+    ([other]) => stack !== undefined && stackOf(other) === stack && policyOf(other.spec).routes.length === 0,
+  );
+  const own = impacts.get(service);
+  const [worst] = [...(own ? [own] : []), ...others.map(([, impact]) => impact)].sort(bySeverity);
+  const dns = followedHost(view, route.host);
+  const entry =
+    dns && !dns.error
+      ? { DnsTtlSeconds: dns.ttl }
+      : {
+          Fix: "unless a load balancer is in front, visitors whom DNS sends to this node fail: see creel route dns publish",
+        };
+  if (!worst || worst.Outcome === "stays up") return { Name, Outcome: "stays up", Reason: "", ...entry };
+  return {
+    Name,
+    Outcome: worst.Outcome,
+    Reason: `${worst === own ? "with" : "if it needs"} ${worst.Name}`,
+    ...entry,
+  };
+}

@@ -1,0 +1,91 @@
+// Runs a node's death and its failovers on a copy of the store.
+
+import { type Millis, messageOf } from "@creel/shared";
+import { type Node, NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Rehearsal } from "../../feature.ts";
+import { standbyOf } from "../../state/locations/mod.ts";
+import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
+import type { Holding } from "../backups/holding.ts";
+import { chooseTarget, requireTarget } from "../backups/targets.ts";
+import { switchOver } from "../backups/volume-holds.ts";
+import { type Protected, protectedIn } from "../failover/policy.ts";
+import { type Blocker, blockerOf } from "../failover/readiness.ts";
+
+/** The cluster after it has reacted to a node's death. */
+export interface Aftermath {
+  view: StoreView;
+  /** Whether a majority of the managers is left. Otherwise nothing reacts. */
+  hasMajority: boolean;
+  /** The node's data that fails over. */
+  failedOver: Set<Holding>;
+  /** Why the rest does not, in spite of its label. */
+  blockers: Map<Holding, Blocker>;
+  /** The images that no registry or other node has. */
+  lostImages?: Set<string>;
+}
+
+/** Kills the node in `dryRun`, which has the state `before`. */
+export async function rehearseDeath(
+  before: StoreView,
+  dryRun: Rehearsal,
+  node: Node,
+  now: Millis,
+): Promise<Aftermath> {
+  const managers = before.nodes().filter(({ manager }) => manager);
+  const hasMajority =
+    2 * managers.filter((each) => each.id !== node.id && !isDown(each)).length > managers.length;
+  const result: Aftermath = { view: before, hasMajority, failedOver: new Set(), blockers: new Map() };
+  if (!hasMajority) return result;
+  await dryRun.loseNode(node);
+  for (const group of protectedIn(before).filter(({ nodeId }) => nodeId === node.id)) {
+    const blocker = blockerOf(before, group, now) ?? (await failOver(dryRun, group, now));
+    for (const holding of group.holdings)
+      if (blocker) result.blockers.set(holding, blocker);
+      else result.failedOver.add(holding);
+  }
+  return { ...result, view: dryRun.view };
+}
+
+async function failOver(
+  dryRun: Rehearsal,
+  { holdings, nodeId: fromNodeId, volumes: names }: Protected,
+  now: Millis,
+): Promise<Blocker | undefined> {
+  let toNodeId = standbyOf(dryRun.view, holdings[0])?.nodeId ?? "";
+  try {
+    if (isReady(dryRun.view.node(toNodeId))) requireTarget(dryRun.view, toNodeId, holdings, now);
+    else toNodeId = chooseTarget(dryRun.view, holdings, now);
+  } catch (error) {
+    return { cause: messageOf(error), fix: NEEDS_CAPACITY };
+  }
+  const description = NodeDescription.fromPartial(dryRun.view.node(toNodeId)?.description ?? {});
+  for (const name of names) {
+    description.volumes.push(name);
+    description.volumesCreatedAt.push(now);
+  }
+  dryRun.apply([
+    {
+      kind: {
+        $case: "setNodeStatus",
+        value: { nodeId: toNodeId, status: undefined, description, dataPathAddr: "" },
+      },
+    },
+  ]);
+  const volumes = names.map((name) => ({ name, toCreatedAt: now }));
+  const restore = Operation.fromPartial({
+    kind: "restore",
+    fromNodeId,
+    toNodeId,
+    volumes,
+    snapshot: { method: "standby" },
+  });
+  // one round for the volumes, and one for each folder
+  for (const _ of names)
+    dryRun.apply(switchOver({ view: dryRun.view, operation: restore, now }).actions ?? []);
+  await dryRun.settle();
+  return undefined;
+}
+
+/** The fix for a task that no node can run. */
+export const NEEDS_CAPACITY = "add a node, lower reservations, or loosen placement constraints";

@@ -1,0 +1,70 @@
+import { Backoff, isCreelError, type Millis, type Timer } from "@creel/shared";
+import type { ChangeSet } from "../../state/store/mod.ts";
+import type { Failures } from "../loops/isolation.ts";
+import type { ControllerContext, NamedController } from "./controller.ts";
+
+const MIN_RETRY_MS = 200;
+const MAX_RETRY_MS = 30_000;
+
+/** Runs one controller until the context's signal aborts. A run that throws is repeated later, and disturbs nothing else. */
+export class ControllerRunner {
+  readonly #named: NamedController;
+  readonly #context: ControllerContext;
+  readonly #failures: Failures;
+  #timer: Timer | undefined;
+  #state: "idle" | "running" | "asked again" | "backing off" = "idle";
+  readonly #backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
+
+  constructor(named: NamedController, context: Omit<ControllerContext, "wake">, failures: Failures) {
+    this.#named = named;
+    const logger = context.logger.child({ controller: named.name });
+    this.#context = { ...context, logger, wake: () => this.#wake() };
+    this.#failures = failures;
+    context.signal.addEventListener("abort", () => this.#timer?.cancel());
+    this.#wake();
+  }
+
+  changed(changes: ChangeSet): void {
+    try {
+      if (changes.full || this.#named.controller.concerns(changes)) this.#wake();
+    } catch (error) {
+      this.#failures.add(this.#named.name, error, this.#context.clock.now());
+    }
+  }
+
+  #wake(): void {
+    if (this.#state === "running") this.#state = "asked again";
+    else if (this.#state === "idle") this.#runAfter(0);
+  }
+
+  #runAfter(ms: number): void {
+    this.#timer?.cancel();
+    if (!this.#context.signal.aborted) this.#timer = this.#context.clock.after(ms, () => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    const { name, controller } = this.#named;
+    const { clock, signal } = this.#context;
+    this.#state = "running";
+    try {
+      this.#succeeded(await controller.run(this.#context));
+    } catch (error) {
+      if (signal.aborted) return;
+      const waitMs = this.#backoff.next();
+      // the first time, another writer was just faster
+      const raced = isCreelError(error, "out_of_sequence") && waitMs === MIN_RETRY_MS;
+      if (!raced) this.#failures.add(name, error, clock.now());
+      this.#state = "backing off";
+      this.#runAfter(waitMs);
+    }
+  }
+
+  #succeeded(wakeAt: Millis | undefined): void {
+    const again = this.#state === "asked again";
+    this.#state = "idle";
+    this.#backoff.reset();
+    this.#failures.remove(this.#named.name);
+    if (again) this.#runAfter(0);
+    else if (wakeAt !== undefined) this.#runAfter(Math.max(1, wakeAt - this.#context.clock.now()));
+  }
+}

@@ -1,0 +1,54 @@
+import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  Cause,
+  type CauseKind,
+  type Service,
+  type TaskState,
+  type UpdateStatus,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { withKeptReplicas } from "../../state/feature-state/scaling-rule.ts";
+import { inBatches } from "../../state/store/mod.ts";
+
+/** The reason why tasks are created or stopped, shown by `creel why`. */
+export function newCause(kind: CauseKind, more: Partial<Omit<Cause, "kind" | "at">> = {}): Cause {
+  return Cause.fromPartial({ kind, ...more });
+}
+
+export function createTasks(serviceId: string, tasks: NewTask[], cause: Cause): Action[] {
+  return inBatches(tasks).map((batch) => ({
+    kind: { $case: "createTasks", value: { serviceId, tasks: batch, cause } },
+  }));
+}
+
+export function adoptTasks(serviceId: string, taskIds: string[]): Action[] {
+  return inBatches(taskIds).map((batch) => ({
+    kind: { $case: "adoptTasks", value: { serviceId, taskIds: batch } },
+  }));
+}
+
+/** `cause` is needed for states beyond RUNNING. */
+export function setDesiredState(taskIds: string[], state: TaskState, cause?: Cause): Action[] {
+  return inBatches(taskIds).map((batch) => ({
+    kind: { $case: "setDesiredState", value: { taskIds: batch, state, cause } },
+  }));
+}
+
+/** Restores the service's previous spec. */
+export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
+  const restored = { ...service, spec: restoredSpec(service)!, previousSpec: undefined };
+  return {
+    kind: {
+      $case: "putService",
+      value: { service: restored, ifVersion: service.meta?.version ?? 0, updateStatus },
+    },
+  };
+}
+
+/** The previous spec as a rollback restores it: it records the image that it replaces, and a scaling rule keeps its number. */
+export function restoredSpec({ spec, previousSpec }: Service): ServiceSpec | undefined {
+  if (!previousSpec) return undefined;
+  const image = spec?.task?.container?.image;
+  const restored = withKeptReplicas(previousSpec, spec);
+  return previousSpec.task?.container?.image !== image ? { ...restored, rolledBackFrom: image } : restored;
+}

@@ -1,0 +1,212 @@
+import type { Network, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type ChangeSet,
+  type Cidr,
+  isFinished,
+  parseCidr,
+  parseIp,
+  rangesOf,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+
+interface AddressPool {
+  used: Set<number>;
+  /** Where the search for the next address starts, so that released addresses are not reused immediately. */
+  last: number;
+}
+
+/** Of the addresses that a network can give out. */
+interface Usage {
+  used: number;
+  total: number;
+}
+
+/** Early enough for an update that starts new tasks first, and for released addresses to rest. */
+export function isNearlyFull({ used, total }: Usage): boolean {
+  return total > 0 && used >= 0.8 * total;
+}
+
+/** The number of addresses that a network can give out. */
+export function sizeOf(network: Network): number {
+  return countOf(spansOf(network));
+}
+
+/** The used addresses of each network, updated with each change of the store. */
+export class AddressPools {
+  private index = -1;
+  private pools = new Map<string, AddressPool>();
+  private tentative: { pool: AddressPool; address: number }[] = [];
+
+  /** Updates the pools to the view. Addresses taken since the last call stay used only if the view contains them. */
+  sync(view: StoreView, changed: ChangeSet): void {
+    const follows = !changed.full && changed.from === this.index;
+    this.index = view.index;
+    if (!follows) {
+      this.rebuild(view);
+      return;
+    }
+    for (const { pool, address } of this.tentative) pool.used.delete(address);
+    this.tentative = [];
+    for (const { before } of changed.tasks.values()) if (before) this.ofTask(before, false);
+    for (const { before } of changed.services.values())
+      for (const vip of before?.virtualIps ?? []) this.mark(vip.networkId, vip.address, false);
+    for (const { before } of changed.nodes.values()) this.ofNode(before, false);
+    for (const { after } of changed.tasks.values()) if (after) this.ofTask(after, true);
+    for (const { after } of changed.services.values())
+      for (const vip of after?.virtualIps ?? []) this.mark(vip.networkId, vip.address, true);
+    for (const { after } of changed.nodes.values()) this.ofNode(after, true);
+    for (const [id, { after }] of changed.networks) {
+      if (after) this.ofNetwork(after);
+      else this.pools.delete(id);
+    }
+  }
+
+  /** Takes a free address of the network; undefined if there is none. */
+  take(network: Network): number | undefined {
+    const pool = this.poolOf(network.id);
+    const spans = spansOf(network);
+    const hosts = countOf(spans);
+    const start = positionOf(spans, pool.last) + 1;
+    for (let i = 0; i < hosts; i++) {
+      const address = addressAt(spans, (start + i) % hosts);
+      if (pool.used.has(address)) continue;
+      pool.used.add(address);
+      pool.last = address;
+      this.tentative.push({ pool, address });
+      return address;
+    }
+    return undefined;
+  }
+
+  /** Takes the requested address; false if it is used or not in a subnet of the network. */
+  claim(network: Network, address: string): boolean {
+    const ip = parseIp(address);
+    if (ip === undefined || positionOf(spansOf(network, ""), ip) < 0) return false;
+    if (this.poolOf(network.id).used.has(ip)) return false;
+    this.reserve(network.id, address);
+    return true;
+  }
+
+  usage(network: Network): Usage {
+    const spans = spansOf(network);
+    const { used } = this.poolOf(network.id);
+    const inRange = network.spec?.ipRange
+      ? [...used].filter((ip) => positionOf(spans, ip) >= 0).length
+      : used.size;
+    return { used: inRange, total: countOf(spans) };
+  }
+
+  /** Marks an address as used, such as the gateway's. */
+  reserve(networkId: string, address: string): void {
+    const ip = parseIp(address);
+    if (ip === undefined) return;
+    const pool = this.poolOf(networkId);
+    pool.used.add(ip);
+    this.tentative.push({ pool, address: ip });
+  }
+
+  /** Reads all addresses of the view. */
+  rebuild(view: StoreView): void {
+    this.pools = new Map();
+    this.tentative = [];
+    for (const network of view.networks()) this.ofNetwork(network);
+    for (const node of view.nodes()) this.ofNode(node, true);
+    for (const { virtualIps } of view.services()) {
+      for (const vip of virtualIps) this.mark(vip.networkId, vip.address, true);
+    }
+    let youngest = 0;
+    for (const task of view.records()) {
+      this.ofTask(task, true);
+      if (task.createdAt < youngest) continue;
+      youngest = task.createdAt;
+      task.taskNetworks.forEach(({ networkId }, n) => {
+        this.poolOf(networkId).last = task.addressAt(n);
+      });
+    }
+  }
+
+  private ofNetwork({ id, gateway, spec }: Network) {
+    for (const address of [gateway, ...Object.values(spec?.auxAddresses ?? {})]) this.mark(id, address, true);
+  }
+
+  private ofTask(task: TaskRecord, taken: boolean) {
+    if (isFinished(task)) return;
+    task.taskNetworks.forEach(({ networkId }, n) => {
+      this.set(networkId, task.addressAt(n), taken);
+    });
+  }
+
+  private ofNode(node: Node | undefined, taken: boolean) {
+    for (const [networkId, address] of Object.entries(node?.addresses ?? {}))
+      this.mark(networkId, address, taken);
+    for (const { networkId, address } of node?.attachments ?? []) this.mark(networkId, address, taken);
+  }
+
+  private mark(networkId: string, address: string, taken: boolean) {
+    const ip = parseIp(address);
+    if (ip !== undefined) this.set(networkId, ip, taken);
+  }
+
+  private set(networkId: string, ip: number, taken: boolean) {
+    const { used } = this.poolOf(networkId);
+    if (taken) used.add(ip);
+    else used.delete(ip);
+  }
+
+  private poolOf(networkId: string): AddressPool {
+    let pool = this.pools.get(networkId);
+    if (!pool) {
+      pool = { used: new Set(), last: 0 };
+      this.pools.set(networkId, pool);
+    }
+    return pool;
+  }
+}
+
+/** Consecutive addresses. */
+interface Span {
+  first: number;
+  count: number;
+}
+
+/** The addresses of the network's subnets, or of the part `ipRange` of them, that a host can have. */
+function spansOf(network: Network, ipRange = network.spec?.ipRange ?? ""): Span[] {
+  if (network.subnet === "") return [];
+  return rangesOf(network).flatMap((all) => {
+    if (all.size > 30) return [];
+    const range = parseCidr(ipRange) ?? all;
+    // the first and the last address of the subnet are those of the network and of broadcasts
+    const skipped = Number(range.base === all.base);
+    const count = 2 ** (32 - range.size) - skipped - Number(lastOf(range) === lastOf(all));
+    return [{ first: (range.base + skipped) | 0, count }];
+  });
+}
+
+function countOf(spans: Span[]): number {
+  return spans.reduce((sum, { count }) => sum + count, 0);
+}
+
+/** -1 for an address of no span. */
+function positionOf(spans: Span[], address: number): number {
+  let before = 0;
+  for (const { first, count } of spans) {
+    const offset = (address - first) >>> 0;
+    if (offset < count) return before + offset;
+    before += count;
+  }
+  return -1;
+}
+
+function addressAt(spans: Span[], position: number): number {
+  let rest = position;
+  for (const { first, count } of spans) {
+    if (rest < count) return (first + rest) | 0;
+    rest -= count;
+  }
+  throw new RangeError(`no address at position ${position}`);
+}
+
+function lastOf({ base, size }: Cidr): number {
+  return (base + 2 ** (32 - size) - 1) | 0;
+}

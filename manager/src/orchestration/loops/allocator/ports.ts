@@ -1,0 +1,85 @@
+import { IPV6_PORTS, nodesWithout } from "@creel/shared/features";
+import type { PortConfig, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isIngress, type StoreView } from "../../../state/store/mod.ts";
+
+const FIRST_PORT = 30_000;
+const LAST_PORT = 32_767;
+
+/** The published ports of all services, by number and protocol. */
+export class PortPool {
+  private readonly view: StoreView;
+  private taken: Set<string> | undefined;
+
+  constructor(view: StoreView) {
+    this.view = view;
+  }
+
+  /**
+   * The ports of the service, with free numbers for ingress ports that have none; allocated numbers are kept. Undefined
+   * if no port is free.
+   */
+  portsOf(service: Service): PortConfig[] | undefined {
+    const previous = [...service.ports];
+    const ports: PortConfig[] = [];
+    for (const port of service.spec?.endpoint?.ports ?? []) {
+      if (port.awaitedPort) continue;
+      if (!isIngress(port) || port.publishedPort !== 0) {
+        ports.push(port);
+        continue;
+      }
+      const reused = previous.findIndex(
+        (other) =>
+          isIngress(other) &&
+          other.targetPort === port.targetPort &&
+          other.protocol === port.protocol &&
+          isAuto(other),
+      );
+      const publishedPort =
+        reused >= 0 ? previous.splice(reused, 1)[0]!.publishedPort : this.take(port.protocol);
+      if (publishedPort === undefined) return undefined;
+      ports.push({ ...port, publishedPort });
+    }
+    return ports.map((port) => {
+      const ipv6 = port.ipv6 ?? this.servesIpv6(service, port);
+      return ipv6 === undefined ? port : { ...port, ipv6 };
+    });
+  }
+
+  /**
+   * The default for a port: an existing one stays as it is. A new one serves IPv6, unless the service has ports from an earlier
+   * release, whose firewall rules may cover only IPv4. So no update or rollback opens those.
+   */
+  private servesIpv6({ ports }: Service, port: PortConfig): boolean | undefined {
+    const existing = ports.find(
+      ({ publishedPort, protocol }) => publishedPort === port.publishedPort && protocol === port.protocol,
+    );
+    if (existing) return existing.ipv6;
+    if (ports.some(({ ipv6 }) => ipv6 === undefined)) return undefined;
+    return nodesWithout(IPV6_PORTS, this.view.nodes()).length === 0 ? true : undefined;
+  }
+
+  private take(protocol: string): number | undefined {
+    this.taken ??= this.read();
+    for (let port = FIRST_PORT; port <= LAST_PORT; port++) {
+      const key = `${port}/${protocol}`;
+      if (this.taken.has(key)) continue;
+      this.taken.add(key);
+      return port;
+    }
+    return undefined;
+  }
+
+  private read(): Set<string> {
+    const taken = new Set<string>();
+    for (const { ports, spec } of this.view.services()) {
+      for (const port of [...ports, ...(spec?.endpoint?.ports ?? [])]) {
+        taken.add(`${port.publishedPort}/${port.protocol}`);
+      }
+    }
+    return taken;
+  }
+}
+
+function isAuto(port: PortConfig): boolean {
+  return port.publishedPort >= FIRST_PORT && port.publishedPort <= LAST_PORT;
+}

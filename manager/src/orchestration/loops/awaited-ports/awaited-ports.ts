@@ -1,0 +1,25 @@
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { findPortClash, type StoreView, withRequestedPorts } from "../../../state/store/mod.ts";
+import type { Loop } from "../loop.ts";
+
+/** Publishes the ports that services await from others of their stack, once those have released them. */
+export const awaitedPorts: Loop = (view) => ({
+  actions: view.services().flatMap((service) => publish(view, service) ?? []),
+});
+
+function publish(view: StoreView, service: Service): Action | undefined {
+  if (!service.spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return undefined;
+  const spec = withRequestedPorts(service.spec);
+  if (findPortClash(view.services(), service.id, spec, { ingressOnly: false })) return undefined;
+  return {
+    kind: {
+      $case: "putService",
+      value: {
+        service: { ...service, spec },
+        ifVersion: service.meta?.version ?? 0,
+        updateStatus: service.updateStatus,
+      },
+    },
+  };
+}

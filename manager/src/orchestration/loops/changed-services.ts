@@ -1,0 +1,45 @@
+import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { replannedServices } from "../../state/feature-state/mod.ts";
+import {
+  type Change,
+  type ChangeSet,
+  isFinished,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+
+/** Ids of the services that changed, or that have a changed task. */
+export function changedServices(view: StoreView, changed: ChangeSet): Set<string> {
+  return serviceIds(view, changed, () => true);
+}
+
+/** The same without services whose tasks only made progress towards running: their slots need no action. */
+export function servicesToReconcile(view: StoreView, changed: ChangeSet): Set<string> {
+  return serviceIds(view, changed, (change) => !isProgress(change));
+}
+
+function serviceIds(
+  view: StoreView,
+  changed: ChangeSet,
+  matters: (change: Change<TaskRecord>) => boolean,
+): Set<string> {
+  if (changed.full) return new Set(view.services().map((s) => s.id));
+  const ids = new Set(changed.services.keys());
+  for (const id of replannedServices(changed)) ids.add(id);
+  for (const change of changed.tasks.values()) {
+    if (matters(change)) ids.add((change.after ?? change.before).serviceId);
+  }
+  return ids;
+}
+
+/** A replacement that starts running is more than progress: it also concerns the task it replaces. */
+function isProgress({ before, after }: Change<TaskRecord>): boolean {
+  if (!before || !after) return false;
+  const startedRunning = after.state === TaskState.TASK_STATE_RUNNING && before.state !== after.state;
+  return (
+    before.group === after.group &&
+    before.desiredState === after.desiredState &&
+    isFinished(before) === isFinished(after) &&
+    !(startedRunning && after.madeBy?.kind !== CauseKind.CAUSE_MODE)
+  );
+}

@@ -1,0 +1,69 @@
+import { isNonEmpty, type Millis } from "@creel/shared";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
+import {
+  isFinished,
+  isReplicated,
+  isUnavailable,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { byAge, type SlotFinder } from "./slots.ts";
+
+/** A task keeps running for at most this long while its replacement starts on another node. */
+const HANDOVER_TIMEOUT = 120_000;
+
+/** The progress of replacing a task by one on another node. */
+export interface Handover {
+  /** Newer tasks of the slot, except those on nodes that are down or drained. */
+  replacements: TaskRecord[];
+  /**
+   * `none`: no replacement exists; `starting`: wait for it; `ready`: the old task can stop; `failed`: the replacement
+   * does not start.
+   */
+  state: "none" | "starting" | "ready" | "failed";
+  /** When a starting replacement counts as failed. */
+  until: Millis;
+}
+
+/** The desired state of a new replacement: READY if the old task has to stop before it starts, as with a local volume. */
+export function replacementState({ spec }: Service): TaskState {
+  return policyOf(spec).moves.order === "stop-first"
+    ? TaskState.TASK_STATE_READY
+    : TaskState.TASK_STATE_RUNNING;
+}
+
+/**
+ * The progress of replacing a running task; undefined if the service is not replicated. Replacements of earlier attempts do not
+ * count: those made before `since`, or without that time, those that were called off.
+ */
+export function handoverOf(
+  view: StoreView,
+  finder: SlotFinder,
+  task: TaskRecord,
+  now: Millis,
+  since?: Millis,
+): Handover | undefined {
+  const service = view.service(task.serviceId);
+  if (!service || !isReplicated(service)) return undefined;
+  const replacements = finder
+    .slotOf(service, task)
+    .filter((t) => isWanted(t) || (since === undefined ? !wasCalledOff(t) : t.createdAt >= since))
+    .filter((t) => byAge(t, task) > 0 && !(t.nodeId !== "" && isUnavailable(view.node(t.nodeId))));
+  if (!isNonEmpty(replacements)) return { replacements, state: "none", until: 0 };
+  const until = replacements[0].createdAt + HANDOVER_TIMEOUT;
+  const readyState = replacementState(service);
+  if (replacements.some((t) => t.state >= readyState && !isFinished(t)))
+    return { replacements, state: "ready", until };
+  const failed = now >= until || replacements.some(isFinished) || replacements.some(isUnschedulable);
+  return { replacements, state: failed ? "failed" : "starting", until };
+}
+
+function wasCalledOff({ madeBy, stoppedBy }: TaskRecord): boolean {
+  return madeBy?.kind === CauseKind.CAUSE_REBALANCE || stoppedBy?.kind === CauseKind.CAUSE_SURPLUS;
+}
+
+function isUnschedulable(task: TaskRecord): boolean {
+  return task.state <= TaskState.TASK_STATE_PENDING && task.err !== "";
+}

@@ -1,0 +1,71 @@
+// Which container a task restarts. The table is in docs/reference/service-policy.md.
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { deployedServices } from "@creel/shared/kinds/deployment";
+import { contextIn } from "@creel/shared/policy";
+import {
+  errorCodeOf,
+  hasListened,
+  isFinished,
+  isLive,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { endedByItself, endedWithin } from "../restart-policy.ts";
+import { SlotFinder } from "../slots.ts";
+import { identityOf } from "./policy.ts";
+
+/** After so many failed restarts in a row, a file in the container may be the cause, such as a stale pid file. */
+const MAX_FAILED_RESTARTS = 2;
+/** Some servers load their whole application before they read their pid file. */
+const RESTART_PERIOD = 60_000;
+const SIGKILLED = 137;
+
+const finders = new WeakMap<StoreView, SlotFinder>();
+
+/** The earlier task whose container this one restarts if it gets the same node. */
+export function containerSource(view: StoreView, task: TaskRecord): TaskRecord | undefined {
+  const service = view.service(task.serviceId);
+  if (!service || isFinished(task) || !identityOf(view, service).container.isKept) return undefined;
+  const slot = finders.getOrInsertComputed(view, () => new SlotFinder(view)).slotOf(service, task);
+  const runs = lastRuns(slot.filter(({ id }) => id !== task.id));
+  const last = runs.at(-1);
+  if (!last || isLive(last) || last.specVersion !== task.specVersion) return undefined;
+  if (last.desiredState === TaskState.TASK_STATE_REMOVE || last.stoppedBy?.kind === CauseKind.CAUSE_VOLUME)
+    return undefined;
+  const failures = runs
+    .slice(1)
+    .filter(
+      (run) => hasFailedToStart(run) && !hasListened(service, run) && !lackedDependency(view, service, run),
+    );
+  return failures.length < MAX_FAILED_RESTARTS ? last : undefined;
+}
+
+/** The last tasks of the container that a slot has used last, oldest first. They decide whether it is restarted, so the history keeps them. */
+export function lastRuns(slot: TaskRecord[]): TaskRecord[] {
+  // not by age: a task outlives the younger ones of a failed update
+  const stoppedAt = (task: TaskRecord): number => task.stoppedBy?.at ?? Number.MAX_SAFE_INTEGER;
+  const newest = slot
+    .filter(({ containerId }) => containerId !== "")
+    .sort((a, b) => stoppedAt(a) - stoppedAt(b))
+    .at(-1);
+  return slot
+    .filter(({ containerId }) => containerId === newest?.containerId)
+    .slice(-MAX_FAILED_RESTARTS - 1);
+}
+
+/** Exit code 0 counts too: that is how Apache reports that it is already running. */
+function hasFailedToStart(task: TaskRecord): boolean {
+  const wasKilled = task.exitCode === SIGKILLED && errorCodeOf(task) === "exited";
+  return endedByItself(task) && endedWithin(task, RESTART_PERIOD) && !wasKilled;
+}
+
+/** Whether a service in its `depends_on` was not up yet, as after a reboot. That explains a failure better than its files do. */
+function lackedDependency(view: StoreView, service: Service, task: TaskRecord): boolean {
+  const { dependsOn = [] } = contextIn(deployedServices(view, stackOf(service)), service.spec.name) ?? {};
+  return dependsOn.some(({ service: name, optional }) => {
+    const tasks = view.recordsOfService(view.serviceByName(name)?.id ?? "").filter(isLive);
+    const wasUp = tasks.some(({ runningSince }) => runningSince > 0 && runningSince <= task.createdAt);
+    return !optional && tasks.length > 0 && !wasUp;
+  });
+}

@@ -1,0 +1,76 @@
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
+import { awaitedByJob, hasSleepers, sleepChanges } from "../../../state/feature-state/mod.ts";
+import {
+  changesOf,
+  isJob,
+  isLive,
+  isOfCurrentRun,
+  isPerNode,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { createTasks, newCause, setDesiredState } from "../actions.ts";
+import { changedServices } from "../changed-services.ts";
+import { fillSlots } from "../fill-slots.ts";
+import type { Loop, LoopContext } from "../loop.ts";
+import { currentSlots, emptySlots, isActive, isUnderWay, lacksFirstTask } from "./run.ts";
+
+/**
+ * Runs the tasks of each job to completion, once per iteration. Completed tasks are kept; failed tasks are replaced by
+ * the restart loop. A job with a schedule has tasks only for the runs that the loop `schedules` begins.
+ */
+export const jobs: Loop = (view, changed, context) => {
+  const concernsAll =
+    changed.full ||
+    changed.nodes.size > 0 ||
+    sleepChanges(changed).length > 0 ||
+    (hasSleepers(view) && changesOf(DEPLOYMENTS, changed).length > 0);
+  const services = concernsAll
+    ? view.services()
+    : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
+  return { actions: services.filter(isJob).flatMap((service) => reconcile(view, service, context)) };
+};
+
+function reconcile(view: StoreView, job: Service, context: LoopContext): Action[] {
+  const all = view.recordsOfService(job.id);
+  const earlier = all.filter((task) => !isOfCurrentRun(job, task));
+  const actions = stop(earlier.filter(isWanted), CauseKind.CAUSE_UPDATE);
+  if (isResting(job)) return actions;
+  if (hasSchedule(job.spec)) {
+    const { iteration, schedule } = job.jobStatus!;
+    const run = schedule?.runs.find((each) => each.iteration === iteration);
+    if (run?.endedAt) return [...actions, ...stop(all.filter(isLive), CauseKind.CAUSE_MODE)];
+    if (!run || earlier.some((task) => isUnderWay(view, task))) return actions;
+  }
+  if (lacksFirstTask(view, job) && awaitedByJob(view, job).length > 0) return actions;
+  return [...actions, ...fill(view, job, context)];
+}
+
+function fill(view: StoreView, job: Service, context: LoopContext): Action[] {
+  const slots = currentSlots(view, job);
+  const empty = emptySlots(view, job, slots, context.now);
+  if (isPerNode(job)) {
+    const desiredState = TaskState.TASK_STATE_RUNNING;
+    const tasks = empty.map((key) => ({ id: context.newId(), slot: 0, nodeId: String(key), desiredState }));
+    return createTasks(job.id, tasks, newCause(CauseKind.CAUSE_MODE));
+  }
+  const { mode } = job.spec;
+  const total = mode?.$case === "replicatedJob" ? mode.value.totalCompletions : 0;
+  const surplus = [...slots.values()].flat().filter((task) => task.slot >= total && isActive(task));
+  return [
+    ...stop(surplus, CauseKind.CAUSE_MODE),
+    ...fillSlots(job, empty.map(Number), (slot) => slots.get(slot), context),
+  ];
+}
+
+function stop(tasks: TaskRecord[], cause: CauseKind): Action[] {
+  return setDesiredState(
+    tasks.map(({ id }) => id),
+    TaskState.TASK_STATE_SHUTDOWN,
+    newCause(cause),
+  );
+}

@@ -1,0 +1,102 @@
+// The state of a job's current run: which tasks it still needs, and how it has ended.
+import type { Millis } from "@creel/shared";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
+import {
+  acceptsTasks,
+  isDown,
+  isOfCurrentRun,
+  isWanted,
+  occupiesNode,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { fitsSpec } from "../../scheduler/mod.ts";
+import { roomForTasks } from "../fill-slots.ts";
+import { endedByItself, mayRestart, runsOnce } from "../restart-policy.ts";
+import { type SlotKey, slotsOf } from "../slots.ts";
+
+/** Whether the task is active. That includes failed tasks that the restart loop has yet to replace. */
+export function isActive(task: TaskRecord): boolean {
+  return isWanted(task) && task.state !== TaskState.TASK_STATE_COMPLETE;
+}
+
+/** Whether the task's container may still run on a node that the managers can ask. */
+export function isUnderWay(view: StoreView, task: TaskRecord): boolean {
+  return occupiesNode(task) && !isDown(view.node(task.nodeId));
+}
+
+/** The tasks of the current run by slot, oldest first. */
+export function currentSlots(view: StoreView, job: Service): Map<SlotKey, TaskRecord[]> {
+  const slots = slotsOf(view, job);
+  for (const [key, tasks] of slots) {
+    const current = tasks.filter((task) => isOfCurrentRun(job, task));
+    if (current.length > 0) slots.set(key, current);
+    else slots.delete(key);
+  }
+  return slots;
+}
+
+/** Whether a run has begun, and is yet to get its first task. */
+export function lacksFirstTask(view: StoreView, job: Service): boolean {
+  if (isResting(job) || view.recordsOfService(job.id).some((task) => isOfCurrentRun(job, task))) return false;
+  const { iteration, schedule } = job.jobStatus ?? {};
+  const isOpen = schedule?.runs.some((run) => run.iteration === iteration && run.endedAt === 0);
+  return (isOpen || !hasSchedule(job.spec)) && emptySlots(view, job, new Map(), 0).length > 0;
+}
+
+/** The slots that need a task now: numbers for a replicated job, node ids for a global one. */
+export function emptySlots(
+  view: StoreView,
+  job: Service,
+  slots: Map<SlotKey, TaskRecord[]>,
+  now: Millis,
+): SlotKey[] {
+  const isEmpty = (key: SlotKey) => !isBusyOrDone(job, slots.get(key) ?? [], now);
+  const { mode } = job.spec;
+  if (mode?.$case !== "replicatedJob") {
+    const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(job.spec.task, node));
+    return suitable.map(({ id }) => id).filter(isEmpty);
+  }
+  const { totalCompletions, maxConcurrent } = mode.value;
+  const active = [...slots].filter(
+    ([slot, tasks]) => Number(slot) < totalCompletions && tasks.some(isActive),
+  );
+  const empty: number[] = [];
+  const room = Math.min(
+    maxConcurrent - active.length,
+    roomForTasks(
+      job,
+      active.flatMap(([, tasks]) => tasks),
+    ),
+  );
+  for (let slot = 0; slot < totalCompletions && empty.length < room; slot++)
+    if (isEmpty(slot)) empty.push(slot);
+  return empty;
+}
+
+/** How the current run has ended: with the last task of a slot that has not completed, if there is one. Undefined while it goes on. */
+export function endOfRun(
+  view: StoreView,
+  job: Service,
+  now: Millis,
+): { tasks: TaskRecord[]; failed: TaskRecord | undefined } | undefined {
+  const slots = currentSlots(view, job);
+  const tasks = [...slots.values()].flat();
+  if (tasks.some((task) => isActive(task) || isUnderWay(view, task))) return undefined;
+  if (emptySlots(view, job, slots, now).length > 0) return undefined;
+  const isComplete = (task: TaskRecord) => task.state === TaskState.TASK_STATE_COMPLETE;
+  return { tasks, failed: [...slots.values()].find((slot) => !slot.some(isComplete))?.at(-1) };
+}
+
+/**
+ * Whether the slot needs no new task in this run: one is running or has completed, or the restart policy does not allow replacing
+ * the failed one.
+ */
+function isBusyOrDone(job: Service, tasks: TaskRecord[], now: Millis): boolean {
+  if (tasks.some((t) => isActive(t) || t.state === TaskState.TASK_STATE_COMPLETE)) return true;
+  // a task that a node has got may have done its work, whatever the managers have heard of it
+  if (runsOnce(job)) return tasks.some((t) => t.state >= TaskState.TASK_STATE_ASSIGNED);
+  const last = tasks.at(-1);
+  return last !== undefined && endedByItself(last) && !mayRestart(job, tasks, last, now);
+}

@@ -1,0 +1,170 @@
+// A lost task was running when its node was marked down. Its container may still run: the node has not been told to stop it.
+// docs/reference/failure-handling.md has the table that this file implements.
+
+import { append } from "@creel/shared";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { MAC_ADDRESS } from "@creel/shared/interface-options";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { areRelated } from "@creel/shared/policy";
+import { addressedTasks, servingTasks } from "../../state/feature-state/mod.ts";
+import { isFenced } from "../../state/locations/mod.ts";
+import {
+  type ChangeSet,
+  hasLeft,
+  isDown,
+  isDrained,
+  isFinished,
+  isJob,
+  isReady,
+  isShuttingDown,
+  isWanted,
+  occupiesNode,
+  preferListening,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { hasDataElsewhere } from "../scheduler/mod.ts";
+import { replacementState } from "./handover.ts";
+import { byAge, SlotFinder } from "./slots.ts";
+
+export type NodeCondition =
+  | "ready"
+  | "awaited" // not connected, and not marked down yet
+  | "leaving" // has announced its shutdown, or left the cluster
+  | "untested" // down, and not pinged since
+  | "reachable" // down, but answers pings on the overlay network
+  | "unreachable"
+  | "returning"; // connected again; loops/returns decides which of its tasks go on
+
+export type LostTaskVerdict =
+  | "fallback" // gets the traffic while its service has no ready task
+  | "withdrawn" // gets no new connections
+  | "disconnected"; // its open connections are aborted too
+
+/** What the leader knows of a node, from its session and from the pings that paths/reachability.ts records. */
+export function nodeCondition(view: StoreView, nodeId: string): NodeCondition {
+  const node = view.node(nodeId);
+  if (node?.status?.survivors) return "returning";
+  if (isReady(node)) return "ready";
+  const { answersPings, testedStatus } = view.of(NODE_TROUBLES).get(nodeId) ?? {};
+  if (!node || answersPings === false) return "unreachable";
+  if (!isDown(node)) return "awaited";
+  if (hasLeft(node) || isShuttingDown(node)) return "leaving";
+  // a response during an earlier outage says nothing about this one
+  return answersPings && testedStatus === node.status?.since ? "reachable" : "untested";
+}
+
+/** Whether the node is down, but its containers and published ports may still work. Draining it overrides this. */
+export function mayStillServe(view: StoreView, nodeId: string): boolean {
+  const condition = nodeCondition(view, nodeId);
+  return (condition === "reachable" || condition === "untested") && !isDrained(view.node(nodeId));
+}
+
+/** What happens to the traffic of a task; undefined if it is not lost. The first rule that matches decides. */
+export function lostTaskVerdict(
+  view: StoreView,
+  task: TaskRecord,
+  finder?: SlotFinder,
+): LostTaskVerdict | undefined {
+  if (isPromotedElsewhere(view, task)) return "disconnected";
+  const service = isLost(task) ? view.service(task.serviceId) : undefined;
+  if (!service) return undefined;
+  const condition = nodeCondition(view, task.nodeId);
+  if (condition === "ready") return "withdrawn";
+
+  const stopsFirst = replacementState(service) === TaskState.TASK_STATE_READY;
+  const successors = successorsOf(view, service, task, finder ?? new SlotFinder(view));
+  if (successors.some(({ runningSince }) => stopsFirst || runningSince > 0))
+    return stopsFirst || condition === "unreachable" ? "disconnected" : "withdrawn";
+
+  const node = view.node(task.nodeId);
+  const hasSurvived = node?.status?.survivors?.taskIds.includes(task.id) && !isDrained(node);
+  const mayRun = hasSurvived || mayStillServe(view, task.nodeId);
+  return mayRun && isSafeToUse(view, service, task) ? "fallback" : "withdrawn";
+}
+
+function isLost(task: TaskRecord): boolean {
+  return (
+    task.state === TaskState.TASK_STATE_RUNNING &&
+    !isWanted(task) &&
+    task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN
+  );
+}
+
+/** Whether another copy of the task's data takes over: by a failover, a restore, or an election among its service's members. */
+function isPromotedElsewhere(view: StoreView, task: TaskRecord): boolean {
+  const node = view.node(task.nodeId);
+  if (task.spec.members && isDown(node)) return true;
+  return isFenced(view, task) || (isLost(task) && !isReady(node) && hasDataElsewhere(view, task));
+}
+
+/** The newer tasks on other nodes that have its slot, or a newer version, which may have migrated a database. */
+function successorsOf(view: StoreView, service: Service, lost: TaskRecord, finder: SlotFinder): TaskRecord[] {
+  const updated =
+    lost.specVersion === service.specVersion
+      ? []
+      : view.recordsOfService(service.id).filter(({ specVersion }) => specVersion > lost.specVersion);
+  return [...finder.slotOf(service, lost), ...updated].filter(
+    (task) =>
+      task.state >= TaskState.TASK_STATE_ASSIGNED &&
+      task.nodeId !== lost.nodeId &&
+      byAge(task, lost) > 0 &&
+      !(isFinished(task) && task.updatedAt < (lost.stoppedBy?.at ?? 0)),
+  );
+}
+
+function isSafeToUse(view: StoreView, service: Service, lost: TaskRecord): boolean {
+  const wasServing = lost.err === "" && !isJob(service) && !lost.spec.members;
+  if (!wasServing || lost.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
+  // a fixed MAC address is kept free for the replacement
+  if (lost.spec.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS])) return false;
+  // its node's load balancer still leads to the old copy of a database there
+  return !view.recordsOnNode(lost.nodeId).some((task) => {
+    const hasState = task.spec.members || task.spec.container.mounts.length > 0;
+    const other = hasState && occupiesNode(task) && view.service(task.serviceId);
+    return other && areRelated(service, other) && isPromotedElsewhere(view, task);
+  });
+}
+
+/** The tasks that get a service's traffic if they listen. */
+export function candidateTasks(view: StoreView, service: Service): TaskRecord[] {
+  const ready = addressedTasks(view, service);
+  if (ready.length > 0) return ready;
+  const finder = new SlotFinder(view);
+  return servingTasks(
+    view,
+    service,
+    (task) => isLost(task) && lostTaskVerdict(view, task, finder) === "fallback",
+  );
+}
+
+/** The tasks that load balancers and proxies send a service's traffic to. */
+export function backendTasks(view: StoreView, service: Service): TaskRecord[] {
+  return preferListening(service, candidateTasks(view, service));
+}
+
+/** The tasks that presumably still run on a node that is down. Its own published ports lead to them, whatever their verdict. */
+export function unmanagedTasks(view: StoreView, nodeId: string): TaskRecord[] {
+  if (nodeCondition(view, nodeId) !== "reachable") return [];
+  return view
+    .recordsOnNode(nodeId)
+    .filter((task) => task.state === TaskState.TASK_STATE_RUNNING && !isFenced(view, task));
+}
+
+/** The lost tasks whose verdict these changes may have altered. */
+export function affectedLostTasks(view: StoreView, changes: ChangeSet): TaskRecord[] {
+  const lost = view
+    .nodes()
+    .filter((node) => !isReady(node))
+    .flatMap(({ id }) => view.recordsOnNode(id));
+  for (const [id, { before, after }] of changes.nodes)
+    if (!isReady(before) && (!after || isReady(after))) append(lost, view.recordsOnNode(id));
+  const changed = [...changes.tasks.values()];
+  const affectsAll =
+    changes.nodes.size + changes.services.size + changes.volumes.size + changes.objects.size > 0;
+  const serviceIds = new Set(changed.map(({ before, after }) => (after ?? before).serviceId));
+  return [
+    ...lost.filter((task) => isLost(task) && (affectsAll || serviceIds.has(task.serviceId))),
+    ...changed.flatMap(({ before, after }) => (before && after && isLost(before) ? after : [])),
+  ];
+}

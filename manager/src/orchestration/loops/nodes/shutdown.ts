@@ -1,0 +1,52 @@
+// What happens to the tasks of a node that has announced its shutdown.
+
+import type { Millis } from "@creel/shared";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
+import { restartConditionOf } from "@creel/shared/stack";
+import { dataMounts as writtenData } from "@creel/shared/volume-mounts";
+import {
+  acceptsTraffic,
+  isJob,
+  isLive,
+  isReplicated,
+  isUpdating,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { handoverOf, replacementState } from "../handover.ts";
+import { SlotFinder } from "../slots.ts";
+
+/** The replicas that are still to be replaced elsewhere before they stop. All other tasks run to the last moment. */
+export function tasksToHandOver(view: StoreView, nodeId: string, now: Millis): TaskRecord[] {
+  const finder = new SlotFinder(view);
+  return view.recordsOnNode(nodeId).filter((task) => {
+    const service = view.service(task.serviceId);
+    if (!service || !isReplicated(service) || !acceptsTraffic(task)) return false;
+    if (
+      isUpdating(service) ||
+      task.specVersion !== service.specVersion ||
+      restartConditionOf(service.spec) === "none"
+    )
+      return false;
+    if (
+      replacementState(service) !== TaskState.TASK_STATE_RUNNING ||
+      writtenData(task.spec.container.mounts).length > 0
+    )
+      return false;
+    return handoverOf(view, finder, task, now)?.state !== "failed";
+  });
+}
+
+/** Whether the node has a task that must not run twice, and that another node would take over as soon as this one is down. */
+export function hasExclusiveTask(view: StoreView, nodeId: string): boolean {
+  return view.recordsOnNode(nodeId).some((task) => {
+    const service = view.service(task.serviceId);
+    if (!service || !isLive(task) || policyOf(service.spec).data.volumes.length > 0) return false;
+    return (
+      isJob(service) ||
+      replacementState(service) === TaskState.TASK_STATE_READY ||
+      writtenData(task.spec.container.mounts).length > 0
+    );
+  });
+}

@@ -1,0 +1,151 @@
+import { append, type Millis } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
+import {
+  hasMembers,
+  isReplicated,
+  isUnavailable,
+  isWanted,
+  portFaults,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { newCause, setDesiredState } from "../actions.ts";
+import { changedServices, servicesToReconcile } from "../changed-services.ts";
+import { fillSlots, maxWaitingTasks, roomForTasks } from "../fill-slots.ts";
+import type { Loop, LoopContext } from "../loop.ts";
+import { endedByItself, mayRestart } from "../restart-policy.ts";
+import { slotsOf } from "../slots.ts";
+
+/** Keeps as many slots filled as the service has replicas. */
+export function replicated(): Loop {
+  /** The services whose empty slots wait for other tasks to run. */
+  const heldBack = new Set<string>();
+  return (view, changed, context) => {
+    const ids = servicesToReconcile(view, changed);
+    const progressed = heldBack.size > 0 ? changedServices(view, changed) : new Set<string>();
+    for (const id of heldBack) {
+      const service = progressed.has(id) && view.service(id);
+      if (service && roomForTasks(service, view.recordsOfService(id)) >= maxWaitingTasks(service) / 2)
+        ids.add(id);
+    }
+    const actions: Action[] = [];
+    for (const id of ids) {
+      const service = view.service(id);
+      heldBack.delete(id);
+      if (service && isReplicated(service)) append(actions, reconcile(view, service, context, heldBack));
+    }
+    return { actions };
+  };
+}
+
+function reconcile(view: StoreView, service: Service, context: LoopContext, heldBack: Set<string>): Action[] {
+  if (isAsleep(view, service)) return stopForSleep(view, service);
+  const replicas = wantedReplicas(view, service);
+  const filled = new Map<number, TaskRecord[]>();
+  const empty = new Map<number, TaskRecord[]>();
+  for (const [slot, tasks] of slotsOf(view, service)) {
+    if (isFilled(service, tasks, context.now)) filled.set(slot as number, tasks);
+    else empty.set(slot as number, tasks);
+  }
+
+  if (filled.size < replicas) {
+    const slots = freeSlots(
+      filled,
+      empty,
+      Math.min(replicas - filled.size, roomForTasks(service, view.recordsOfService(service.id))),
+    );
+    if (filled.size + slots.length < replicas) heldBack.add(service.id);
+    return fillSlots(service, slots, (slot) => empty.get(slot), context);
+  }
+  // members are known to each other by their numbers, so the last ones go
+  const pick = hasMembers(service) ? lastSlots : pickSurplus;
+  const surplus = filled.size > replicas ? pick(filled, filled.size - replicas, service) : [];
+  const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
+    .filter((t) => t.desiredState < TaskState.TASK_STATE_REMOVE)
+    .map((t) => t.id);
+  for (const slot of surplus) filled.delete(slot);
+  return [
+    ...setDesiredState(remove, TaskState.TASK_STATE_REMOVE, newCause(CauseKind.CAUSE_MODE)),
+    ...setDesiredState(
+      duplicates(view, filled),
+      TaskState.TASK_STATE_SHUTDOWN,
+      newCause(CauseKind.CAUSE_SURPLUS),
+    ),
+  ];
+}
+
+/** Also removes the tasks that have ended, which would count against the next wake. */
+function stopForSleep(view: StoreView, { id }: Service): Action[] {
+  const tasks = view.recordsOfService(id).filter((task) => task.desiredState < TaskState.TASK_STATE_REMOVE);
+  const cause = newCause(CauseKind.CAUSE_MODE, { detail: "the service sleeps" });
+  return setDesiredState(
+    tasks.map((task) => task.id),
+    TaskState.TASK_STATE_REMOVE,
+    cause,
+  );
+}
+
+/** Whether the slot has a wanted task, or a finished one that the restart policy does not allow replacing. */
+function isFilled(service: Service, slot: TaskRecord[], now: Millis): boolean {
+  if (slot.some(isWanted)) return true;
+  const last = slot.at(-1)!;
+  return (
+    last.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
+    last.specVersion === service.specVersion &&
+    endedByItself(last) &&
+    !mayRestart(service, slot, last, now)
+  );
+}
+
+/** The slots whose tasks were lost with their nodes, which may come back; then the lowest free numbers. */
+function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]>, count: number): number[] {
+  const isLost = (task: TaskRecord | undefined) =>
+    task?.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
+    task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN;
+  const lost = new Set([...empty].flatMap(([slot, tasks]) => (isLost(tasks.at(-1)) ? slot : [])));
+  const slots = [...lost].sort((a, b) => a - b).slice(0, count);
+  for (let slot = 1; slots.length < count; slot++) if (!filled.has(slot) && !lost.has(slot)) slots.push(slot);
+  return slots;
+}
+
+function lastSlots(filled: Map<number, TaskRecord[]>, count: number): number[] {
+  return [...filled.keys()].sort((a, b) => b - a).slice(0, count);
+}
+
+/**
+ * Slots to remove: first those that do not run or serve, then those on the nodes with most tasks of the service, newest first.
+ */
+function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: Service): number[] {
+  const dead = new Set(
+    portFaults(service, [...filled.values()].flat().filter(isRunning)).map(({ task }) => task),
+  );
+  const perNode = new Map<string, number>();
+  const ranked = [...filled]
+    .map(([slot, tasks]) => ({ slot, running: tasks.find((task) => isRunning(task) && !dead.has(task)) }))
+    .sort((a, b) => a.slot - b.slot)
+    .map(({ slot, running }) => {
+      const rank = running ? (perNode.get(running.nodeId) ?? 0) + 1 : 0;
+      if (running) perNode.set(running.nodeId, rank);
+      return { slot, rank: running ? rank : Number.MAX_SAFE_INTEGER };
+    });
+  ranked.sort((a, b) => b.rank - a.rank || b.slot - a.slot);
+  return ranked.slice(0, count).map(({ slot }) => slot);
+}
+
+/** Redundant running tasks of a slot, left when a drain is cancelled after the replacement has started. Those of other versions are the updater's. */
+function duplicates(view: StoreView, filled: Map<number, TaskRecord[]>): string[] {
+  const ids: string[] = [];
+  for (const tasks of filled.values()) {
+    if (tasks.length < 2) continue;
+    const running = tasks.filter((t) => isRunning(t) && !isUnavailable(view.node(t.nodeId)));
+    for (const same of Map.groupBy(running, ({ specVersion }) => specVersion).values())
+      for (const task of same.slice(0, -1)) ids.push(task.id);
+  }
+  return ids;
+}
+
+function isRunning(task: TaskRecord): boolean {
+  return isWanted(task) && task.state === TaskState.TASK_STATE_RUNNING;
+}

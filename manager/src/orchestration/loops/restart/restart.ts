@@ -1,0 +1,163 @@
+import type { Millis } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import {
+  type ChangeSet,
+  isDown,
+  isFinished,
+  isJob,
+  isLive,
+  isOfCurrentRun,
+  isPerNode,
+  isUnavailable,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { fitsSpec } from "../../scheduler/mod.ts";
+import { createTasks, newCause, setDesiredState } from "../actions.ts";
+import type { Loop, LoopContext } from "../loop.ts";
+import { backoffAfter, mayRestart, restartDelay, restartsBefore, wasStopped } from "../restart-policy.ts";
+import { byAge, SlotFinder } from "../slots.ts";
+import { updateSettings } from "../updater/settings.ts";
+
+/** A task that is being stopped delays its replacement at most for its grace period plus this time. */
+const STOP_TIMEOUT = 60_000;
+const DEFAULT_GRACE = 10_000;
+const MAY_BE_SURPLUS: ReadonlySet<CauseKind | undefined> = new Set([
+  CauseKind.CAUSE_RESTART,
+  CauseKind.CAUSE_NODE_DRAINED,
+  CauseKind.CAUSE_NODE_UNFIT,
+]);
+
+/** Replaces finished tasks as the restart policy allows, and starts waiting tasks when their delay is over. */
+export const restart: Loop = (view, changed, context) => {
+  const finder = new SlotFinder(view);
+  const actions = endedTasks(view, changed).flatMap((task) => replace(view, finder, task, context));
+  const waiting = waitingTasks(view, finder, context.now);
+  const overtaken = new Set(waiting.ready.flatMap((task) => overtakenBy(view, finder, task)));
+  const starting = waiting.ready.map(({ id }) => id).filter((id) => !overtaken.has(id));
+  actions.push(
+    ...setDesiredState([...overtaken], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
+    ...setDesiredState(starting, TaskState.TASK_STATE_RUNNING),
+    ...setDesiredState(waiting.surplus, TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_SURPLUS)),
+  );
+  return waiting.next === undefined ? { actions } : { actions, wakeAt: waiting.next };
+};
+
+function endedTasks(view: StoreView, changed: ChangeSet): TaskRecord[] {
+  // A task that ended while it waited is replaced only when its delay is over, so that restarts are not faster than the
+  // policy allows.
+  const ended = (task: TaskRecord) =>
+    isFinished(task) && isWanted(task) && task.desiredState !== TaskState.TASK_STATE_READY;
+  if (changed.full) return [...view.records()].filter(ended);
+  const found: TaskRecord[] = [];
+  for (const { after } of changed.tasks.values()) if (after && ended(after)) found.push(after);
+  return found;
+}
+
+function replace(
+  view: StoreView,
+  finder: SlotFinder,
+  task: TaskRecord,
+  { now, newId }: LoopContext,
+): Action[] {
+  const service = view.service(task.serviceId);
+  if (!service || (isJob(service) && task.state === TaskState.TASK_STATE_COMPLETE)) return [];
+  const stop = setDesiredState([task.id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_ENDED));
+  const slot = finder.slotOf(service, task);
+  if (isJob(service) && !isOfCurrentRun(service, task)) return stop;
+  const replaced = slot.some((t) => isWanted(t) && byAge(t, task) > 0);
+  if (replaced || !mayRestart(service, slot, task, now)) return stop;
+  // The update replaces the remaining task of the slot.
+  if (task.specVersion !== service.specVersion && slot.some(isLive)) return stop;
+  if (isPerNode(service) && isUnavailable(view.node(task.nodeId))) return stop;
+  const replacement = {
+    id: newId(),
+    slot: task.slot,
+    nodeId: isPerNode(service) ? task.nodeId : "",
+    desiredState: TaskState.TASK_STATE_READY,
+  };
+  return [...stop, ...createTasks(service.id, [replacement], restartCause(service, task))];
+}
+
+/** The cause for the replacement of a finished task. `count` is the number of restarts of the same spec version. */
+function restartCause(service: Service, ended: TaskRecord): Cause {
+  const count = restartsBefore(ended) + (wasStopped(ended) ? 0 : 1);
+  return newCause(CauseKind.CAUSE_RESTART, {
+    subject: ended.id,
+    detail: ended.err,
+    count: ended.specVersion === service.specVersion ? count : 0,
+    backoff: backoffAfter(service, ended),
+  });
+}
+
+/** Waiting tasks that may start now, those that are no longer needed, and when the next one may start. */
+function waitingTasks(view: StoreView, finder: SlotFinder, now: Millis) {
+  const ready: TaskRecord[] = [];
+  const surplus: string[] = [];
+  let next: Millis | undefined;
+  for (const task of view.recordsWaiting()) {
+    const at = startTimeOf(view, finder, task);
+    if (at <= now) ready.push(task);
+    else if (isSurplus(view, finder, task)) surplus.push(task.id);
+    else if (at !== Number.POSITIVE_INFINITY) next = Math.min(next ?? at, at);
+  }
+  return { ready, surplus, next };
+}
+
+/**
+ * The ids of the tasks that a task has not waited for, as they have no node that could run them. Unless versions may overlap,
+ * they must not start later: a node lets tasks that are both wanted share a volume.
+ */
+function overtakenBy(view: StoreView, finder: SlotFinder, task: TaskRecord): string[] {
+  const service = view.service(task.serviceId)!;
+  if (isFinished(task) || updateSettings(service, updatePlanOf(view, service)).startFirst) return [];
+  return aheadOf(finder, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
+}
+
+/** The tasks that have their turn before a waiting one. Age is not enough: creation times tie while the leader's clock is behind. */
+function aheadOf(finder: SlotFinder, service: Service, task: TaskRecord): TaskRecord[] {
+  return finder
+    .slotOf(service, task)
+    .filter((other) => byAge(other, task) < 0 || other.desiredState > TaskState.TASK_STATE_READY);
+}
+
+/**
+ * Whether the previous task of the slot stays: a rollback has kept it after its replacement failed, or its node suits it again.
+ */
+function isSurplus(view: StoreView, finder: SlotFinder, task: TaskRecord): boolean {
+  const service = view.service(task.serviceId);
+  if (!service || !MAY_BE_SURPLUS.has(task.madeBy?.kind)) return false;
+  const isActive = (other: TaskRecord) =>
+    isLive(other) &&
+    other.state >= TaskState.TASK_STATE_ASSIGNED &&
+    other.specVersion === task.specVersion &&
+    !isUnavailable(view.node(other.nodeId)) &&
+    fitsSpec(other.spec, view.node(other.nodeId)!);
+  return aheadOf(finder, service, task).some(isActive);
+}
+
+/** When a waiting task may start; infinite while another task of its slot has to run instead. */
+export function startTimeOf(view: StoreView, finder: SlotFinder, task: TaskRecord): Millis {
+  const service = view.service(task.serviceId);
+  if (!service) return Number.POSITIVE_INFINITY;
+  let at = task.createdAt + restartDelay(service, task);
+  if (isFinished(task)) return at;
+  const { startFirst } = updateSettings(service, updatePlanOf(view, service));
+  for (const other of aheadOf(finder, service, task)) {
+    if (isLive(other) && [task.specVersion, service.specVersion].includes(other.specVersion))
+      return Number.POSITIVE_INFINITY;
+    if (isFinished(other) || other.state < TaskState.TASK_STATE_ASSIGNED || isDown(view.node(other.nodeId)))
+      continue;
+    if (isWanted(other)) {
+      // With start-first, the new task runs beside the old one.
+      if (startFirst && other.specVersion !== task.specVersion) continue;
+      return Number.POSITIVE_INFINITY;
+    }
+    const grace = other.spec.container?.stopGracePeriod || DEFAULT_GRACE;
+    at = Math.max(at, other.updatedAt + grace + STOP_TIMEOUT);
+  }
+  return at;
+}

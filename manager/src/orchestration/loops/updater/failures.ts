@@ -1,0 +1,45 @@
+// What makes an update fail.
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { readyTasks } from "../../../state/feature-state/mod.ts";
+import { hasMembers, isLive, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
+import { newCause, setDesiredState } from "../actions.ts";
+import { updateSettings } from "./settings.ts";
+
+/** The task for which an update fails. */
+export interface Failure {
+  task: Pick<TaskRecord, "id" | "err">;
+  /** What is wrong, to follow the task's name; absent if it has ended. */
+  text?: string | undefined;
+  /** Why it does not serve a port, if that is the failure. */
+  obstacle?: string;
+  /** It was running before the update. */
+  isKept?: boolean;
+  /** The update rolls back instead of pausing, since a port would stay down. */
+  mustRestore?: boolean;
+}
+
+/** The failure of a task that does not serve a port. */
+export function portFailure(task: TaskRecord, obstacle: string): Failure {
+  return { task, text: `cannot be reached: ${obstacle}`, obstacle };
+}
+
+/** Whether new tasks have failed in more slots than the service's settings allow. */
+export function exceedsFailureRatio(service: Service, failedSlots: number, slots: number): boolean {
+  return failedSlots / slots > updateSettings(service).maxFailureRatio;
+}
+
+/** Stops new tasks, provided that old ones are ready: all, or only those that are not cleared. */
+export function withdraw(view: StoreView, service: Service, which: "all" | "withheld"): Action[] {
+  // they would be missing together; the rollback takes them in turns
+  if (hasMembers(service)) return [];
+  const { old, withheld } = readyTasks(view, service);
+  if (old.length === 0) return [];
+  const isNew = (task: TaskRecord): boolean => task.specVersion === service.specVersion && isLive(task);
+  const tasks = which === "all" ? view.recordsOfService(service.id).filter(isNew) : withheld;
+  return setDesiredState(
+    tasks.map(({ id }) => id),
+    TaskState.TASK_STATE_SHUTDOWN,
+    newCause(CauseKind.CAUSE_ROLLBACK),
+  );
+}

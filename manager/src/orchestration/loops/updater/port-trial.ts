@@ -1,0 +1,78 @@
+// Pointing a route or published port elsewhere replaces no task, so the update is judged by the tasks that it keeps.
+
+import type { Millis } from "@creel/shared";
+import {
+  PortTrial,
+  type Service,
+  type ServiceSpec,
+  UpdateStatus,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
+import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import {
+  acceptsTraffic,
+  conditionText,
+  mayServePort,
+  portCondition,
+  type StoreView,
+  targetChanges,
+} from "../../../state/store/mod.ts";
+import { type Failure, portFailure } from "./failures.ts";
+
+/** The status with which an update to `next` begins: `status`, with the ports that the running tasks must now serve. */
+export function withPortTrial(
+  view: StoreView,
+  service: Service,
+  next: ServiceSpec,
+  now: Millis,
+  status: UpdateStatus | undefined,
+): UpdateStatus | undefined {
+  const tasks = view.recordsOfService(service.id).filter((task) => acceptsTraffic(task) && task.listeners);
+  // what has not passed is tried again by any further update
+  const open = service.updateStatus?.portTrial?.ports ?? [];
+  const known = routePorts(service.spec);
+  const ports = routePorts(next).filter((port) => open.includes(port) || !known.includes(port));
+  // unlike a route, a published port may be unused, so it only has to work if it did
+  for (const { from, to } of next.update?.failureAction === "continue"
+    ? []
+    : targetChanges(service.spec, next)) {
+    if (from === undefined) continue;
+    const hasMoved = from !== to && tasks.some((task) => portCondition(task, from) === "serving");
+    if (hasMoved || open.includes(from)) ports.push(to);
+  }
+  if (ports.length === 0 || tasks.length === 0) return status;
+  return {
+    ...(status ??
+      UpdateStatus.fromPartial({ state: "updating", message: "update in progress", startedAt: now })),
+    portTrial: PortTrial.fromPartial({ ports: [...new Set(ports)] }),
+  };
+}
+
+const routePorts = (spec: ServiceSpec): number[] =>
+  policyOf(spec).routes.flatMap(({ redirect, port }) => (redirect === "" ? port : []));
+
+/** A port of the trial that none of the kept tasks serves. */
+export function failureOfTrial(view: StoreView, service: Service): Failure | undefined {
+  const { portTrial, startedAt = 0 } = service.updateStatus ?? {};
+  if (!portTrial) return undefined;
+  const kept = view
+    .recordsOfService(service.id)
+    .filter(
+      (task) =>
+        acceptsTraffic(task) && task.specVersion === service.specVersion && task.runningSince <= startedAt,
+    );
+  const [task] = kept;
+  const isServed = (port: number): boolean => kept.some((each) => mayServePort(each, port));
+  const port = portTrial.ports.find((each) => !isServed(each));
+  if (!task || port === undefined) return undefined;
+  const isDown = targetChanges(service.previousSpec, service.spec).some(
+    ({ to, from = to }) => isServed(from) && !isServed(to),
+  );
+  const mustRestore = isDown && !updatePlanOf(view, service).isSupervised;
+  return { ...portFailure(task, `it ${conditionText({ task, port })}`), isKept: true, mustRestore };
+}
+
+/** For an update that is over, or goes back: nothing is left to try. */
+export function withoutOpenPorts(status: UpdateStatus): UpdateStatus {
+  return status.portTrial ? { ...status, portTrial: { ...status.portTrial, ports: [] } } : status;
+}

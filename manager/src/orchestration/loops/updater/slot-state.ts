@@ -1,0 +1,128 @@
+import { type Millis, maxOf } from "@creel/shared";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  isDown,
+  isFinished,
+  isLive,
+  isWanted,
+  occupiesNode,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { endedByItself, endedWithin, isRecycled } from "../restart-policy.ts";
+import type { SlotKey } from "../slots.ts";
+import type { AwaitedPort } from "./port-guard.ts";
+import type { UpdateSettings } from "./settings.ts";
+
+/** The update goes on with other slots after a new task has had no suitable node for so long. */
+const UNPLACED_TIMEOUT = 5_000;
+
+/** The progress of the update in one slot. */
+export interface SlotState {
+  key: SlotKey;
+  /** Live tasks of other spec versions. */
+  old: TaskRecord[];
+  /** The wanted task of the current spec version. */
+  replacement: TaskRecord | undefined;
+  /** Whether that runs, and has passed the comparison with the old version if there is one. */
+  isReplaced: boolean;
+  /** A port that it has yet to serve. */
+  awaited: AwaitedPort | undefined;
+  /** The first task created since the start of the update that ended without being stopped; a recycled worker comes last. */
+  ended: TaskRecord | undefined;
+  /** Until when the update waits for a new task that no node can run; infinite unless that is the case. */
+  unplacedUntil: Millis;
+  /** The same for one that cannot be reached. A supervisor has its own timeout. */
+  unreachableUntil: Millis;
+}
+
+/** What the slots of an update have in common. */
+export interface Update {
+  service: Service;
+  since: Millis;
+  settings: UpdateSettings;
+  awaitedPorts: ReadonlyMap<TaskRecord, AwaitedPort[]>;
+  /** In a supervised update: the new tasks that are ready and cleared. */
+  cleared: ReadonlySet<TaskRecord> | undefined;
+}
+
+/** Evaluates a slot's tasks (oldest first); undefined if none is wanted. */
+export function readSlot(
+  view: StoreView,
+  { service, since, settings, cleared, awaitedPorts }: Update,
+  key: SlotKey,
+  tasks: TaskRecord[],
+): SlotState | undefined {
+  if (!tasks.some(isWanted)) return undefined;
+  const current = tasks.filter((t) => t.specVersion === service.specVersion);
+  const replacement = current.findLast((t) => isWanted(t));
+  const ends = current.filter((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since);
+  const awaited = replacement && awaitedPorts.get(replacement)?.[0];
+  return {
+    key,
+    old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
+    replacement,
+    isReplaced:
+      replacement?.state === TaskState.TASK_STATE_RUNNING && (cleared?.has(replacement) ?? true) && !awaited,
+    awaited,
+    ended: ends.find((t) => !isRecycled(service, t)) ?? ends[0],
+    unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
+    unreachableUntil: awaited && !cleared ? awaited.until : Number.POSITIVE_INFINITY,
+  };
+}
+
+function unplacedUntil(
+  view: StoreView,
+  { startFirst }: UpdateSettings,
+  tasks: TaskRecord[],
+  replacement: TaskRecord | undefined,
+): Millis {
+  if (!replacement || replacement.state > TaskState.TASK_STATE_PENDING || replacement.err === "")
+    return Number.POSITIVE_INFINITY;
+  // The resources of a task that still has to stop may be what the new one needs.
+  const mustStop = (t: TaskRecord) =>
+    occupiesNode(t) && !isDown(view.node(t.nodeId)) && !(startFirst && isWanted(t));
+  if (tasks.some(mustStop)) return Number.POSITIVE_INFINITY;
+  return (
+    maxOf(
+      tasks.map((t) => t.updatedAt),
+      replacement.statusAt,
+    ) + UNPLACED_TIMEOUT
+  );
+}
+
+/** Whether the slot still has to be updated. If the new task has failed once, the slot keeps its old task. */
+export function needsUpdate(slot: SlotState): boolean {
+  return slot.replacement === undefined && slot.old.length > 0 && !slot.ended;
+}
+
+/** Whether the slot is not updated, or not completely. */
+export function isIncomplete(slot: SlotState): boolean {
+  return slot.old.length > 0 && (slot.replacement !== undefined || !slot.ended);
+}
+
+/**
+ * Until when the slot counts towards the update's parallelism: until `delay` after the new task started running, or
+ * until it has failed once, or no node can run it, or it stays out of reach.
+ */
+export function busyUntil(slot: SlotState, delay: Millis, keepsOld = false): Millis {
+  if (!slot.replacement) return 0;
+  if ((slot.old.length === 0 || keepsOld) && slot.isReplaced) return slot.replacement.runningSince + delay;
+  return slot.ended ? 0 : Math.min(slot.unplacedUntil, slot.unreachableUntil);
+}
+
+/** Whether the slot's new task ended within the update's monitoring period. */
+export function hasFailedUpdate({ ended }: SlotState, monitor: Millis): boolean {
+  return ended !== undefined && endedWithin(ended, monitor);
+}
+
+/**
+ * Whether the old tasks can be stopped: when the new task's image is pulled (stop-first) or when it runs (start-first).
+ * With stop-first they also stop if no node has room for the new task beside them.
+ */
+export function mayStopOld(slot: SlotState, { startFirst, keepsOld }: UpdateSettings): boolean {
+  const replacement = slot.replacement;
+  if (!replacement || isFinished(replacement) || keepsOld) return false;
+  if (replacement.state <= TaskState.TASK_STATE_PENDING) return !startFirst && replacement.err !== "";
+  return startFirst ? slot.isReplaced : replacement.state >= TaskState.TASK_STATE_READY;
+}

@@ -1,0 +1,64 @@
+import { isDeepStrictEqual } from "node:util";
+import {
+  type Service,
+  type ServiceSpec,
+  type TaskSpec,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  isLive,
+  type StoreView,
+  type TaskGroup,
+  type TaskRecord,
+  taskPorts,
+} from "../../../state/store/mod.ts";
+import { fitsSpec } from "../../scheduler/mod.ts";
+
+/**
+ * Live tasks of an older spec version that already run what the current spec specifies, so that they need not be
+ * replaced.
+ */
+export function findUnaffectedTasks(view: StoreView, service: Service): string[] {
+  const requested = service.spec;
+  // Registry credentials are only needed to pull the image: changed ones do not affect tasks that have it.
+  const pulled = new Map<TaskGroup, boolean>();
+  const notPulled = new Map<TaskGroup, boolean>();
+  const ids: string[] = [];
+  for (const task of view.recordsOfService(service.id)) {
+    if (task.specVersion === service.specVersion || !isLive(task)) continue;
+    const hasImage = task.state >= TaskState.TASK_STATE_READY;
+    const same = hasImage ? pulled : notPulled;
+    const runsTheSame = same.getOrInsertComputed(task.group, () =>
+      isSame(task.group, hasImage ? withCredentialsOf(requested, task.spec) : requested),
+    );
+    if (runsTheSame && canKeepNode(view, service, task)) ids.push(task.id);
+  }
+  return ids;
+}
+
+/** Placement only affects where a task runs: tasks are replaced only if their node no longer matches. */
+function canKeepNode(view: StoreView, service: Service, task: TaskRecord): boolean {
+  if (task.nodeId === "") return true;
+  const node = view.node(task.nodeId);
+  return node !== undefined && fitsSpec(service.spec.task, node);
+}
+
+function isSame({ spec, ports }: TaskGroup, requested: ServiceSpec): boolean {
+  return (
+    isDeepStrictEqual(whatRuns(spec), whatRuns(requested.task)) &&
+    isDeepStrictEqual(taskPorts(ports), taskPorts(requested.endpoint?.ports ?? []))
+  );
+}
+
+function withCredentialsOf(requested: ServiceSpec, { container }: TaskSpec): ServiceSpec {
+  const task = requested.task;
+  if (!task.container) return requested;
+  const registryAuth = container?.registryAuth;
+  return { ...requested, task: { ...task, container: { ...task.container, registryAuth } } };
+}
+
+/** The order of mounts has no effect, and docker's client changes it with any update. */
+function whatRuns({ container, ...spec }: TaskSpec): TaskSpec {
+  const mounts = container?.mounts.toSorted((a, b) => (a.target < b.target ? -1 : 1)) ?? [];
+  return { ...spec, placement: undefined, container: container && { ...container, mounts } };
+}

@@ -1,0 +1,283 @@
+import { append, type Millis, maxOf, minOf } from "@creel/shared";
+import { GUARDED_UPDATES, nodesWithout } from "@creel/shared/features";
+import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
+import {
+  CauseKind,
+  type Service,
+  TaskState,
+  type UpdateStatus,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasUntriedVersion, readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
+import {
+  acceptsTraffic,
+  hasMembers,
+  isGlobal,
+  isPaused,
+  isReplicated,
+  isUpdating,
+  portFaults,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
+import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
+import { servicesToReconcile } from "../changed-services.ts";
+import type { Loop, LoopContext, LoopResult } from "../loop.ts";
+import { memberWait, rosterOf } from "../member-turns.ts";
+import { slotsOf } from "../slots.ts";
+import { exceedsFailureRatio, type Failure, portFailure, withdraw } from "./failures.ts";
+import { awaitedPorts, mustRestore } from "./port-guard.ts";
+import { failureOfTrial, withoutOpenPorts } from "./port-trial.ts";
+import { isRollback, type UpdateSettings, updateSettings } from "./settings.ts";
+import {
+  busyUntil,
+  hasFailedUpdate,
+  isIncomplete,
+  mayStopOld,
+  needsUpdate,
+  readSlot,
+  type SlotState,
+} from "./slot-state.ts";
+import { findUnaffectedTasks } from "./unaffected-tasks.ts";
+
+const VISIBLE_MS = { least: 2_000, usual: 4_500 };
+
+/** Replaces tasks of older spec versions, a few slots at a time. Pauses or rolls back if new tasks fail. */
+export const updater: Loop = (view, changed, context) => {
+  const serviceIds = servicesToReconcile(view, changed);
+  const isResumed = changed.nodes.values().some(({ before, after }) => isPaused(before) && !isPaused(after));
+  for (const service of view.services())
+    if (isUpdating(service) || (isResumed && isGlobal(service))) serviceIds.add(service.id);
+  const actions: Action[] = [];
+  let wakeAt = Number.POSITIVE_INFINITY;
+  for (const id of serviceIds) {
+    const service = view.service(id);
+    if (!service || !(isReplicated(service) || isGlobal(service))) continue;
+    const result = advance(view, service, context);
+    append(
+      actions,
+      result.actions.map((action) => guarded(view, service, action)),
+    );
+    wakeAt = Math.min(wakeAt, result.wakeAt ?? wakeAt);
+  }
+  return wakeAt === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt };
+};
+
+/** A new spec may be committed before this round. It must inherit neither the status nor the tasks of the one that the round has seen. */
+function guarded(view: StoreView, { meta }: Service, action: Action): Action {
+  const { kind } = action;
+  if (kind?.$case !== "setUpdateStatus" && kind?.$case !== "adoptTasks") return action;
+  if (nodesWithout(GUARDED_UPDATES, view.nodes()).length === 0) kind.value.ifVersion = meta?.version;
+  return action;
+}
+
+function advance(view: StoreView, service: Service, context: LoopContext): LoopResult {
+  const status = service.updateStatus;
+  if (status?.state === "paused" || status?.state === "rollback_paused") return { actions: [] };
+  const unaffected = findUnaffectedTasks(view, service);
+  if (unaffected.length > 0) return { actions: adoptTasks(service.id, unaffected) };
+  const updating = isUpdating(service);
+  if (!updating && hasUntriedVersion(view, service)) return { actions: [start(service, context.now)] };
+  const since = updating ? status!.startedAt : context.now;
+  const plan = updatePlanOf(view, service);
+  const settings = updateSettings(service, plan);
+  const cleared = plan.isSupervised ? new Set(readyTasks(view, service, plan).fresh) : undefined;
+  const awaited = Map.groupBy(updating ? awaitedPorts(view, service) : [], ({ task }) => task);
+  const update = { service, since, settings, cleared, awaitedPorts: awaited };
+  // A paused node keeps its task of a global service: it would get no other.
+  const mustWait = (slot: SlotState) =>
+    typeof slot.key === "string" && isPaused(view.node(slot.key)) && needsUpdate(slot);
+  const slots = [...slotsOf(view, service)]
+    .flatMap(
+      ([key, tasks]) =>
+        readSlot(
+          view,
+          update,
+          key,
+          tasks.filter(({ id }) => id !== plan.keptTask),
+        ) ?? [],
+    )
+    .filter((slot) => !mustWait(slot));
+  if (!updating) {
+    // The status is set first: tasks created later are recognized as part of the update by their time.
+    return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start(service, context.now)] };
+  }
+  if (plan.abort) {
+    const { taskId: id, text } = plan.abort;
+    const failure = { task: view.record(id) ?? { id, err: "" }, text: text || undefined };
+    return {
+      actions: [...withdraw(view, service, "all"), ...pauseOrRollBack(service, settings, failure)],
+    };
+  }
+  if (plan.isHeld) return { actions: [] };
+  const isMonitored = settings.failureAction !== "continue" && !plan.isSupervised;
+  // a port trial fails also with `continue`: no further task could do better
+  const failure =
+    failureOfTrial(view, service) ??
+    (isMonitored ? failureOfSlots(view, service, settings, slots, context.now) : undefined);
+  if (failure) return { actions: pauseOrRollBack(service, settings, failure) };
+  if (slots.some(({ old }) => old.length > 0))
+    return updateSlots(
+      view,
+      service,
+      settings,
+      slots,
+      deadFirst(service, slots.filter(needsUpdate)),
+      context,
+    );
+  return plan.staysOpen
+    ? { actions: [] }
+    : finish(view, service, isMonitored ? settings.monitor : 0, slots, context.now);
+}
+
+/** The slots whose tasks still serve are replaced last. */
+function deadFirst(service: Service, slots: SlotState[]): SlotState[] {
+  const dead = new Set(
+    portFaults(
+      service,
+      slots.flatMap(({ old }) => old),
+    ).map(({ task }) => task),
+  );
+  const rank = ({ old }: SlotState): number => (old.some((task) => dead.has(task)) ? 0 : 1);
+  return slots.toSorted((a, b) => rank(a) - rank(b));
+}
+
+/** The first failure of a new task, if more slots have one than the settings allow. */
+function failureOfSlots(
+  view: StoreView,
+  service: Service,
+  { monitor }: UpdateSettings,
+  slots: SlotState[],
+  now: Millis,
+): Failure | undefined {
+  const failures = slots.flatMap((slot): Failure[] => {
+    const { ended, awaited } = slot;
+    if (ended && hasFailedUpdate(slot, monitor)) return [{ task: ended }];
+    return awaited && now >= awaited.until ? [portFailure(awaited.task, awaited.obstacle)] : [];
+  });
+  const [first] = exceedsFailureRatio(service, failures.length, slots.length) ? failures : [];
+  return first && { ...first, mustRestore: first.obstacle !== undefined && mustRestore(view, service) };
+}
+
+function start(service: Service, now: Millis): Action {
+  return setStatus(service, {
+    state: "updating",
+    startedAt: now,
+    completedAt: 0,
+    message: "update in progress",
+  });
+}
+
+/** Creates new tasks for as many slots as the parallelism allows, and stops old tasks whose replacements are ready. */
+function updateSlots(
+  view: StoreView,
+  service: Service,
+  settings: UpdateSettings,
+  slots: SlotState[],
+  outdated: SlotState[],
+  { now, newId }: LoopContext,
+): LoopResult {
+  const busy = slots
+    .map((s) => busyUntil(s, settings.delay, settings.keepsOld))
+    .filter((until) => until > now);
+  const free = Math.max(0, settings.parallelism - busy.length);
+  const isDelayed =
+    hasMembers(service) && slots.some((s) => s.old.length === 0 && busyUntil(s, settings.delay) > now);
+  // the task that follows a drain or a move has the new spec too
+  const isLeaving = (member: TaskRecord) =>
+    hasMembers(service) &&
+    rosterOf(view, service).turns.some(({ task, reason }) => task === member && reason !== "update");
+  const hasTurn = ({ old }: SlotState) =>
+    !old.some((task) => memberWait(view, task, now) || (isDelayed && acceptsTraffic(task)));
+  const replacement: NewTask[] = outdated
+    .filter((s) => hasTurn(s) && !s.old.some(isLeaving))
+    .slice(0, free)
+    .map(({ key }) => ({
+      id: newId(),
+      slot: typeof key === "number" ? key : 0,
+      nodeId: typeof key === "string" ? key : "",
+      desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
+    }));
+  const stop = slots
+    .filter((s) => mayStopOld(s, settings) && hasTurn(s))
+    .flatMap((s) => s.old.map((t) => t.id));
+  const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
+  const actions = [
+    ...createTasks(service.id, replacement, cause),
+    ...setDesiredState(stop, TaskState.TASK_STATE_SHUTDOWN, cause),
+  ];
+  const timeouts = slots.map((s) => s.unreachableUntil).filter((until) => until > now);
+  const next = minOf([...(outdated.length > replacement.length || isDelayed ? busy : []), ...timeouts]);
+  return Number.isFinite(next) ? { actions, wakeAt: next } : { actions };
+}
+
+/** All slots are updated: completes the update after the monitoring period of the last new task. */
+function finish(
+  view: StoreView,
+  service: Service,
+  watch: Millis,
+  slots: SlotState[],
+  now: Millis,
+): LoopResult {
+  const failed = view.record(service.updateStatus?.taskId ?? "");
+  const until = maxOf(
+    slots.map((s) => busyUntil(s, watch)),
+    failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + visibleFor(service) : 0,
+  );
+  const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
+  if (until > now) return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
+  const rollback = isRollback(service);
+  return {
+    actions: [
+      setStatus(service, {
+        ...withoutOpenPorts(service.updateStatus!),
+        state: rollback ? "rollback_completed" : "completed",
+        completedAt: now,
+        message: rollback ? "rollback completed" : "update completed",
+      }),
+    ],
+  };
+}
+
+/**
+ * How long a rollback after a failure lasts at least: Docker's client tells of it only if it sees it under way. The client ends after
+ * the update's `monitor`, or 5 s, and by then the rollback should be over.
+ */
+function visibleFor({ spec }: Service): Millis {
+  const { least, usual } = VISIBLE_MS;
+  return Math.max(least, Math.min(spec?.update?.monitor || usual, usual));
+}
+
+function pauseOrRollBack(
+  service: Service,
+  { failureAction }: UpdateSettings,
+  { task: failed, text, obstacle, isKept, mustRestore }: Failure,
+): Action[] {
+  const reason = text
+    ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
+    : `due to failure or early termination of task ${failed.id}`;
+  const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
+  if (obstacle) status.portTrial = { ports: status.portTrial?.ports ?? [], taskId: failed.id, obstacle };
+  const rollsBack = failureAction === "rollback" || (failureAction === "pause" && mustRestore);
+  if (!rollsBack || !service.previousSpec || status.restart) {
+    const rollback = isRollback(service);
+    return [
+      setStatus(service, {
+        ...status,
+        state: rollback ? "rollback_paused" : "paused",
+        message: `${rollback ? "rollback" : "update"} paused ${reason}`,
+      }),
+    ];
+  }
+  const started: UpdateStatus = {
+    ...withoutOpenPorts(status),
+    state: "rollback_started",
+    message: `update rolled back ${reason}`,
+    failure: text ?? (failed.err || "its task exited"),
+    ...(failureAction === "pause" && { insteadOfPause: true }),
+  };
+  return [rollBack(service, started)];
+}
+
+function setStatus(service: Service, status: UpdateStatus): Action {
+  return { kind: { $case: "setUpdateStatus", value: { serviceId: service.id, status } } };
+}

@@ -1,0 +1,188 @@
+import {
+  type Clock,
+  CreelError,
+  isCreelError,
+  type Logger,
+  messageOf,
+  type Random,
+  sleep,
+  type Timer,
+} from "@creel/shared";
+import { splitIntoEntries } from "../state/replica/batcher.ts";
+import type { Replica } from "../state/replica/replica.ts";
+import { type ChangeSet, fullChange, mergeChanges, noChange } from "../state/store/mod.ts";
+import { allLoops } from "./all-loops.ts";
+import type { ControllerContext, NamedController } from "./controllers/controller.ts";
+import { ControllerRunner } from "./controllers/runner.ts";
+import { Failures, isolateLoops } from "./loops/isolation.ts";
+import { loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
+
+/** Delay after a round whose proposals failed. */
+const RETRY_MS = 200;
+
+export interface OrchestratorOptions {
+  replica: Replica;
+  createControllers(): NamedController[];
+  /** While this is true, the loops do not run. */
+  hasClockJumped(): boolean;
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+}
+
+/**
+ * Runs the loops and controllers while this manager leads. Each round handles the changes since the last one, then proposes the
+ * actions of the loops. Without changes, the next round is at the time that a loop requested.
+ */
+export class Orchestrator {
+  readonly #options: OrchestratorOptions;
+  readonly #replica: Replica;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #log: Logger;
+  #loops: NamedLoop[] = [];
+  #controllers: ControllerRunner[] = [];
+  #leadership: AbortController | undefined;
+  /** Incremented by each start and stop, so that a round from before ends without effect. */
+  #term = 0;
+  #leading = false;
+  #running = false;
+  /** Whether the last round's proposals may still be committed: they are in flight, or have timed out. */
+  #needsBarrier = false;
+  #pending: ChangeSet | undefined;
+  #timer: Timer | undefined;
+
+  constructor(options: OrchestratorOptions) {
+    this.#options = options;
+    this.#replica = options.replica;
+    this.#clock = options.clock;
+    this.#random = options.random;
+    this.#log = options.logger.child({ part: "orchestrator" });
+  }
+
+  /** Starts when this manager becomes the leader. The first round covers the whole state. */
+  start(): void {
+    this.#term++;
+    this.#leading = true;
+    this.#running = false;
+    this.#leadership?.abort();
+    this.#leadership = new AbortController();
+    const failures = new Failures(this.#log, () => this.#askForRound());
+    const context = this.#controllerContext(this.#leadership.signal);
+    this.#loops = isolateLoops(allLoops, failures);
+    this.#controllers = this.#options
+      .createControllers()
+      .map((controller) => new ControllerRunner(controller, context, failures));
+    const { index, time } = this.#replica.view();
+    this.#pending = fullChange(index, time);
+    this.#wake();
+  }
+
+  /** Stops when this manager loses leadership. */
+  stop(): void {
+    this.#term++;
+    this.#leading = false;
+    this.#leadership?.abort();
+    this.#controllers = [];
+    this.#pending = undefined;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** Schedules a round for the changes of an entry. */
+  changed(changes: ChangeSet): void {
+    for (const controller of this.#controllers) controller.changed(changes);
+    this.#addChanges(changes);
+  }
+
+  #controllerContext(signal: AbortSignal): Omit<ControllerContext, "wake"> {
+    const { replica, clock, random } = this.#options;
+    return {
+      view: () => replica.view(),
+      async propose(actions) {
+        if (signal.aborted) throw new CreelError("no_leader");
+        const [refusal] = actions.length > 0 ? (await replica.propose(actions)).refusals : [];
+        if (refusal) throw new CreelError(refusal.code, refusal.params);
+      },
+      signal,
+      clock,
+      random,
+      logger: this.#log,
+    };
+  }
+
+  #addChanges(changes: ChangeSet): void {
+    if (!this.#leading) return;
+    this.#pending = this.#pending ? mergeChanges(this.#pending, changes) : changes;
+    this.#wake();
+  }
+
+  #wake(): void {
+    if (this.#running) return;
+    this.#running = true;
+    const term = this.#term;
+    this.#clock.after(0, () => void this.#runRounds(term));
+  }
+
+  async #runRounds(term: number): Promise<void> {
+    while (term === this.#term && this.#pending) {
+      if (this.#needsBarrier) {
+        await this.#barrier(term);
+        continue;
+      }
+      const changes = this.#pending;
+      this.#pending = undefined;
+      const succeeded = !this.#options.hasClockJumped() && (await this.#runRound(changes, term));
+      if (term !== this.#term) return;
+      if (succeeded) continue;
+      await sleep(this.#clock, RETRY_MS);
+      if (term !== this.#term) return;
+      const { index, time } = this.#replica.view();
+      this.#pending = fullChange(index, time);
+    }
+    if (term === this.#term) this.#running = false;
+  }
+
+  /** Commits an empty entry. Earlier proposals are then applied or lost for good, so the next round does not repeat them. */
+  async #barrier(term: number): Promise<void> {
+    try {
+      await this.#replica.propose([]);
+      if (term === this.#term) this.#needsBarrier = false;
+    } catch (error) {
+      this.#log.warn({ error: messageOf(error) }, "cannot commit a barrier entry; retrying");
+      await sleep(this.#clock, RETRY_MS);
+    }
+  }
+
+  /** Returns false if a proposal failed; the next round must then cover the whole state. */
+  async #runRound(changes: ChangeSet, term: number): Promise<boolean> {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    try {
+      const now = this.#clock.now();
+      const context = loopContext(now, this.#random);
+      const { actions, wakeAt } = runLoops(this.#loops, this.#replica.view(), changes, context);
+      if (wakeAt !== undefined) {
+        this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#askForRound());
+      }
+      this.#needsBarrier = actions.length > 0;
+      const results = await Promise.allSettled(
+        splitIntoEntries(actions).map((entry) => this.#replica.propose(entry)),
+      );
+      const errors = results.flatMap((result): unknown[] =>
+        result.status === "rejected" ? [result.reason] : [],
+      );
+      if (term === this.#term) this.#needsBarrier = errors.some((error) => isCreelError(error, "timeout"));
+      if (errors.length > 0) throw errors[0];
+      return true;
+    } catch (error) {
+      this.#log.warn({ error: messageOf(error) }, "cannot propose the actions of the loops; retrying");
+      return false;
+    }
+  }
+
+  #askForRound(): void {
+    const { index } = this.#replica.view();
+    this.#addChanges(noChange(index, this.#clock.now()));
+  }
+}

@@ -1,0 +1,96 @@
+import type { PlannedService, PlannedTask } from "@creel/shared";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isLive, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
+import { byAge } from "../loops/slots.ts";
+import { strandedSleepers } from "../scheduler/mod.ts";
+
+/** The services that differ between two states, with one entry per slot (or per node of a global service). */
+export function differences(before: StoreView, after: StoreView): PlannedService[] {
+  const ids = new Set([...before.services(), ...after.services()].map(({ id }) => id));
+  const found: PlannedService[] = [];
+  for (const id of ids) {
+    const [was, is] = [before.service(id), after.service(id)];
+    const change = !was ? "create" : !is ? "remove" : was.spec === is.spec ? "none" : "update";
+    const tasks = taskDifferences(before, after, id);
+    const stranded = strandedSleepers(after).get(id);
+    if (stranded && (change !== "none" || !strandedSleepers(before).has(id))) {
+      const reason = `it is asleep, and could not wake: ${stranded.reason}`;
+      tasks.push({ action: "wait", slot: 1, taskId: "", nodeId: "", fromNodeId: "", reason });
+    }
+    if (change === "none" && tasks.every(({ action }) => action === "keep")) continue;
+    found.push({ id, name: nameOf((is ?? was)!), change, tasks });
+  }
+  return found;
+}
+
+/** Tasks that get no address, or that no node can run. */
+export function unplaced(view: StoreView): TaskRecord[] {
+  return [TaskState.TASK_STATE_NEW, TaskState.TASK_STATE_PENDING]
+    .flatMap((state) => view.recordsInState(state))
+    .filter((task) => isLive(task) && task.err !== "");
+}
+
+export function nameOf(service: Service): string {
+  return service.spec?.name ?? service.id;
+}
+
+function taskDifferences(before: StoreView, after: StoreView, serviceId: string): PlannedTask[] {
+  const existingIds = new Set(before.recordsOfService(serviceId).map((task) => task.id));
+  const tasksBefore = bySlot(before.recordsOfService(serviceId), isLive);
+  const tasksAfter = bySlot(
+    after.recordsOfService(serviceId),
+    (task) => isLive(task) || (isCompleted(task) && !existingIds.has(task.id)),
+  );
+  // A job's running tasks complete during the simulation; that is no change.
+  const completed = new Set(
+    after
+      .recordsOfService(serviceId)
+      .filter(isCompleted)
+      .map((task) => task.id),
+  );
+  const tasks: PlannedTask[] = [];
+  for (const key of new Set([...tasksBefore.keys(), ...tasksAfter.keys()])) {
+    const was = tasksBefore.get(key);
+    const is = tasksAfter.get(key) ?? (was && completed.has(was.id) ? was : undefined);
+    tasks.push(compare(was, is));
+  }
+  return tasks.sort((a, b) => a.slot - b.slot);
+}
+
+function isCompleted(task: TaskRecord): boolean {
+  return task.state === TaskState.TASK_STATE_COMPLETE;
+}
+
+/** The newest of these tasks in each slot, or on each node for a global service. */
+function bySlot(tasks: TaskRecord[], counts: (task: TaskRecord) => boolean): Map<string, TaskRecord> {
+  const found = new Map<string, TaskRecord>();
+  for (const task of tasks.filter(counts).sort(byAge)) {
+    found.set(task.slot > 0 ? `${task.slot}` : task.nodeId, task);
+  }
+  return found;
+}
+
+function compare(was: TaskRecord | undefined, is: TaskRecord | undefined): PlannedTask {
+  const [from, to] = [was?.nodeId ?? "", is?.nodeId ?? ""];
+  const waits = is !== undefined && is.state <= TaskState.TASK_STATE_PENDING && is.err !== "";
+  return {
+    action: waits ? "wait" : action(was, is, from, to),
+    slot: (is ?? was)!.slot,
+    taskId: was?.id ?? "",
+    nodeId: waits ? "" : to,
+    fromNodeId: from,
+    reason: waits ? is.err : "",
+  };
+}
+
+function action(
+  was: TaskRecord | undefined,
+  is: TaskRecord | undefined,
+  from: string,
+  to: string,
+): PlannedTask["action"] {
+  if (!is) return "stop";
+  if (!was || from === "") return "create";
+  if (was.id === is.id) return "keep";
+  return from === to ? "replace" : "move";
+}

@@ -1,0 +1,40 @@
+import { append, CreelError } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { RequestChecks } from "../../control/proposal.ts";
+import type { Loop } from "../loops/loop.ts";
+import { isDone, type StepProgress, type Workflow } from "./workflow.ts";
+
+/** Takes each operation of a workflow as far as it gets without I/O. */
+export function workflowLoop<Turn, Progress extends StepProgress>(
+  workflow: Workflow<Turn, Progress>,
+  checks: readonly RequestChecks[] = [],
+): Loop {
+  /** Undefined while a step is the performer's. */
+  function advance(turn: Turn): Progress | undefined {
+    let progress: Progress | undefined;
+    try {
+      for (const step of workflow.stepsOf(turn)) {
+        progress = "advance" in step ? step.advance(turn, checks) : undefined;
+        if (!progress || !isDone(progress)) break;
+      }
+      return progress;
+    } catch (error) {
+      if (error instanceof CreelError && workflow.onError) return workflow.onError(turn, error);
+      throw error;
+    }
+  }
+
+  return (view, _changed, context) => {
+    const actions: Action[] = [];
+    let wakeAt = Infinity;
+    for (const turn of workflow.turns(view, context)) {
+      const progress = workflow.cancel?.(turn) ?? advance(turn);
+      if (!progress) continue;
+      const recorded = workflow.record(turn, progress);
+      append(actions, recorded.actions);
+      append(actions, progress.actions ?? []);
+      wakeAt = Math.min(wakeAt, recorded.wakeAt ?? Infinity, progress.wakeAt ?? Infinity);
+    }
+    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  };
+}

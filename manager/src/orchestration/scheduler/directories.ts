@@ -1,0 +1,145 @@
+// Where a task with host directories may run. Whether that node's disk is usable is the node's check (shared/src/data/places.ts).
+//
+// | the directory                              | the task runs                | operator's override      |
+// |--------------------------------------------|------------------------------|--------------------------|
+// | is being restored                          | nowhere                      |                          |
+// | is data of a stack                         | where its slot has had it    | up --reset-path          |
+// | was restored, or its cluster was           | where its data has come back | backup run --accept      |
+// | is on a data disk, and has a single writer | where it was last written    | drain, constraint, adopt |
+// | any other                                  | anywhere, as in Swarm        |                          |
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import { BACKUP_CONFIG_ID, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kinds/backups";
+import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
+import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
+import {
+  findHome,
+  lastWrittenOn,
+  mountsFolder,
+  nodePathsOf,
+  pathUser,
+  usersOfPath,
+} from "../../state/locations/directories.ts";
+import { isHolding, operationsIn, replacementText } from "../../state/locations/mod.ts";
+import {
+  acceptsTasks,
+  hasLeft,
+  isDrained,
+  isPerNode,
+  isReady,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { fitsSpec } from "./filters.ts";
+import { commonNodes, type DataNodes } from "./requirements.ts";
+
+/** Decides which nodes a task may run on because of its host directories, during one round of the scheduler. */
+export class DirectoryPlacement {
+  readonly #view: StoreView;
+  /** With the tasks that were assigned in this round. */
+  readonly #users = new Map<StackPath, Record<string, string>>();
+
+  constructor(view: StoreView) {
+    this.#view = view;
+  }
+
+  /** Narrows `others`, the nodes that the task's volumes allow. Undefined if any node will do. */
+  nodesFor(service: Service, task: TaskRecord, others?: DataNodes): DataNodes | undefined {
+    const view = this.#view;
+    if (!task.spec.container?.mounts.some(hostPathOf)) return others;
+    const hold = operationsIn(view).find(
+      (each) =>
+        isHolding(each) && each.volumes.some(({ name }) => isFolder(name) && mountsFolder(task, name)),
+    );
+    if (hold) return { ids: new Set(), text: replacementText(view, hold) };
+    const recorded = commonNodes([others, this.recordedByStack(service, task)]);
+    if (isPerNode(service) || policyOf(service.spec).data.isCache) return recorded;
+    return commonNodes([recorded, restoredNodes(view, task)]) ?? dataDiskNode(view, service, task);
+  }
+
+  /** Without a task: the nodes for a new one. */
+  recordedByStack(service: Service, task?: TaskRecord): DataNodes | undefined {
+    return commonNodes(
+      nodePathsOf(this.#view, service, task?.spec).map((path) => {
+        const ids = this.#nodesOf(path, service, task);
+        return ids.length === 0 ? undefined : { ids: new Set(ids), text: this.#describe(path, ids) };
+      }),
+    );
+  }
+
+  /** The task has its data on this node from now on. */
+  claim(service: Service, task: TaskRecord, nodeId: string): void {
+    if (policyOf(service.spec).data.isCache) return;
+    for (const path of nodePathsOf(this.#view, service, task.spec))
+      this.#usersOf(service, path)[pathUser(service, task)] ??= nodeId;
+  }
+
+  #usersOf(service: Service, path: StackPath): Record<string, string> {
+    const users = this.#users.get(path) ?? usersOfPath(this.#view, stackOf(service) ?? "", path);
+    this.#users.set(path, users);
+    return users;
+  }
+
+  #nodesOf(path: StackPath, service: Service, task: TaskRecord | undefined): string[] {
+    if (policyOf(service.spec).data.isCache) return path.nodeIds;
+    const users = this.#usersOf(service, path);
+    const own = task && users[pathUser(service, task)];
+    if (own) return [own];
+    // further replicas may have the folder of another node
+    const mode = service.spec?.mode;
+    const isSibling = (user: string) =>
+      mode?.$case === "replicated" && mode.value.replicas > 1 && user.startsWith(`${service.spec?.name}.`);
+    const used = Object.entries(users).flatMap(([user, id]) => (isSibling(user) ? [] : id));
+    return used.length > 0 ? [...new Set(used)] : path.nodeIds;
+  }
+
+  #describe({ path, nodePath }: StackPath, ids: string[]): string {
+    const nodes = ids.flatMap((id) => this.#view.node(id) ?? []);
+    const where = nodes.map(hostnameOf).join(", ") || "a node that was removed";
+    const remedy = nodes.some(acceptsTasks)
+      ? ""
+      : `: to run elsewhere, drain that node, copy the data to another one, and run creel up --reset-path ${path}`;
+    return `its data is in ${nodePath} on ${where}${remedy}`;
+  }
+}
+
+function restoredNodes(view: StoreView, task: TaskRecord): DataNodes | undefined {
+  const writer = view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer;
+  const homes = view
+    .of(BACKUP_RECORDS)
+    .list()
+    .flatMap(({ home, last }) =>
+      home && last && mountsFolder(task, last.volume) ? { home, last, ...findHome(view, home) } : [],
+    );
+  const limits = [...Map.groupBy(homes, ({ last }) => last.volume)].flatMap(([path, all]): DataNodes[] => {
+    const present = all.flatMap(({ node, hasDisk }) => (node && hasDisk && isReady(node) ? node.id : []));
+    const isInherited = writer !== undefined && all.some(({ last }) => last.writer !== writer);
+    const hasMoved = present.length > 0 && all.some(({ home, last }) => home.hostname !== last.hostname);
+    if (!isInherited && !hasMoved) return [];
+    const where = all.map(({ home }) => home.hostname).join(", ");
+    const text =
+      present.length > 0
+        ? `the data of ${path} is on ${where}`
+        : `the data of ${path} was on ${where}: restore its backup with creel backup restore ${path}, or accept the loss with creel backup run --accept ${path}`;
+    return [{ ids: new Set(present), text }];
+  });
+  return commonNodes(limits);
+}
+
+/** The same path on another node would be an empty mount point. */
+function dataDiskNode(view: StoreView, { id, spec }: Service, task: TaskRecord): DataNodes | undefined {
+  if (spec.mode?.$case !== "replicated" || spec.mode.value.replicas !== 1) return undefined;
+  return commonNodes(
+    policyOf(spec).data.written.map((mount) => {
+      const path = hostPathOf(mount);
+      const node = path && lastWrittenOn(view, id, path);
+      if (!node || hasLeft(node) || isDrained(node) || !fitsSpec(task.spec, node)) return undefined;
+      return {
+        ids: new Set([node.id]),
+        text: `its data is in ${path} on ${hostnameOf(node)}: to use that directory on another node, run creel volume adopt ${path} NODE`,
+      };
+    }),
+  );
+}

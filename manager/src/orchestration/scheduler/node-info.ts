@@ -1,0 +1,184 @@
+import type { Millis } from "@creel/shared";
+import { isDeviceKind } from "@creel/shared/devices";
+import type { GenericResource, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { couldNotStart, hasFailed, isWanted, occupiesNode, type TaskRecord } from "../../state/store/mod.ts";
+import { amountOn } from "./devices.ts";
+import { type Requirements, type Reservation, type ResourceAmount, reservationOf } from "./requirements.ts";
+
+/**
+ * A service avoids a node on which its tasks failed this often within the window. A task that the node could not start
+ * (no image, no device, no mount source) counts as this many failures.
+ */
+export const FAILURE_LIMIT = 5;
+export const FAILURE_WINDOW = 5 * 60_000;
+const NO_RESOURCES: GenericResource[] = Object.freeze([]) as unknown as GenericResource[];
+
+/** The resources in use on one node. */
+export class NodeInfo {
+  node: Node;
+  /** Whether the node was removed from the cluster. */
+  removed = false;
+  /** Number of wanted tasks. */
+  tasks = 0;
+  private readonly perService = new Map<string, number>();
+  /** Created on demand, as most nodes have none of these. */
+  private taken: Map<string, number> | undefined;
+  private takenNames: Map<string, Set<string>> | undefined;
+  private hostPorts: Map<string, number> | undefined;
+  private failures: Map<string, { at: Millis; weight: number }[]> | undefined;
+
+  constructor(node: Node) {
+    this.node = node;
+  }
+
+  /** Adds the task to the counts, or removes it with `sign` -1. */
+  count(task: TaskRecord, sign: 1 | -1): void {
+    if (hasFailed(task)) this.countFailure(task, sign);
+    if (!occupiesNode(task)) return;
+    this.take(reservationOf(task.group), task.genericResources, sign);
+    if (isWanted(task)) this.countWanted(task.serviceId, sign);
+  }
+
+  /** Reserves resources for a new task; returns the generic resources assigned to it. */
+  reserve(requirements: Requirements): GenericResource[] {
+    const assigned = this.pick(requirements);
+    this.take(requirements, assigned, 1);
+    this.countWanted(requirements.serviceId, 1);
+    return assigned;
+  }
+
+  release(requirements: Requirements, assigned: GenericResource[]): void {
+    this.take(requirements, assigned, -1);
+    this.countWanted(requirements.serviceId, -1);
+  }
+
+  countWanted(serviceId: string, sign: 1 | -1): void {
+    this.tasks += sign;
+    add(this.perService, serviceId, sign);
+  }
+
+  tasksOf(serviceId: string): number {
+    return this.perService.get(serviceId) ?? 0;
+  }
+
+  /** Whether the service has tasks here, or failed here recently. */
+  hasService(serviceId: string): boolean {
+    return this.perService.has(serviceId) || this.failures?.has(serviceId) === true;
+  }
+
+  hasResources(requirements: Requirements): boolean {
+    return this.has(requirements.amounts);
+  }
+
+  hasDevices({ devices }: Requirements): boolean {
+    return devices.length === 0 || this.has(devices.map((amount) => amountOn(this.node, amount)));
+  }
+
+  private has(amounts: ResourceAmount[]): boolean {
+    for (const { resource, count, names } of amounts) {
+      if (count > this.free(resource)) return false;
+      if (names?.some((name) => !this.freeNames(resource).includes(name))) return false;
+    }
+    return true;
+  }
+
+  private freeNames(kind: string): string[] {
+    const used = this.takenNames?.get(kind);
+    return (this.node.description?.resources?.named[kind]?.names ?? []).filter((name) => !used?.has(name));
+  }
+
+  /** The amount of the resource that is not reserved. */
+  free(resource: string): number {
+    return totalOf(this.node, resource) - (this.taken?.get(resource) ?? 0);
+  }
+
+  hasFreePorts(requirements: Requirements): boolean {
+    for (const port of requirements.hostPorts)
+      if (this.hostPorts?.has(port) || this.hasListener(port)) return false;
+    return true;
+  }
+
+  /** Whether a program of the node listens on the port, such as `8080/tcp`. */
+  private hasListener(port: string): boolean {
+    const listeners = this.node.description?.listeners ?? [];
+    return listeners.some((l) => l.address === "" && `${l.port}/${l.protocol}` === port);
+  }
+
+  /** The weight of the service's recent failures here if it reaches the limit, otherwise 0. */
+  manyFailures(serviceId: string, now: Millis): number {
+    let recent = 0;
+    for (const { at, weight } of this.failures?.get(serviceId) ?? [])
+      if (at > now - FAILURE_WINDOW) recent += weight;
+    return recent >= FAILURE_LIMIT ? recent : 0;
+  }
+
+  /** Selects generic resources for one more task, by name if the node names them. */
+  private pick({ amounts, devices }: Requirements): GenericResource[] {
+    let assigned = NO_RESOURCES;
+    const all =
+      devices.length === 0 ? amounts : [...amounts, ...devices.map((each) => amountOn(this.node, each))];
+    for (const { resource: kind, count, generic, names: wanted = [] } of all) {
+      if (!generic) continue;
+      const names = [...new Set([...wanted, ...this.freeNames(kind)])].slice(0, count);
+      assigned = [...assigned, { kind, count, names }];
+    }
+    return assigned;
+  }
+
+  private take({ amounts, hostPorts }: Reservation, generic: GenericResource[], sign: 1 | -1) {
+    for (const { resource, count } of amounts) {
+      this.taken ??= new Map();
+      add(this.taken, resource, sign * count);
+    }
+    for (const port of hostPorts) {
+      this.hostPorts ??= new Map();
+      add(this.hostPorts, port, sign);
+    }
+    for (const { kind, count, names } of generic) {
+      for (const name of names) this.takeName(kind, name, sign);
+      if (!isDeviceKind(kind)) continue;
+      this.taken ??= new Map();
+      add(this.taken, kind, sign * count);
+    }
+  }
+
+  private takeName(kind: string, name: string, sign: 1 | -1) {
+    this.takenNames ??= new Map();
+    const used = this.takenNames.get(kind) ?? new Set();
+    this.takenNames.set(kind, used);
+    if (sign > 0) used.add(name);
+    else used.delete(name);
+  }
+
+  private countFailure(task: TaskRecord, sign: 1 | -1) {
+    this.failures ??= new Map();
+    const known = this.failures.get(task.serviceId) ?? [];
+    const weight = failureWeight(task);
+    if (sign > 0) known.push({ at: task.statusAt, weight });
+    else
+      known.splice(
+        known.findIndex((failure) => failure.at === task.statusAt && failure.weight === weight),
+        1,
+      );
+    if (known.length > 0) this.failures.set(task.serviceId, known);
+    else this.failures.delete(task.serviceId);
+  }
+}
+
+/** How many failures a failed task counts as. */
+export function failureWeight(task: TaskRecord): number {
+  return couldNotStart(task) ? FAILURE_LIMIT : 1;
+}
+
+function totalOf({ description }: Node, resource: string): number {
+  const all = description?.resources;
+  if (resource === "cpu") return all?.nanoCpus ?? 0;
+  if (resource === "memory") return all?.memoryBytes ?? 0;
+  return all?.named[resource]?.names.length ?? all?.generic[resource] ?? 0;
+}
+
+function add(map: Map<string, number>, key: string, n: number) {
+  const sum = (map.get(key) ?? 0) + n;
+  if (sum === 0) map.delete(key);
+  else map.set(key, sum);
+}

@@ -1,0 +1,157 @@
+import { isDeepStrictEqual } from "node:util";
+import { isDeviceKind } from "@creel/shared/devices";
+import { type Feature, featuresOfTask } from "@creel/shared/features";
+import { type PortConfig, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
+import { isIngress, type StoreView, type TaskGroup } from "../../state/store/mod.ts";
+import { type Constraint, parseConstraint } from "./constraints.ts";
+
+/** An amount of `cpu` (in billionths), `memory` (in bytes) or a kind of generic resource. */
+export interface ResourceAmount {
+  resource: string;
+  count: number;
+  generic: boolean;
+  /** Generic resources that have to be among them. */
+  names?: string[] | undefined;
+}
+
+/** What a task reserves on its node. */
+export interface Reservation {
+  /** Reserved resources; amounts of 0 are left out. */
+  amounts: ResourceAmount[];
+  /** Likewise devices, whose kind and number may depend on the node. */
+  devices: ResourceAmount[];
+  /** Host-mode ports with a fixed number, such as `8080/tcp`. */
+  hostPorts: string[];
+}
+
+/** The nodes that have a task's data, and the words for the user. */
+export interface DataNodes {
+  ids: ReadonlySet<string>;
+  text: string;
+}
+
+/** The nodes that are in all of these; undefined if there are no conditions. */
+export function commonNodes(all: (DataNodes | undefined)[]): DataNodes | undefined {
+  const given = all.filter((each) => each !== undefined);
+  const [first] = given;
+  return (
+    first && {
+      ids: new Set([...first.ids].filter((id) => given.every(({ ids }) => ids.has(id)))),
+      text: given.map(({ text }) => text).join("; "),
+    }
+  );
+}
+
+/** What a task requires of its node. */
+export interface Requirements extends Reservation {
+  serviceId: string;
+  spec: TaskSpec;
+  /** Undefined if one of them is invalid: no node matches then. */
+  constraints: Constraint[] | undefined;
+  /** Plugins that the node's engine needs, such as `Volume/nfs`, `Log/local` or `Network/overlay`. */
+  plugins: string[];
+  /** What older releases would not run as it is meant. */
+  features: Feature[];
+  /** Whether the node has already been given a task of this service with the same spec. */
+  hasRunOn(nodeId: string): boolean;
+  /** Whether one of its networks is encrypted. */
+  encrypted: boolean;
+  /** Whether one of its networks has IPv6, including the ingress network. */
+  ipv6: boolean;
+  maxReplicas: number;
+  /** Any disk will do for its mounts. */
+  isCache: boolean;
+  /** The only suitable nodes for one task, because of its volumes. */
+  data?: DataNodes | undefined;
+}
+
+const reservationCache = new WeakMap<TaskTemplate, Reservation>();
+const constraintCache = new WeakMap<TaskSpec, Constraint[] | undefined>();
+
+/** The parts of a task group that determine its requirements. */
+export type TaskTemplate = Pick<TaskGroup, "serviceId" | "spec" | "ports">;
+
+export function requirementsOf(view: StoreView, template: TaskTemplate): Requirements {
+  const { serviceId, spec } = template;
+  return {
+    serviceId,
+    spec,
+    constraints: constraintsOf(spec),
+    plugins: pluginsOf(view, spec),
+    features: featuresOfTask(spec),
+    hasRunOn: (nodeId) =>
+      view
+        .recordsOnNode(nodeId)
+        .some(
+          (task) =>
+            task.serviceId === serviceId &&
+            task.state >= TaskState.TASK_STATE_ASSIGNED &&
+            isDeepStrictEqual(task.spec, spec),
+        ),
+    encrypted:
+      spec.networks.some(({ target }) => view.network(target)?.encrypted) ||
+      (template.ports.some(isIngress) && view.ingressNetwork()?.encrypted === true),
+    ipv6:
+      spec.networks.some(({ target }) => view.network(target)?.spec?.ipv6) ||
+      (template.ports.some(isIngress) && view.ingressNetwork()?.spec?.ipv6 === true),
+    ...reservationOf(template),
+    isCache: policyOf(view.service(serviceId)?.spec).data.isCache,
+    maxReplicas: spec.members ? 1 : (spec.placement?.maxReplicas ?? 0),
+  };
+}
+
+/** The spec's constraints; undefined if one of them is invalid. */
+export function constraintsOf(spec: TaskSpec): Constraint[] | undefined {
+  return constraintCache.getOrInsertComputed(spec, () => {
+    const parsed = (spec.placement?.constraints ?? []).map(parseConstraint);
+    return parsed.every((c) => "key" in c) ? parsed : undefined;
+  });
+}
+
+/** What each task of the group reserves; the result is cached. */
+export function reservationOf(group: TaskTemplate): Reservation {
+  return reservationCache.getOrInsertComputed(group, () => {
+    const all = amountsOf(group.spec);
+    const devices = all.filter(({ resource }) => isDeviceKind(resource));
+    return {
+      amounts: all.filter((amount) => !devices.includes(amount)),
+      devices,
+      hostPorts: hostPortsOf(group.ports),
+    };
+  });
+}
+
+function amountsOf({ reservations }: TaskSpec): ResourceAmount[] {
+  if (!reservations) return [];
+  return [
+    { resource: "cpu", count: reservations.nanoCpus, generic: false },
+    { resource: "memory", count: reservations.memoryBytes, generic: false },
+    ...Object.entries(reservations.generic).map(([resource, count]) => ({
+      resource,
+      count,
+      generic: true,
+      names: reservations.named.find(({ kind }) => kind === resource)?.names,
+    })),
+  ].filter(({ count }) => count > 0);
+}
+
+function hostPortsOf(ports: PortConfig[]): string[] {
+  return ports
+    .filter((p) => p.publishMode === "host" && p.publishedPort !== 0)
+    .map((p) => `${p.publishedPort}/${p.protocol}`);
+}
+
+function pluginsOf(view: StoreView, { container, logDriver, networks }: TaskSpec): string[] {
+  const plugins = new Set<string>();
+  for (const { type, volumeDriver } of container?.mounts ?? []) {
+    if (type === "volume" && volumeDriver !== "") plugins.add(`Volume/${volumeDriver}`);
+  }
+  const log = logDriver?.name ?? "";
+  if (log !== "" && log !== "none") plugins.add(`Log/${log}`);
+  for (const { target } of networks) {
+    const driver = view.network(target)?.spec?.driver ?? "";
+    if (driver !== "") plugins.add(`Network/${driver}`);
+  }
+  return [...plugins];
+}

@@ -1,0 +1,291 @@
+import { isNonEmpty, type Millis } from "@creel/shared";
+import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { policyOf } from "@creel/shared/policy";
+import { joinedServices } from "@creel/shared/stack";
+import { dataVolumes, isHolding } from "../../state/locations/mod.ts";
+import {
+  type ChangeSet,
+  changesOf,
+  couldNotStart,
+  inBatches,
+  isWanted,
+  occupiesNode,
+  type StoreView,
+  stackOf,
+  type TaskGroup,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { noSuitableNode } from "./explanation.ts";
+import { findRejectingFilter } from "./filters.ts";
+import { besideNeighbours } from "./neighbours.ts";
+import { oldest, Pending, type PendingTasks } from "./pending.ts";
+import { placeTasks } from "./placement.ts";
+import { type Requirements, requirementsOf } from "./requirements.ts";
+import { Usage } from "./usage.ts";
+import { VolumePlacement } from "./volumes.ts";
+import { assignWoken } from "./woken.ts";
+
+/** Most assignments in one round, which then takes about 20 ms and leaves time for the leader's other work. */
+const MAX_ASSIGNMENTS = 10_000;
+
+/** One scheduling round. `wakeAt`: when to run the next one although nothing has changed. */
+type Scheduler = (
+  view: StoreView,
+  changed: ChangeSet,
+  context: { now: Millis },
+) => { actions: Action[]; wakeAt?: Millis };
+
+/** Finds the earlier task whose container a task would restart. */
+type ContainerSource = (view: StoreView, task: TaskRecord) => TaskRecord | undefined;
+
+/** Assigns pending tasks to nodes, or records why no node is suitable. */
+export function scheduler(containerSource: ContainerSource = () => undefined): Scheduler {
+  const usage = new Usage();
+  const pending = new Pending();
+  /** When tasks that wait for the rest of their stack are due. */
+  let deferredUntil = Number.POSITIVE_INFINITY;
+  return (view, changed, { now }) => {
+    usage.sync(view, changed);
+    pending.sync(view, changed);
+    if (mayFreeResources(changed) || deferredUntil <= now) {
+      pending.retry();
+      deferredUntil = Number.POSITIVE_INFINITY;
+    }
+    if (changed.tasks.size > 0) pending.retry(({ spec }) => joinedServices(spec.container).length > 0);
+    const round = { view, usage, volumes: new VolumePlacement(view), now, containerSource };
+    const assignments: TaskAssignment[] = [];
+    for (const [group, tasks] of pending.take()) {
+      const until = round.volumes.waitsUntil(oldest(tasks));
+      if (until > now) {
+        deferredUntil = Math.min(deferredUntil, until);
+        continue;
+      }
+      const batch = assign(round, group, tasks, MAX_ASSIGNMENTS - assignments.length);
+      for (const assignment of batch.assignments) assignments.push(assignment);
+      if (!batch.complete) pending.putBack(group);
+      if (assignments.length >= MAX_ASSIGNMENTS) break;
+    }
+    const actions = inBatches(assignments).map(
+      (batch): Action => ({ kind: { $case: "assignTasks", value: { tasks: batch } } }),
+    );
+    const wakeAt = pending.done ? deferredUntil : now;
+    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  };
+}
+
+/** Whether a change may have freed resources, so that pending tasks fit. */
+function mayFreeResources(changed: ChangeSet): boolean {
+  if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
+  if (changesOf(STACK_RECORDS, changed).length > 0) return true;
+  if (changesOf(BACKUP_RECORDS, changed).some(({ before }) => before?.home)) return true;
+  const holds = (operation: Operation | undefined) => operation !== undefined && isHolding(operation);
+  if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
+  // the label of volumes that are only caches may have been added
+  for (const { before, after } of changed.services.values())
+    if (
+      before &&
+      after &&
+      (policyOf(after.spec).data.isCache ||
+        policyOf(after.spec).data.volumes.length < policyOf(before.spec).data.volumes.length)
+    )
+      return true;
+  for (const { before, after } of changed.tasks.values()) {
+    if (!before || !occupiesNode(before)) continue;
+    if (!after || !occupiesNode(after) || (isWanted(before) && !isWanted(after))) return true;
+  }
+  return false;
+}
+
+/** Assignments for tasks of one group. `complete` is false if the limit was reached. */
+interface AssignmentBatch {
+  assignments: TaskAssignment[];
+  complete: boolean;
+}
+
+/** What one round of the scheduler works with. */
+interface Round {
+  view: StoreView;
+  usage: Usage;
+  volumes: VolumePlacement;
+  containerSource: ContainerSource;
+  now: Millis;
+}
+
+function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: number): AssignmentBatch {
+  const requirements = requirementsOf(round.view, group);
+  // Either all tasks of a group have a preset node (global services), or none has. The same holds for volumes.
+  const first = oldest(tasks);
+  if (first.nodeId !== "")
+    return assignEach(tasks, limit, (task) =>
+      assignToPresetNode(
+        round.usage,
+        { ...requirements, data: besideNeighbours(round.view, task, round.volumes.nodesFor(task)) },
+        task,
+      ),
+    );
+  return dataVolumes(round.view, first).length > 0 ||
+    round.volumes.isJoined(first) ||
+    round.volumes.hasNodePaths(first)
+    ? assignToVolumes(round, requirements, tasks, limit)
+    : assignFreely(round, requirements, tasks, limit);
+}
+
+function assignFreely(
+  round: Round,
+  requirements: Requirements,
+  tasks: PendingTasks,
+  limit: number,
+): AssignmentBatch {
+  const woken = assignWoken(round, requirements, oldest(tasks));
+  if (woken) return { assignments: [woken], complete: tasks.size === 1 };
+  const restarts = tasks
+    .values()
+    .take(limit)
+    .flatMap((task) => assignToContainer(round, requirements, task))
+    .toArray();
+  if (restarts.length > 0) return { assignments: restarts, complete: restarts.length === tasks.size };
+  return assignToBestNodes(round, requirements, tasks, limit);
+}
+
+/** Assigns the successor of a task that has exited to the node with its container, if that node still suits it. */
+function assignToContainer(
+  { view, usage, now, containerSource }: Round,
+  requirements: Requirements,
+  task: TaskRecord,
+): TaskAssignment[] {
+  const source = task.madeBy?.kind === CauseKind.CAUSE_RESTART ? containerSource(view, task) : undefined;
+  const restarts = source && source.id === task.madeBy?.subject && !couldNotStart(source);
+  const nodeId = restarts ? source.nodeId : nodeInDocker(view, task);
+  if (!nodeId || usage.node(nodeId)?.manyFailures(task.serviceId, now)) return [];
+  const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
+  return typeof result === "string" ? [] : [result];
+}
+
+/** The first task of a migrated replica gets the files of Docker's container, on that container's node. */
+function nodeInDocker(view: StoreView, { serviceId, slot, madeBy }: TaskRecord): string | undefined {
+  const service = view.service(serviceId);
+  const origin = view.of(DOCKER_ORIGINS).get(stackOf(service) ?? "");
+  if (!origin || origin.returned || service?.previousSpec || madeBy?.kind !== CauseKind.CAUSE_MODE)
+    return undefined;
+  return origin.plan?.containers.find(
+    ({ layer, nodeId }) => layer?.replica === `${service?.spec.name}.${slot || nodeId}`,
+  )?.nodeId;
+}
+
+/** `place` returns a task's assignment, or the reason why there is none. */
+function assignEach(
+  tasks: PendingTasks,
+  limit: number,
+  place: (task: TaskRecord) => TaskAssignment | string,
+): AssignmentBatch {
+  const assignments: TaskAssignment[] = [];
+  for (const task of tasks.values()) {
+    if (assignments.length >= limit) return { assignments, complete: false };
+    const result = place(task);
+    if (typeof result !== "string") assignments.push(result);
+    else if (task.err !== result) assignments.push(refusal(task, result));
+  }
+  return { assignments, complete: true };
+}
+
+function assignToBestNodes(
+  { view, usage, now }: Round,
+  requirements: Requirements,
+  tasks: PendingTasks,
+  limit: number,
+): AssignmentBatch {
+  const batch: TaskRecord[] = [];
+  for (const task of tasks.values()) {
+    if (batch.length >= limit) break;
+    batch.push(task);
+  }
+  const complete = batch.length === tasks.size;
+  const restoreCounts = excludeReplacedTasks(view, usage, batch);
+  const ids = batch.map((task) => task.id);
+  const { placements, err } = placeTasks(usage, requirements, ids, now);
+  restoreCounts();
+  const assignments: TaskAssignment[] = placements.map((placement, i) => ({
+    taskId: ids[i]!,
+    err: "",
+    ...placement,
+  }));
+  if (err === "") return { assignments, complete };
+  for (const task of [...tasks.values()].slice(placements.length)) {
+    if (task.err === err) continue;
+    if (assignments.length >= limit) return { assignments, complete: false };
+    assignments.push(refusal(task, err));
+  }
+  return { assignments, complete: true };
+}
+
+/**
+ * Assigns each task to a node that has its data. Replicas that start together get a new volume on each of their nodes, unless
+ * another service mounts it too.
+ */
+function assignToVolumes(
+  { view, usage, volumes, now }: Round,
+  requirements: Requirements,
+  tasks: PendingTasks,
+  limit: number,
+): AssignmentBatch {
+  const restoreCounts = excludeReplacedTasks(view, usage, [...tasks.values()]);
+  const batch = assignEach(tasks, limit, (task) => {
+    const needs = { ...requirements, data: besideNeighbours(view, task, volumes.nodesFor(task)) };
+    const migrated = assignToPresetNode(usage, needs, {
+      id: task.id,
+      nodeId: nodeInDocker(view, task) ?? "",
+    });
+    const { placements, err } =
+      typeof migrated === "string"
+        ? placeTasks(usage, needs, [task.id], now)
+        : { placements: [migrated], err: "" };
+    if (!placements[0]) return err;
+    if (task.spec.members || volumes.isShared(task)) volumes.claim(task, placements[0].nodeId);
+    return { taskId: task.id, err: "", ...placements[0] };
+  });
+  restoreCounts();
+  for (const { taskId, nodeId } of batch.assignments)
+    if (nodeId !== "") volumes.claim(tasks.get(taskId)!, nodeId);
+  return batch;
+}
+
+function refusal(task: TaskRecord, err: string): TaskAssignment {
+  return { taskId: task.id, nodeId: "", err, genericResources: [] };
+}
+
+/** Assigns the task to its preset node, or returns the reason why that is not possible. */
+function assignToPresetNode(
+  usage: Usage,
+  requirements: Requirements,
+  task: Pick<TaskRecord, "id" | "nodeId">,
+): TaskAssignment | string {
+  const info = usage.node(task.nodeId);
+  if (!info) return "no suitable node";
+  if (findRejectingFilter(requirements, info)) return noSuitableNode(requirements, [info]);
+  const genericResources = usage.reserve(info, requirements, task.id);
+  return { taskId: task.id, nodeId: task.nodeId, err: "", genericResources };
+}
+
+/**
+ * Excludes tasks that are about to be replaced from the counts used for spreading. Otherwise updates would fill the
+ * nodes that are updated last. Returns a function that restores the counts.
+ */
+function excludeReplacedTasks(view: StoreView, usage: Usage, tasks: TaskRecord[]): () => void {
+  const replacements = tasks.filter((t) => t.madeBy?.kind !== CauseKind.CAUSE_MODE);
+  if (!isNonEmpty(replacements)) return () => {};
+  const slots = new Set(replacements.map((t) => t.slot));
+  const serviceId = replacements[0].serviceId;
+  const excluded = view
+    .recordsOfService(serviceId)
+    .filter((t) => slots.has(t.slot) && isWanted(t) && occupiesNode(t))
+    .flatMap((t) => usage.node(t.nodeId) ?? []);
+  for (const info of excluded) usage.countWanted(info, serviceId, -1);
+  return () => {
+    for (const info of excluded) usage.countWanted(info, serviceId, 1);
+  };
+}

@@ -1,0 +1,338 @@
+import { isNonEmpty, type Millis, minOf } from "@creel/shared";
+import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
+import { hostnameOf } from "@creel/shared/node-name";
+import { policyOf } from "@creel/shared/policy";
+import { joinedServices } from "@creel/shared/stack";
+import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
+import {
+  createdOn,
+  dataVolumes,
+  failsOver,
+  isHolding,
+  isOnEachNode,
+  Locations,
+  newCopy,
+  nodePathsOf,
+  replacedCopies,
+  replacementOf,
+  replacementText,
+  restoreOffer,
+  stateOf,
+  userName,
+} from "../../state/locations/mod.ts";
+import {
+  acceptsTasks,
+  isDown,
+  isLive,
+  isPerNode,
+  occupiesNode,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
+import { DirectoryPlacement } from "./directories.ts";
+import { fitsSpec } from "./filters.ts";
+import { ownerOf, placesForNewMember } from "./members.ts";
+import { commonNodes, type DataNodes } from "./requirements.ts";
+
+/** Clients create the services of a stack one after another: after this pause, the last one is taken to exist. */
+const STACK_PAUSE_MS = 1_500;
+const MAX_STACK_WAIT_MS = 30_000;
+
+/** Decides which nodes a task may run on because of its volumes, during one round of the scheduler. */
+export class VolumePlacement {
+  readonly #view: StoreView;
+  /** Copies that the tasks which were assigned in this round will create. */
+  readonly #claims = new Map<string, VolumeCopy[]>();
+  /** The ids of a service and a node, for the members that were assigned in this round. */
+  readonly #members = new Set<string>();
+  readonly #companions = new Map<string, Service[]>();
+
+  readonly #paths: DirectoryPlacement;
+
+  #joining: Service[] | undefined;
+
+  constructor(view: StoreView) {
+    this.#view = view;
+    this.#paths = new DirectoryPlacement(view);
+  }
+
+  /** The nodes with the task's data, or on which its new volumes are to be; undefined if any node will do. */
+  nodesFor(task: TaskRecord): DataNodes | undefined {
+    const service = this.#view.service(task.serviceId);
+    const isNew = dataVolumes(this.#view, task).some((name) => this.#copiesOf(name).length === 0);
+    const ofVolumes = commonNodes([
+      this.#nodesOfVolumes(task),
+      isNew && task.nodeId === "" ? nodeOfAnonymousVolumes(this.#view, task) : undefined,
+    ]);
+    return service ? this.#paths.nodesFor(service, task, ofVolumes) : ofVolumes;
+  }
+
+  /** Whether a host directory ties the task to a node, now or once it is assigned. */
+  hasNodePaths(task: TaskRecord): boolean {
+    const service = this.#view.service(task.serviceId);
+    if (!service) return false;
+    return (
+      nodePathsOf(this.#view, service, task.spec).length > 0 ||
+      this.#paths.nodesFor(service, task) !== undefined
+    );
+  }
+
+  #nodesOfVolumes(task: TaskRecord): DataNodes | undefined {
+    const service = this.#view.service(task.serviceId);
+    const names = dataVolumes(this.#view, task);
+    if (!service) return undefined;
+    if (names.length === 0)
+      return this.isJoined(task) && !isPerNode(service) && joinedServices(task.spec.container).length === 0
+        ? this.#nodesForNew(service)
+        : undefined;
+    const hold = names.flatMap((name) => this.#holdOf(name, service, task) ?? [])[0];
+    if (hold) return { ids: new Set(), text: replacementText(this.#view, hold) };
+    const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
+    return commonNodes(located) ?? (isPerNode(service) ? undefined : this.#nodesForNew(service));
+  }
+
+  /** The operation during which the task may not use the volume. That on another member's copy may be waiting for this one. */
+  #holdOf(name: string, service: Service, task: TaskRecord): Operation | undefined {
+    const operation = replacementOf(this.#view, name);
+    if (!operation || !isHolding(operation)) return undefined;
+    if (!task.spec.members) return operation;
+    const copies = this.#copiesOf(name);
+    const isOwn = (copy: VolumeCopy) => ownerOf(copy, service) === task.slot;
+    const replaced = replacedCopies(operation, copies);
+    const isOthers =
+      operation.kind === "move" ? !replaced.some(isOwn) : copies.some(isOwn) && !replaced.some(isOwn);
+    return isOthers ? undefined : operation;
+  }
+
+  /** Whether the task shares namespaces with other services. One that they join goes where they can follow. */
+  isJoined({ serviceId }: TaskRecord): boolean {
+    const service = this.#view.service(serviceId);
+    return service !== undefined && this.#neighboursOf(service).length > 0;
+  }
+
+  /** The services of its stack that share namespaces with it, also those that a deployment has yet to create. */
+  #neighboursOf(service: Service): Service[] {
+    const stack = stackOf(service);
+    if (stack === undefined) return [];
+    const joins = ({ spec }: Service) => joinedServices(spec?.task?.container);
+    this.#joining ??= this.#view.services().filter((each) => joins(each).length > 0);
+    const joining = [...this.#joining, ...comingServices(this.#view, service)];
+    return [
+      ...joining.filter((other) => joins(other).includes(service.spec.name)),
+      ...joins(service).flatMap((name) => this.#view.serviceByName(name) ?? []),
+    ];
+  }
+
+  /** The task will create its volumes on this node, unless they are there. */
+  claim(task: TaskRecord, nodeId: string): void {
+    const service = this.#view.service(task.serviceId);
+    if (service) this.#paths.claim(service, task, nodeId);
+    if (task.spec.members) this.#members.add(`${task.serviceId} ${nodeId}`);
+    for (const name of dataVolumes(this.#view, task)) {
+      if (this.#copiesOf(name).some((copy) => copy.nodeId === nodeId)) continue;
+      this.#claims.set(name, [...(this.#claims.get(name) ?? []), newCopy(this.#view.node(nodeId)!)]);
+    }
+  }
+
+  /** Whether other services mount one of the task's volumes. Then its replicas do not get a volume each. */
+  isShared({ serviceId }: TaskRecord): boolean {
+    const service = this.#view.service(serviceId);
+    return service !== undefined && this.#companionsOf(service).length > 1;
+  }
+
+  /** Until when a task with a new volume waits for further services of its stack, which may mount it too. */
+  waitsUntil(task: TaskRecord): Millis {
+    const service = this.#view.service(task.serviceId);
+    const stack = stackOf(service);
+    const isNew = (name: string) => this.#copiesOf(name).length === 0;
+    if (!service || isPerNode(service) || stack === undefined || !dataVolumes(this.#view, task).some(isNew))
+      return 0;
+    // its further services are known
+    if (currentDeployment(this.#view, stack)) return 0;
+    const createdAt = (each: Service) => each.meta?.createdAt ?? 0;
+    const last = this.#view
+      .services()
+      .reduce((time, each) => (stackOf(each) === stack ? Math.max(time, createdAt(each)) : time), 0);
+    return Math.min(last + STACK_PAUSE_MS, createdAt(service) + MAX_STACK_WAIT_MS);
+  }
+
+  #copiesOf(name: string): VolumeCopy[] {
+    return [...Locations.of(this.#view).copiesOf(name), ...(this.#claims.get(name) ?? [])];
+  }
+
+  /** The nodes where the task finds its data in one volume; undefined if there is no data. */
+  #locate(name: string, service: Service, task: TaskRecord): DataNodes | undefined {
+    const view = this.#view;
+    const all = this.#copiesOf(name);
+    const user = userName(service, task);
+    const own = all.filter((copy) => Object.hasOwn(copy.users, user));
+    if (isPerNode(service)) {
+      const here = all.filter(({ nodeId }) => nodeId === task.nodeId);
+      return here.length === 0 ? undefined : describe(view, name, here);
+    }
+    if (task.spec.members && !isTemplated(task, name)) return this.#locateForMember(name, service, task);
+    if (own.length > 0) return describe(view, name, own);
+    const ofServices = all.filter((copy) => !isOnlyOfGlobals(copy));
+    const copies = ofServices.length > 0 ? ofServices : all;
+    // Names count only where the cluster has no record: for volumes that a user has made, and for further replicas.
+    const mode = service.spec?.mode;
+    const isFurtherReplica = mode?.$case === "replicated" && mode.value.replicas > 1 && !this.isShared(task);
+    const isUnrecorded = (node: Node) =>
+      createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
+    const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
+    const candidates = [...copies, ...(isFurtherReplica ? named : oldest(named, name, task)).map(newCopy)];
+    return candidates.length === 0 ? undefined : describe(view, name, candidates);
+  }
+
+  /** A member never gets the data of another one. */
+  #locateForMember(name: string, service: Service, task: TaskRecord): DataNodes | undefined {
+    const view = this.#view;
+    const recorded = Locations.of(view).copiesOf(name);
+    const own = recorded.filter((copy) => ownerOf(copy, service) === task.slot);
+    if (own.length > 0) return describe(view, name, own);
+    const { data, nodes } = placesForNewMember(view, name, { service, task }, recorded);
+    const unclaimed = data.filter(({ nodeId }) => !this.#members.has(`${service.id} ${nodeId}`));
+    if (unclaimed.length > 0) return describe(view, name, unclaimed);
+    const text = `it needs a node of its own, and volume ${name} has another member's data there`;
+    return nodes.length === view.nodes().length
+      ? undefined
+      : { ids: new Set(nodes.map(({ id }) => id)), text };
+  }
+
+  /** For a service whose volumes are all new: the nodes that also suit the services which share volumes with it. */
+  #nodesForNew(service: Service): DataNodes | undefined {
+    const companions = this.#companionsOf(service);
+    if (companions.length < 2) return undefined;
+    const narrow = (nodes: Node[], test: (node: Node) => boolean) =>
+      nodes.some(test) ? nodes.filter(test) : nodes;
+    let nodes = this.#view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec.task, node));
+    for (const { source } of companions.flatMap(({ spec }) => policyOf(spec).data.volumes)) {
+      const copies = this.#copiesOf(source);
+      nodes = narrow(nodes, (node) =>
+        copies.length > 0
+          ? copies.some(({ nodeId }) => nodeId === node.id)
+          : createdOn(node, source) !== undefined,
+      );
+    }
+    for (const other of companions.filter(
+      (each) => each !== service && this.#neighboursOf(each).length > 0,
+    )) {
+      const tasks = this.#view
+        .recordsOfService(other.id)
+        .filter((task) => isLive(task) && occupiesNode(task));
+      nodes = narrow(nodes, (node) => tasks.some(({ nodeId }) => nodeId === node.id));
+    }
+    for (const tied of companions.flatMap((each) => this.#paths.recordedByStack(each) ?? []))
+      nodes = narrow(nodes, ({ id }) => tied.ids.has(id));
+    for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec.task, node));
+    if (nodes.length === 0) return undefined;
+    const others = companions.filter((each) => each !== service).map(({ spec }) => spec.name);
+    return {
+      ids: new Set(nodes.map(({ id }) => id)),
+      text: `it must run on the same node as ${others.join(", ")} to share volumes`,
+    };
+  }
+
+  /** The service, and those that share volumes or namespaces with it, also by way of others. */
+  #companionsOf(service: Service): Service[] {
+    const known = this.#companions.get(service.id);
+    if (known) return known;
+    // by name, since a service may be there both as it is and as it will be
+    const byName = new Map([[service.spec.name, service]]);
+    const coming = comingServices(this.#view, service);
+    const sharing = ({ source }: { source: string }) => [
+      ...coming.filter(({ spec }) => policyOf(spec).data.volumes.some((mount) => mount.source === source)),
+      ...Locations.of(this.#view).servicesOf(source),
+    ];
+    for (const each of byName.values())
+      for (const other of [...policyOf(each.spec).data.volumes.flatMap(sharing), ...this.#neighboursOf(each)])
+        if (!isPerNode(other) && !byName.has(other.spec.name)) byName.set(other.spec.name, other);
+    const found = [...byName.values()];
+    this.#companions.set(service.id, found);
+    return found;
+  }
+}
+
+/**
+ * Of the nodes with a volume of this name that suit the task, those where it was created first: a later one is usually an empty
+ * one that a command on the wrong node has made.
+ */
+function oldest(nodes: Node[], name: string, task: TaskRecord): Node[] {
+  const suitable = nodes.filter((node) => fitsSpec(task.spec, node));
+  const first = minOf(suitable.map((node) => createdOn(node, name)!));
+  return suitable.length === 0 ? nodes : suitable.filter((node) => createdOn(node, name) === first);
+}
+
+/** The node on which a task can take over the anonymous volumes of the previous one of its slot; undefined if there is none. */
+function nodeOfAnonymousVolumes(view: StoreView, task: TaskRecord): DataNodes | undefined {
+  const isNamed = ({ spec }: TaskRecord) =>
+    spec.container?.mounts.some(({ volumeLabels }) => ANONYMOUS_LABEL in volumeLabels);
+  if (!isNamed(task)) return undefined;
+  const previous = view
+    .recordsOfService(task.serviceId)
+    .filter(({ slot, containerId }) => slot === task.slot && containerId !== "")
+    .sort((a, b) => a.createdAt - b.createdAt)
+    .at(-1);
+  const node = previous && !isNamed(previous) ? view.node(previous.nodeId) : undefined;
+  return node && acceptsTasks(node) && fitsSpec(task.spec, node)
+    ? { ids: new Set([node.id]), text: `its anonymous volumes are on ${hostnameOf(node)}` }
+    : undefined;
+}
+
+/** The other services of its stack that a deployment has yet to create or update, as they will be. */
+function comingServices(view: StoreView, service: Service): Service[] {
+  const deployment = currentDeployment(view, stackOf(service));
+  const steps = deployment?.steps.filter(({ changes, attempts }) => changes && attempts === 0) ?? [];
+  return contentOf(view, deployment?.content ?? "")
+    .services.filter(
+      ({ spec }) => spec.name !== service.spec.name && steps.some((step) => step.service === spec.name),
+    )
+    .map(({ spec }) => Service.fromPartial({ id: spec.name, spec }));
+}
+
+/** Whether a template has given the volume its name, which then is the task's alone. */
+function isTemplated({ spec }: TaskRecord, name: string): boolean {
+  return !spec.container.mounts.some(({ source }) => source === name);
+}
+
+function isOnlyOfGlobals({ users }: VolumeCopy): boolean {
+  const names = Object.keys(users);
+  return names.length > 0 && names.every(isOnEachNode);
+}
+
+/** The nodes that have these copies; the text says what to do if none of them can be used. */
+function describe(view: StoreView, name: string, copies: VolumeCopy[]): DataNodes {
+  const present = copies.filter((copy) => stateOf(view, name, copy) === "present");
+  const ids = new Set(present.map(({ nodeId }) => nodeId));
+  if (!isNonEmpty(present)) {
+    const offer = restoreOffer(view, name, copies[0]!);
+    return { ids, text: `${missingText(view, name, copies[0]!)}${offer && `; or ${offer}`}` };
+  }
+  const otherwise =
+    restoreOffer(view, name, present[0]) ||
+    "remove it with creel node rm --force to start with an empty volume";
+  const advice = failsOver(view, name, present[0])
+    ? "it has automatic failover (see creel failover ls)"
+    : `start it, or ${otherwise}`;
+  const remedy = present.every(({ nodeId }) => isDown(view.node(nodeId))) ? `, which is down: ${advice}` : "";
+  return {
+    ids,
+    text: `the data of volume ${name} is on ${present.map((c) => c.hostname).join(", ")}${remedy}`,
+  };
+}
+
+function missingText(view: StoreView, name: string, copy: VolumeCopy): string {
+  const was = `the data of volume ${name} was on ${copy.hostname}`;
+  const adopt = (node: string) => `creel volume adopt ${name} ${node}`;
+  switch (stateOf(view, name, copy)) {
+    case "node removed":
+      return `${was}, which was removed from the cluster: rejoin that node, or use a restored or empty volume on another node: ${adopt("NODE")}`;
+    case "replaced":
+      return `${was}, where the volume has since been recreated; to use the new one: ${adopt(copy.hostname)}`;
+    default:
+      return `${was}, which has no such volume now: restore it, or accept an empty one, and run ${adopt(copy.hostname)}`;
+  }
+}

@@ -1,0 +1,175 @@
+import { append, type Millis } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Rotation, Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { currentDeployment } from "@creel/shared/kinds/deployment";
+import { type Verdict, verdictOf } from "../diagnostics/causes/verdict.ts";
+import {
+  isSameServiceSpec,
+  keepCompletedTasks,
+  pinnedRevisions,
+  SECRETS_AND_CONFIGS,
+  type SecretOrConfigKind,
+  servicesUsing,
+} from "../state/secrets-and-configs.ts";
+import { isFinished, isJob, type StoreView, stackOf } from "../state/store/mod.ts";
+import { rollBack } from "./loops/actions.ts";
+import type { Loop } from "./loops/loop.ts";
+
+/** A staged value reaches the remaining services when no service of its stack has changed for so long: the client is gone. */
+const STAGED_PAUSE_MS = 15_000;
+const MAX_STAGED_MS = 600_000;
+
+/**
+ * Finishes rotations of secrets and configs: a rotation is completed when all services use the new revision, and undone
+ * for all services when the update of one fails. Removes revisions that are no longer used.
+ */
+export const secretRotation: Loop = (view, _changed, { now }) => {
+  const actions: Action[] = [];
+  let wakeAt = Number.POSITIVE_INFINITY;
+  for (const kind of SECRETS_AND_CONFIGS) {
+    for (const object of kind.all(view)) {
+      const { rotation } = object;
+      if (rotation?.state === "rotating") append(actions, advance(view, kind, object, rotation, now));
+      else if (rotation?.state === "staged") {
+        const until = stagedUntil(view, kind, object, rotation);
+        const due = advanceStaged(view, kind, object, rotation, now, until <= now);
+        if (due.length === 0) wakeAt = Math.min(wakeAt, until);
+        append(actions, due);
+      } else if (object.revisions.length > 1 && !currentDeployment(view, stackOf(object)))
+        append(actions, removeUnused(view, kind, object));
+    }
+  }
+  return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+};
+
+/** Until when the services of the stack are left to take a staged value with their own updates. */
+function stagedUntil(
+  view: StoreView,
+  kind: SecretOrConfigKind,
+  object: Secret,
+  { to, startedAt }: Rotation,
+): Millis {
+  const stack = view.services().filter((service) => stackOf(service) === stackOf(object));
+  if (stack.every(({ spec }) => pinnedRevisions(kind, spec, object.id).every((revision) => revision === to)))
+    return 0;
+  const lastChange = stack.reduce((last, { meta }) => Math.max(last, meta?.updatedAt ?? 0), startedAt);
+  return Math.min(lastChange + STAGED_PAUSE_MS, startedAt + MAX_STAGED_MS);
+}
+
+function advanceStaged(
+  view: StoreView,
+  kind: SecretOrConfigKind,
+  object: Secret,
+  rotation: Rotation,
+  now: Millis,
+  isDue: boolean,
+): Action[] {
+  const updated = servicesUsing(view, kind, object.id).filter(
+    ({ updateStatus }) => (updateStatus?.startedAt ?? 0) >= rotation.startedAt,
+  );
+  const undo = undoIfFailed(view, kind, object, updated, now);
+  if (undo.length > 0 || !isDue) return undo;
+  const rotating = setRevision(object, rotation.to, { ...rotation, state: "rotating" });
+  const behind = (service: Service) =>
+    pinnedRevisions(kind, service.spec, object.id).some((n) => n !== rotation.to);
+  return servicesUsing(view, kind, object.id).some(behind)
+    ? [rotating, ...keepCompletedTasks(view, kind, object.id)]
+    : [rotating];
+}
+
+function advance(
+  view: StoreView,
+  kind: SecretOrConfigKind,
+  object: Secret,
+  rotation: Rotation,
+  now: Millis,
+): Action[] {
+  const services = servicesUsing(view, kind, object.id);
+  const undo = undoIfFailed(view, kind, object, services, now);
+  if (undo.length > 0 || !services.every((service) => isUpdated(view, service, rotation, now))) return undo;
+  return [setRevision(object, rotation.to, { ...rotation, state: "completed", completedAt: now })];
+}
+
+/** Undoes the rotation if it has failed for one of these services. What has changed together with the value goes back with it. */
+function undoIfFailed(
+  view: StoreView,
+  kind: SecretOrConfigKind,
+  object: Secret,
+  services: Service[],
+  now: Millis,
+): Action[] {
+  const rotation = object.rotation!;
+  for (const service of services) {
+    const failure = failureOf(view, service, pinnedRevisions(kind, service.spec, object.id), rotation, now);
+    if (failure === undefined) continue;
+    const message = `service ${service.spec.name}: ${failure}`;
+    const text = `rotation of ${kind.name} ${object.spec?.name} undone: ${message}`;
+    const status = { state: "rollback_started", startedAt: now, completedAt: 0, message: text } as const;
+    const changedTogether = ({ spec, previousSpec, jobStatus }: Service) =>
+      jobStatus === undefined &&
+      pinnedRevisions(kind, spec, object.id).includes(rotation.to) &&
+      pinnedRevisions(kind, previousSpec, object.id).includes(rotation.from) &&
+      !isSameServiceSpec(spec, previousSpec);
+    return [
+      ...servicesUsing(view, kind, object.id)
+        .filter(changedTogether)
+        .map((each) => rollBack(each, status)),
+      setRevision(object, rotation.from, { ...rotation, state: "undone", completedAt: now, message }),
+      ...keepCompletedTasks(view, kind, object.id),
+    ];
+  }
+  return [];
+}
+
+function verdictOn(view: StoreView, service: Service, { startedAt }: Rotation, now: Millis): Verdict {
+  return verdictOf(view, service, now, { since: startedAt, timeoutMs: -1, failsWithRollback: "begun" });
+}
+
+/** Why the service does not change to the new revision; undefined if it did, or may still do so. */
+function failureOf(
+  view: StoreView,
+  service: Service,
+  revisions: number[],
+  rotation: Rotation,
+  now: Millis,
+): string | undefined {
+  // one that is stuck for a reason of its own, such as a lack of room, says nothing about the value
+  const { state, cause } = verdictOn(view, service, rotation, now);
+  if (state !== "paused" && state !== "rolled-back")
+    return revisions.some((revision) => revision !== rotation.to)
+      ? "it was rolled back to the previous revision"
+      : undefined;
+  return [service.updateStatus?.message, cause?.task?.err].filter(Boolean).join(": ");
+}
+
+/** Jobs are not run again for a rotation; their next tasks use the new value. */
+function isUpdated(view: StoreView, service: Service, rotation: Rotation, now: Millis): boolean {
+  return isJob(service) || verdictOn(view, service, rotation, now).isReplaced;
+}
+
+function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret): Action[] {
+  const used = new Set([object.revision]);
+  for (const service of servicesUsing(view, kind, object.id)) {
+    for (const revision of pinnedRevisions(kind, service.spec, object.id)) used.add(revision);
+    // a rollback restores a program together with the value that was deployed for it
+    if (!isSameServiceSpec(service.spec, service.previousSpec))
+      for (const revision of pinnedRevisions(kind, service.previousSpec, object.id)) used.add(revision);
+    for (const task of view.recordsOfService(service.id)) {
+      if (isFinished(task)) continue;
+      for (const ref of kind.refs(task.spec)) if (ref.id === object.id) used.add(ref.revision);
+    }
+  }
+  const unused = object.revisions.map(({ number }) => number).filter((number) => !used.has(number));
+  return unused.length === 0 ? [] : [forget(kind, object, unused)];
+}
+
+/** Deletes revisions; the services keep those that they are pinned to. */
+function forget(kind: SecretOrConfigKind, object: Secret, numbers: number[]): Action {
+  const revisions = object.revisions.filter(({ number }) => !numbers.includes(number));
+  return kind.put({ ...object, revisions }, object.meta?.version ?? 0);
+}
+
+function setRevision({ id, meta }: Secret, revision: number, rotation: Rotation): Action {
+  const value = { id, revision, add: undefined, forget: [], rotation, ifVersion: meta?.version ?? 0 };
+  return { kind: { $case: "setRevision", value } };
+}

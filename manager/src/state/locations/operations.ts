@@ -1,0 +1,82 @@
+// What the operations on volumes mean for tasks.
+import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { nodeName } from "../../diagnostics/task-texts.ts";
+import type { StoreView } from "../store/mod.ts";
+
+/** Whether the operation has not ended. */
+export function isActive({ phase }: Operation): boolean {
+  return phase < Phase.PHASE_SUCCEEDED;
+}
+
+/** Whether the operation gives its volumes other content, or another node. */
+export function replacesData({ kind }: Operation): boolean {
+  return kind === "move" || kind === "restore";
+}
+
+/** Whether the operation works on the volume. */
+export function concerns({ volumes }: Operation, name: string): boolean {
+  return volumes.some((volume) => volume.name === name);
+}
+
+/** All operations, oldest first. */
+export function operationsIn(view: StoreView): Operation[] {
+  return view
+    .of(OPERATIONS)
+    .list()
+    .sort((a, b) => Number(a.id) - Number(b.id));
+}
+
+/** The move or restore of the volume that has not ended. */
+export function replacementOf(view: StoreView, name: string): Operation | undefined {
+  return view
+    .of(OPERATIONS)
+    .list()
+    .find((operation) => isActive(operation) && replacesData(operation) && concerns(operation, name));
+}
+
+/** Whether a restore has left the original volumes on another node, with the writes since their backup. */
+export function leavesOriginals({ kind, fromNodeId, toNodeId }: Operation): boolean {
+  return kind === "restore" && fromNodeId !== "" && fromNodeId !== toNodeId;
+}
+
+/** Whether no task may use the operation's volumes now. */
+export function isHolding({ phase }: Operation): boolean {
+  return phase >= Phase.PHASE_STOPPING && phase <= Phase.PHASE_SWITCHING;
+}
+
+/** Of a volume's copies, those in whose place the operation puts its own. */
+export function replacedCopies({ fromNodeId, toNodeId }: Operation, copies: VolumeCopy[]): VolumeCopy[] {
+  return copies.filter(({ nodeId }) => copies.length === 1 || nodeId === fromNodeId || nodeId === toNodeId);
+}
+
+/** "volume data is being moved to node2" */
+export function replacementText(view: StoreView, operation: Operation): string {
+  const names = operation.volumes.map(({ name }) => name);
+  const subject = names.length > 1 ? `volumes ${names.join(", ")} are` : `volume ${names[0]} is`;
+  return `${subject} being ${operation.kind === "move" ? "moved to" : "restored on"} ${nodeName(view, operation.toNodeId)}`;
+}
+
+/** For an operation that has switched over, and whose tasks have not started. */
+export function notStartedText(view: StoreView, operation: Operation, problem: string): string {
+  const { kind, volumes, fromNodeId, toNodeId, kept } = operation;
+  const from = nodeName(view, fromNodeId);
+  const back =
+    kind === "move"
+      ? `; ${from} keeps the previous data: to roll back to it, scale the service to 0 and run creel volume adopt ${volumes[0]!.name} ${from}`
+      : kept && `; the previous data is in volume ${kept}`;
+  return `the data is on ${nodeName(view, toNodeId)} now, but ${problem}${back}`;
+}
+
+/** The operation when it has ended. The node that it has filled a scratch volume on has to tidy up after a failure. */
+export function ended(operation: Operation, succeeded: boolean, message: string, now: number): Operation {
+  const hasScratch = !succeeded && operation.phase > Phase.PHASE_WAITING && operation.toNodeId !== "";
+  return {
+    ...operation,
+    phase: succeeded ? Phase.PHASE_SUCCEEDED : Phase.PHASE_FAILED,
+    phaseSince: now,
+    message,
+    cleanupNodeIds: hasScratch ? [operation.toNodeId] : operation.cleanupNodeIds,
+  };
+}

@@ -1,0 +1,175 @@
+// What follows for a service from the conditions of its tasks' ports. shared/src/services/port-condition.ts has their table.
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { policyOf } from "@creel/shared/policy";
+import { defaultPort, portCondition } from "@creel/shared/port-condition";
+import type { TaskRecord } from "./task-row.ts";
+
+/** From here on, Linux picks ports at random. */
+const FIRST_EPHEMERAL_PORT = 32_768;
+
+/** A port that a task should serve, and does not. */
+export interface PortFault {
+  task: TaskRecord;
+  port: number;
+  /** Nothing suggests a wrong port or address, so the program may only be slow to start. */
+  mayBeStarting: boolean;
+}
+
+/** A port that the previous version served. */
+export interface PortRegression extends PortFault {
+  /** Its number in that version. */
+  oldPort: number;
+}
+
+/** How many seconds the task took to open the port, if its node saw that. */
+export function secondsToOpen(task: TaskRecord, port: number): number | undefined {
+  return task.listeners?.openedAfter[port || defaultPort(task)];
+}
+
+/** Whether the task serves the port, or is not known not to. */
+export function mayServePort(task: TaskRecord, port: number): boolean {
+  return task.listeners === undefined || serves(task, port);
+}
+
+/** Whether the task has been a server. If the service or its image names ports, others do not count: they may be for metrics or a debugger. */
+export function hasListened({ spec }: Service, task: TaskRecord): boolean {
+  const { open = [], stopped = [], exposed = [] } = task.listeners ?? {};
+  const targets = [...targetPorts(spec).values()].filter((port) => port !== 0);
+  const named = targets.length > 0 ? targets : exposed;
+  return [...open, ...stopped].some((port) =>
+    named.length > 0 ? named.includes(port) : isFixed(task, port),
+  );
+}
+
+/** The TCP port of the tasks to which each published port and route leads. The keys are the same in each version of a service. */
+export function targetPorts(spec: ServiceSpec | undefined): Map<string, number> {
+  const { ports, routes } = policyOf(spec);
+  const targets = new Map<string, number>();
+  for (const { protocol, publishedPort, targetPort } of ports)
+    if (isTcp(protocol))
+      targets.set(publishedPort ? `port ${publishedPort}` : `target ${targetPort}`, targetPort);
+  for (const { id, port, redirect } of routes) if (redirect === "") targets.set(`route ${id}`, port);
+  return targets;
+}
+
+/** Each target port of `after`, with the one that it replaces. If one published port goes and one comes, they count as the same. */
+export function targetChanges(
+  before: ServiceSpec | undefined,
+  after: ServiceSpec,
+): { from: number | undefined; to: number }[] {
+  const [earlier, targets] = [targetPorts(before), targetPorts(after)];
+  const onlyIn = (one: Map<string, number>, other: Map<string, number>): [string, number][] =>
+    [...one].filter(([key]) => !other.has(key) && !key.startsWith("route "));
+  const [removed, added] = [onlyIn(earlier, targets), onlyIn(targets, earlier)];
+  if (removed[0] && added[0] && removed.length + added.length === 2) earlier.set(added[0][0], removed[0][1]);
+  return [...targets].map(([key, to]) => ({ from: earlier.get(key), to }));
+}
+
+/**
+ * The faults of these running tasks of a service, at most one for each. A port that no replica has ever opened is no fault while
+ * another one is in use: many services publish more ports than they need.
+ */
+export function portFaults(service: Service, tasks: TaskRecord[]): PortFault[] {
+  if (isDeclaredWorker(service)) return [];
+  const observed = tasks.filter(({ listeners }) => listeners);
+  // versions may differ in their ports on purpose
+  return [...Map.groupBy(observed, ({ specVersion }) => specVersion)].flatMap(([version, replicas]) => {
+    const spec = version === service.specVersion ? service.spec : (service.previousSpec ?? service.spec);
+    const targets = [...targetPorts(spec).values()];
+    const inUse = targets.filter((port) => replicas.some((task) => hasServed(task, port)));
+    const mayUseUdp = policyOf(spec).ports.some(({ protocol }) => !isTcp(protocol));
+    const expected = inUse.length > 0 || mayUseUdp ? inUse : targets;
+    const usual = new Set(replicas.flatMap(fixedPorts));
+    return replicas.flatMap((task): PortFault[] => {
+      const port =
+        targets.length > 0 ? expected.find((each) => !serves(task, each)) : abandonedPort(task, usual);
+      if (port === undefined) return [];
+      return [faultOf(task, port, inUse.length > 0 ? usual : new Set())];
+    });
+  });
+}
+
+/** Those of the tasks that should get new connections. If none is seen to do better than the others, all do. */
+export function preferListening(service: Service, tasks: TaskRecord[]): TaskRecord[] {
+  if (tasks.length < 2 || isDeclaredWorker(service)) return tasks;
+  const faults = portFaults(service, tasks);
+  const excluded = new Set(faults.map(({ task }) => task));
+  const sound = tasks.filter((task) => !excluded.has(task));
+  // a balancer has one list of backends for all ports
+  for (const { task, port } of faults)
+    if (hasServed(task, port) && servesOtherPort(service, task, sound)) excluded.delete(task);
+  const candidates = sound.length > 0 ? tasks.filter((task) => !excluded.has(task)) : tasks;
+  // with DNS round robin, replicas may look each other up before they listen
+  if (service.spec.endpoint?.mode === "dnsrr") return candidates;
+  if (!candidates.some((task) => fixedPorts(task).length > 0)) return candidates;
+  return candidates.filter(({ listeners }) => listeners?.open.length !== 0);
+}
+
+/** Whether clients can reach a port of the task that none of `others` serves. */
+function servesOtherPort({ spec }: Service, task: TaskRecord, others: TaskRecord[]): boolean {
+  const ports = [...targetPorts(spec).values(), ...(task.spec.networks.length > 0 ? fixedPorts(task) : [])];
+  return ports.some((port) => serves(task, port) && !others.some((other) => mayServePort(other, port)));
+}
+
+/**
+ * The ports that `old` tasks serve under the previous spec, and that `task` does not serve under the current one. Without published ports
+ * and routes, a version may move to another port, but not to localhost or to none.
+ */
+export function portRegressions(service: Service, old: TaskRecord[], task: TaskRecord): PortRegression[] {
+  const { listeners } = task;
+  const { spec, previousSpec } = service;
+  if (!listeners || isDeclaredWorker(service)) return [];
+  const targets = [...targetPorts(previousSpec).values()];
+  const changes = targetChanges(previousSpec, spec);
+  const regression = (port: number, oldPort: number): PortRegression => {
+    const usual = new Set(old.flatMap((each) => portsBefore(each, oldPort, targets)));
+    return { ...faultOf(task, port, usual), oldPort };
+  };
+  if (changes.length + targets.length > 0 || task.spec.networks.length === 0)
+    return changes
+      .filter(({ to, from = to }) => !serves(task, to) && old.some((each) => serves(each, from)))
+      .map(({ to, from = to }) => regression(to, from));
+  if (listeners.open.length > 0 && listeners.loopback.length === 0) return [];
+  return [...new Set(old.flatMap(fixedPorts))]
+    .filter((port) => listeners.open.length === 0 || portCondition(task, port) === "loopback")
+    .map((port) => regression(port, port));
+}
+
+/** The task's other ports, without the targets that it opened with `port` or later: those show that a start is over. */
+function portsBefore(task: TaskRecord, port: number, targets: number[]): number[] {
+  const seconds = secondsToOpen(task, port) ?? Number.POSITIVE_INFINITY;
+  return fixedPorts(task)
+    .filter((each) => each !== (port || defaultPort(task)))
+    .filter((each) => !targets.includes(each) || (secondsToOpen(task, each) ?? 0) < seconds);
+}
+
+/** `usual`: the ports of replicas that work. A program may open some of them long before the others, as for its metrics. */
+function faultOf(task: TaskRecord, port: number, usual: ReadonlySet<number>): PortFault {
+  const mayBeStarting =
+    portCondition(task, port) === "closed" && fixedPorts(task).every((each) => usual.has(each));
+  return { task, port, mayBeStarting };
+}
+
+/** For a service that names no port: one that the task has closed, if it was its last or other replicas still have it. */
+function abandonedPort(task: TaskRecord, usual: ReadonlySet<number>): number | undefined {
+  if (task.spec.networks.length === 0) return undefined;
+  return task.listeners?.stopped.find(
+    (port) => isFixed(task, port) && (usual.has(port) || fixedPorts(task).length === 0),
+  );
+}
+
+/** The label `creel.role=worker` says that the service need not listen. */
+function isDeclaredWorker({ spec }: Service): boolean {
+  const { kind, isGuess } = policyOf(spec).role;
+  return kind === "worker" && !isGuess;
+}
+
+const isTcp = (protocol: string | undefined): boolean => (protocol || "tcp") === "tcp";
+const serves = (task: TaskRecord, port: number): boolean => portCondition(task, port) === "serving";
+const hasServed = (task: TaskRecord, port: number): boolean =>
+  serves(task, port) || portCondition(task, port) === "stopped";
+const isFixed = ({ listeners }: TaskRecord, port: number): boolean =>
+  port < FIRST_EPHEMERAL_PORT || (listeners?.exposed.includes(port) ?? false);
+/** The task's open ports, without those that were picked at random. */
+export const fixedPorts = (task: TaskRecord): number[] =>
+  task.listeners?.open.filter((port) => isFixed(task, port)) ?? [];

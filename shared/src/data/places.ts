@@ -1,0 +1,75 @@
+// A place is a node's data root, a volume or a host directory. Its node checks it (worker/src/places), and reports its condition:
+//
+// | condition | meaning                           | tasks start | copied from | restored to |
+// |-----------|-----------------------------------|-------------|-------------|-------------|
+// | ok        | on the recorded disk, also if full | yes         | yes         | yes         |
+// | read-only | it was writable when recorded     | readers     | yes         | no          |
+// | failed    | I/O errors                        | no          | no          | no          |
+// | missing   | the recorded disk is not mounted  | no          | no          | no          |
+// | replaced  | on another disk                   | no          | no          | yes         |
+import type { Node, Place } from "../gen/creel/cluster/v1/objects.ts";
+import type { Mount } from "../gen/creel/engine/v1/container.ts";
+import { hostPathOf, isFolder, isNamedVolume } from "./volume-mounts.ts";
+
+/** The name of the data root among a node's places. */
+export const DATA_ROOT = "";
+
+/** Kernel interfaces and sockets. */
+const NO_DISK = /^\/(dev(?!\/shm\/)|proc|sys|run(?!\/media\/)|var\/run)(\/|$)|\.sock(et)?$/;
+
+/** What is about to be done with a place. */
+export type Access = "read" | "write" | "restore";
+
+const ALLOWED: Record<Place["condition"], Access[]> = {
+  ok: ["read", "write", "restore"],
+  "read-only": ["read"],
+  failed: [],
+  missing: [],
+  replaced: ["restore"],
+};
+
+/** A condition of a newer release allows nothing. */
+export function allows({ condition }: Place, access: Access): boolean {
+  return ALLOWED[condition]?.includes(access) ?? false;
+}
+
+/** What a container does with the mount's place. */
+export const accessOf = ({ readOnly }: Mount): Access => (readOnly ? "read" : "write");
+
+/** The path or volume name of the mount's place. */
+export function placeNameOf(mount: Mount): string | undefined {
+  const path = hostPathOf(mount);
+  if (path !== undefined) return NO_DISK.test(path) ? undefined : path;
+  const isLocal = ["", "local"].includes(mount.volumeDriver) && mount.volumeOptions.device === undefined;
+  return isNamedVolume(mount) && isLocal ? mount.source : undefined;
+}
+
+/** A node reports the places that have a problem, or a disk of their own. */
+export function placesOn(node: Node | undefined): Place[] {
+  return node?.description?.places?.places ?? [];
+}
+
+/** The place with this name, if the node reports it. */
+export function placeOn(node: Node | undefined, name: string | undefined): Place | undefined {
+  return placesOn(node).find((place) => place.name === name);
+}
+
+/** What is wrong with a place, and what to do about it. */
+export function placeText({ name, condition, mountPoint }: Place, hostname: string): string {
+  const subject = `${name === DATA_ROOT ? "the data root" : isFolder(name) ? name : `volume ${name}`} on ${hostname}`;
+  const accept =
+    name === DATA_ROOT ? "" : `, or accept the change with creel volume adopt ${name} ${hostname}`;
+  const repair = `check dmesg and repair the disk at ${mountPoint}`;
+  switch (condition) {
+    case "ok":
+      return `${subject} is available`;
+    case "read-only":
+      return `${subject} has become read-only: ${repair}`;
+    case "missing":
+      return `the disk of ${subject} is not mounted: mount ${mountPoint}${accept}`;
+    case "replaced":
+      return `${subject} is no longer on the disk that was mounted at ${mountPoint}: restore the previous mounts${accept}`;
+    default:
+      return `${subject} has I/O errors: ${repair}`;
+  }
+}

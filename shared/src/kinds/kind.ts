@@ -1,0 +1,56 @@
+import type { ObjectWrite, WriteObjects } from "../gen/creel/cluster/v1/control.ts";
+import type { Meta } from "../gen/creel/cluster/v1/objects.ts";
+
+/** What every stored message has. `meta` is written by the store. */
+export interface Stored {
+  id: string;
+  meta: Meta | undefined;
+}
+
+/** An object as it is read from the store. */
+export type WithMeta<T> = T & { meta: Meta };
+
+/** As `ifVersion`: the object must not exist yet. */
+export const ABSENT = -1;
+
+/**
+ * A kind of object that the managers store. The store keeps the encoded bytes, so managers need not know a kind, or all of its
+ * fields, to keep it whole. A write with `ifVersion` fails with `out_of_sequence` unless the object has that version.
+ */
+export interface Kind<T extends Stored> {
+  /** Part of the stored data: it never changes. */
+  readonly name: string;
+  decode(bytes: Uint8Array): T;
+  put(object: T, ifVersion?: number): ObjectWrite & { value: Buffer };
+  remove(id: string, ifVersion?: number): ObjectWrite;
+}
+
+/** The objects of one kind in a view of the store. They are frozen. */
+export interface Objects<T extends Stored> {
+  readonly size: number;
+  get(id: string): WithMeta<T> | undefined;
+  list(): WithMeta<T>[];
+}
+
+interface Codec<T> {
+  encode(message: T): { finish(): Uint8Array };
+  decode(bytes: Uint8Array): T;
+}
+
+/** Defines a kind by its name and its generated protobuf message. */
+export function defineKind<T extends Stored>(name: string, codec: Codec<T>): Kind<T> {
+  return {
+    name,
+    decode: (bytes) => codec.decode(bytes),
+    put(object, ifVersion = 0) {
+      const value = Buffer.from(codec.encode({ ...object, meta: undefined }).finish());
+      return { kind: name, id: object.id, value, ifVersion };
+    },
+    remove: (id, ifVersion = 0) => ({ kind: name, id, value: undefined, ifVersion }),
+  };
+}
+
+/** Makes all of the writes or none. The result is an action for a loop or controller, and a request for `control`. */
+export function write(writes: ObjectWrite[]): { kind: { $case: "writeObjects"; value: WriteObjects } } {
+  return { kind: { $case: "writeObjects", value: { writes } } };
+}

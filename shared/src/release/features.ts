@@ -1,0 +1,162 @@
+import { isSet, SERVICE_OPTIONS } from "../api/service-options.ts";
+import { hostnameOf } from "../cluster/node-name.ts";
+import { CreelError } from "../errors/error.ts";
+import {
+  type ClusterSpec,
+  type Node,
+  NodeState,
+  type ServiceSpec,
+  type TaskSpec,
+} from "../gen/creel/cluster/v1/objects.ts";
+import { policyOf } from "../policy/policy.ts";
+import { tooOldError, VERSION } from "./version.ts";
+
+/** The feature level of this release, which nodes report. 0.5.0 has level 4. */
+export const FEATURE_LEVEL = 5;
+
+/** The feature level of `OLDEST_PEER`. Features up to this level need no declaration. */
+export const OLDEST_PEER_LEVEL = 3;
+
+/** Something that older releases would drop or get wrong. The functions tell whether a spec uses it. */
+export interface Feature {
+  /** For errors: "… needs a newer release". */
+  what: string;
+  /** The first level that has it. */
+  level: number;
+  /** All nodes need it, not only the managers. */
+  everywhere?: true;
+  /** The node that runs the task needs it too. */
+  task?(spec: TaskSpec): unknown;
+  service?(spec: ServiceSpec): unknown;
+  cluster?(spec: ClusterSpec): unknown;
+}
+
+/** The action that moves stored times back. */
+export const CLOCK_STEPS: Feature = { what: "adjusting to a corrected clock", level: 4 };
+
+/** `NodeStatus.shutting_down` */
+export const ANNOUNCED_SHUTDOWNS: Feature = { what: "announcing a shutdown", level: 4 };
+
+/** Deployments that are cancelled, go first, or give way to later changes. */
+export const CANCELLING: Feature = { what: "cancelling or superseding a deployment", level: 4 };
+
+/** Decisions of the updater that lapse if the service changes before they are committed. */
+export const GUARDED_UPDATES: Feature = { what: "guarding an update", level: 4 };
+
+/** Proxies that know of tasks without traffic. */
+export const STANDBY: Feature = { what: "a task on standby", level: 4, everywhere: true };
+
+/** `PortConfig.ipv6` */
+export const IPV6_PORTS: Feature = { what: "publishing ports on IPv6", level: 5 };
+
+/** Leases that keep a service awake. */
+export const WAKING: Feature = { what: "waking a service for a command", level: 4 };
+
+/** Another address pool for an existing cluster. */
+export const POOL_CHANGES: Feature = { what: "changing the address pool", level: 4 };
+
+/** Records of the nodes whose ports for routes are closed. */
+export const EXPOSURE: Feature = { what: "checking the ports of routes", level: 4 };
+
+/** Host names that the leader adds to the tasks that it sends. */
+export const KEPT_HOST_NAMES: Feature = { what: "keeping host names", level: 5 };
+
+/** Nodes that record the disks of their volumes and host directories. */
+export const PLACES: Feature = { what: "adopting a host directory", level: 5, everywhere: true };
+
+/** `Operation.lastCopy` and `Lease.activeUntil` */
+export const PROMOTION: Feature = { what: "promoting a standby copy", level: 5 };
+
+/** Alert receivers of the format `email`. */
+export const EMAIL_ALERTS: Feature = { what: "sending alerts by email", level: 5 };
+
+/** The service `NodeBuilds`. Only the build node and the manager that uses it need it. */
+export const BUILD_NODES: Feature = { what: "building for a manager", level: 5 };
+
+/** Leases on data, which every node has to honour. */
+export const FAILOVER: Feature = {
+  what: "the label creel.failover",
+  level: 4,
+  everywhere: true,
+  service: (spec) => policyOf(spec).failover,
+};
+
+/** The features of specs. Add one with each field that changes how something runs. */
+const FEATURES: readonly Feature[] = [
+  {
+    what: "a setting for encrypting all traffic",
+    level: 4,
+    cluster: (spec) => spec.encryptTraffic !== undefined,
+  },
+  ...SERVICE_OPTIONS.flatMap(({ feature, stored }): Feature[] =>
+    feature ? [{ ...feature, task: ({ container }) => isSet(container?.[stored]) }] : [],
+  ),
+  { what: "the label creel.standby", level: 4, everywhere: true, service: (spec) => policyOf(spec).standby },
+  FAILOVER,
+  {
+    what: "the label creel.role or creel.depends-on",
+    level: 5,
+    service: (spec) => policyOf(spec).hasOverrides,
+  },
+  {
+    what: "the route label http2",
+    level: 4,
+    everywhere: true,
+    service: (spec) => policyOf(spec).routes.some(({ http2 }) => http2 !== undefined),
+  },
+];
+
+/** The features that a service uses, with those of its tasks. */
+export function featuresOfService(spec: ServiceSpec | undefined): Feature[] {
+  return FEATURES.filter(
+    ({ service, task }) => spec && (service?.(spec) || (spec.task && task?.(spec.task))),
+  );
+}
+
+/** The features that the node of a task must have. */
+export function featuresOfTask(spec: TaskSpec): Feature[] {
+  return FEATURES.filter(({ task }) => task?.(spec));
+}
+
+/** The features that the cluster's settings use. */
+export function featuresOfCluster(spec: ClusterSpec | undefined): Feature[] {
+  return FEATURES.filter(({ cluster }) => spec && cluster?.(spec));
+}
+
+/** A node's feature level. One that has not described itself yet has passed the check for joining managers. */
+export function levelOf({ description }: Node): number {
+  if (!description) return FEATURE_LEVEL;
+  // A leader before 0.3.0 drops every node's level. Errors must still name only the old nodes.
+  return description.featureLevel || (description.engineVersion === VERSION ? FEATURE_LEVEL : 0);
+}
+
+/** Whether the node last reported a release older than `OLDEST_PEER`. */
+export function isTooOld(node: Node): boolean {
+  return levelOf(node) < OLDEST_PEER_LEVEL;
+}
+
+/** The nodes that are known to be too old. The record of a disconnected node may predate its upgrade, or come from an old backup. */
+export function connectedOldNodes(nodes: Node[]): Node[] {
+  return nodes.filter((node) => node.status?.state === NodeState.NODE_STATE_READY && isTooOld(node));
+}
+
+/** Throws `release_too_old` with the names of those nodes that are older than `OLDEST_PEER`. */
+export function requireSupported(nodes: Node[]): void {
+  const names = nodes.filter(isTooOld).map(hostnameOf);
+  if (names.length > 0) throw tooOldError(names);
+}
+
+/** The nodes that need the feature and lack it. */
+export function nodesWithout(feature: Feature, nodes: Node[]): Node[] {
+  return nodes.filter((node) => (feature.everywhere || node.manager) && levelOf(node) < feature.level);
+}
+
+/** Throws `managers_outdated` or `nodes_outdated` with the names of the nodes to upgrade, if one of the features needs that. */
+export function requireFeatures(features: Feature[], nodes: Node[]): void {
+  for (const feature of features) {
+    const names = nodesWithout(feature, nodes).map(hostnameOf);
+    if (names.length === 0) continue;
+    const code = feature.everywhere ? "nodes_outdated" : "managers_outdated";
+    throw new CreelError(code, { what: feature.what, nodes: names.sort().join(", ") });
+  }
+}

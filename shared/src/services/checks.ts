@@ -1,0 +1,11 @@
+import { type Answer, type Check, Outcome } from "../gen/creel/cluster/v1/probation.ts";
+
+/** What a task has done with a check, to follow its name: "responds to GET / with 500". */
+export function answerText({ port, path }: Check, { outcome, status }: Answer): string {
+  const on = port === 0 ? "" : ` on port ${port}`;
+  if (outcome === Outcome.OUTCOME_ANSWERED) return `responds to GET ${path} with ${status}`;
+  if (outcome === Outcome.OUTCOME_REFUSED) return `accepts no connections${on}`;
+  if (outcome === Outcome.OUTCOME_TIMEOUT)
+    return `accepts connections${on}, but does not respond to GET ${path}`;
+  return `closes the connection${on} without responding to GET ${path}`;
+}

@@ -1,0 +1,35 @@
+import { hostnameOf } from "../cluster/node-name.ts";
+import { Availability, type Node, NodeState } from "../gen/creel/cluster/v1/objects.ts";
+import { architectureOf } from "../host/architecture.ts";
+import { BUILD_NODES, levelOf } from "../release/features.ts";
+
+/** With the value `true`, the builds of `creel up` run on this node. */
+export const BUILD_NODE_LABEL = "creel.build";
+
+/** A node with the label, and why it cannot build now, if so. */
+export interface BuildCandidate {
+  node: Node;
+  problem: string | undefined;
+}
+
+/** The labelled nodes as one manager sees them. The order is stable, so that builds find their cache. */
+export function buildCandidates(nodes: Node[], managerId: string): BuildCandidate[] {
+  const manager = nodes.find(({ id }) => id === managerId);
+  return nodes
+    .filter(({ spec }) => (spec.labels[BUILD_NODE_LABEL] ?? "false") !== "false")
+    .sort((a, b) => (hostnameOf(a) + a.id < hostnameOf(b) + b.id ? -1 : 1))
+    .map((node) => ({ node, problem: problemOf(node, manager) }));
+}
+
+function problemOf(node: Node, manager: Node | undefined): string | undefined {
+  if (node.spec.labels[BUILD_NODE_LABEL] !== "true")
+    return `its label ${BUILD_NODE_LABEL} must be true or false`;
+  if (node.status?.state !== NodeState.NODE_STATE_READY) return "it is down";
+  if (node.spec.availability === Availability.AVAILABILITY_DRAIN) return "it is drained";
+  if (levelOf(node) < BUILD_NODES.level) return "it needs Creel 0.6.0 or newer";
+  // an image's platform must not depend on whether the build node is up
+  const [own, wanted] = [node, manager].map((each) =>
+    architectureOf(each?.description?.platform?.architecture ?? ""),
+  );
+  return own === wanted ? undefined : `it is ${own}, and this manager builds for ${wanted}`;
+}

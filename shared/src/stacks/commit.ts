@@ -1,0 +1,17 @@
+import type { Commit } from "../api/stacks.ts";
+import type { Commit as StoredCommit } from "../gen/creel/cluster/v1/stacks.ts";
+
+/** A stored commit as the API has it. */
+export function toCommit(commit: StoredCommit | undefined): Commit | undefined {
+  return commit && { ID: commit.id, Subject: commit.subject, Dirty: commit.dirty };
+}
+
+/** `3f2a1bc`, with `+` if the folder had changes. */
+export function shortCommit({ ID, Dirty }: Commit): string {
+  return `${ID.slice(0, 7)}${Dirty ? "+" : ""}`;
+}
+
+/** `commit 3f2a1bc "Add a search", with uncommitted changes` */
+export function commitText({ ID, Subject, Dirty }: Commit): string {
+  return `commit ${ID.slice(0, 7)} "${Subject}"${Dirty ? ", with uncommitted changes" : ""}`;
+}

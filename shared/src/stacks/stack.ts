@@ -1,0 +1,78 @@
+// What clients, managers and workers agree on about stacks.
+import { invalid } from "../errors/error.ts";
+import type { ContainerSpec, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
+import { digestOf, fullName } from "../services/image-reference.ts";
+
+/** The label with the stack of a service, container, network, volume, secret or config. */
+export const STACK_LABEL = "com.docker.stack.namespace";
+
+/** The valid names of stacks. */
+export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+
+/** The largest value that the managers store for a stack in one piece. */
+export const MAX_VALUE_BYTES = 4 << 20;
+/** The limit for all files that are sent with a stack: each manager has them in memory, and what differs in the history. */
+export const MAX_SENT_BYTES = 16 << 20;
+/** The limit for their number. */
+export const MAX_SENT_FILES = 10_000;
+/** Where sent files are in the volume that keeps them. The list of those that were sent is beside it, out of the tasks' reach. */
+export const SENT_SUBPATH = "content";
+
+/** The ids of the values with a task's sent files. */
+export function sentParts(container: ContainerSpec | undefined): string[] {
+  return container?.sent?.files.flatMap(({ parts }) => parts) ?? [];
+}
+
+/** The services with whose tasks a task shares namespaces. */
+export function joinedServices(container: Pick<Partial<ContainerSpec>, "runOptions"> | undefined): string[] {
+  const { networkOf, pidOf, ipcOf } = container?.runOptions ?? {};
+  return [...new Set([networkOf, pidOf, ipcOf])].filter((name): name is string => Boolean(name));
+}
+
+/** After which ends a service's tasks are replaced: `any`, `on-failure` or `none`. */
+export function restartConditionOf(spec: ServiceSpec | undefined): string {
+  const condition = spec?.task?.restart?.condition || "any";
+  return condition === "any" && spec?.mayEnd ? "on-failure" : condition;
+}
+
+/** The DNS domain in which a stack's services have their names once more. Its tasks look there first. */
+export function stackDomain(stack: string): string {
+  return `${stack}.stack`;
+}
+
+/** The credentials of a service that also count for this image. They are never sent to another registry. */
+export function credentialsFor(
+  image: string,
+  service: { task?: { container?: ContainerSpec | undefined } | undefined } | undefined,
+): ContainerSpec["registryAuth"] {
+  const container = service?.task?.container;
+  const registryOf = (ref: string) => fullName(ref).split("/")[0];
+  return container && registryOf(container.image) === registryOf(image) ? container.registryAuth : undefined;
+}
+
+/** The images with a digest that these services run or mount. */
+export function pinnedImages(specs: (ServiceSpec | undefined)[]): string[] {
+  return serviceImages(specs).filter((image) => digestOf(image));
+}
+
+/** The images that these services run or mount. */
+export function serviceImages(specs: (ServiceSpec | undefined)[]): string[] {
+  const images = specs.flatMap((spec) => {
+    const { image = "", mounts = [] } = spec?.task?.container ?? {};
+    return [image, ...mounts.filter(({ type }) => type === "image").map(({ source }) => source)];
+  });
+  return [...new Set(images)].filter((image) => image !== "");
+}
+
+/** Throws if a stack's name, which begins the names of its objects, is invalid. */
+export function validStackName(name: string): string {
+  if (STACK_NAME.test(name)) return name;
+  throw invalid(
+    `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
+  );
+}
+
+/** Says why `down -v` keeps a volume. */
+export function orphanWarning(volume: string): string {
+  return `volume ${volume} stays: the stack no longer declares it; to remove it, use creel down --all-volumes or creel volume rm`;
+}
