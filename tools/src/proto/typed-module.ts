@@ -87,7 +87,7 @@ export class TypedModule {
   }
 
   #service({ name, methods }: DescService): string[] {
-    this.#imports.add(`import type * as grpc from ${this.#specifier("../grpc-types")};`);
+    this.#imports.add(`import type * as grpc from ${this.#specifier("../grpc/grpc-types")};`);
     return [
       "",
       `export type ${name}Service = grpc.WithMessages<codecs.${name}Service, {`,

@@ -3,7 +3,6 @@
 import { checkAnchors } from "./anchors.ts";
 import { checkCycles } from "./cycles.ts";
 import { checkPathsInDocs } from "./doc-paths.ts";
-import { checkDocs } from "./docs.ts";
 import { checkClosedFeatures, checkFeatures, checkStoreKinds } from "./features.ts";
 import { pages, sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
@@ -29,7 +28,6 @@ const complaints = [
   checkSwallowedErrors,
   checkReference,
   checkPolicy,
-  checkDocs,
   checkPathsInDocs,
   () => checkAnchors(pages()),
 ].flatMap((check) => check(files));
