@@ -26,7 +26,7 @@ import { whatIf } from "./features/what-if/feature.ts";
 
 export { RoutingTable } from "./features/sites/table.ts";
 
-/** Their loops, problems and warnings come in this order. */
+/** The order of this table determines the order of the features' loops, problems and warnings. */
 const BY_NAME = {
   paths,
   stacks,
@@ -53,10 +53,9 @@ const BY_NAME = {
   plugins,
 };
 
-/** All features. */
 export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);
 
-/** What the features offer the REST API, by their names; without private members, so that the API can wrap them. */
+/** Each feature's interface to the REST API, by feature name. Private members are omitted so that the API can wrap it. */
 export type Served = {
   [K in keyof typeof BY_NAME]: (typeof BY_NAME)[K] extends { serve(parts: never): infer T }
     ? Pick<T, keyof T>

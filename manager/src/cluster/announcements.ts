@@ -1,5 +1,5 @@
-// A worker knows only the addresses that the managers had. They may have moved or been replaced, so the leader
-// calls the workers that it misses.
+// A disconnected worker knows only the managers' old addresses. The managers may have moved or been replaced since, so the
+// leader sends the current addresses to every worker that is not ready.
 import { type Clock, sleep } from "@creel/shared";
 import {
   type AnnouncementsServer,
@@ -15,7 +15,7 @@ const INTERVAL_MS = 3_000;
 const CALL_TIMEOUT_MS = 2_000;
 const MAX_MANAGERS = 20;
 
-/** Lets managers tell this node where they are. */
+/** Serves the RPC by which the leader sends this node the managers' addresses. */
 export function serveAnnouncements(server: NodeServer, onManagers: (addrs: string[]) => void): void {
   const service: AnnouncementsServer = {
     announce({ request }, done) {
@@ -33,11 +33,11 @@ export async function announce(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
-  async function tell(node: Node, managers: string[]): Promise<void> {
-    const at = nodeAddress(node);
+  async function notify(node: Node, managers: string[]): Promise<void> {
+    const address = nodeAddress(node);
     const peer = peers.open<AnnouncementsServer>(
       AnnouncementsService,
-      at,
+      address,
       { nodeId: node.id },
       CALL_TIMEOUT_MS,
     );
@@ -53,8 +53,8 @@ export async function announce(
         .view()
         .nodes()
         .filter((node) => !node.manager);
-      const missed = workers.filter((node) => !isReady(node) && nodeAddress(node) !== "");
-      await Promise.all(missed.map((node) => tell(node, managers)));
+      const disconnected = workers.filter((node) => !isReady(node) && nodeAddress(node) !== "");
+      await Promise.all(disconnected.map((node) => notify(node, managers)));
     }
     await sleep(clock, INTERVAL_MS, signal);
   }

@@ -1,16 +1,16 @@
-// The connections that a manager makes to the Internet: to webhooks and to the authority for certificates.
+// HTTP proxy selection and credential redaction for a manager's outbound connections, such as webhooks and ACME.
 import { Agent as HttpAgent } from "node:http";
 import { Agent as HttpsAgent } from "node:https";
 import { BlockList, isIP } from "node:net";
 import { CreelError } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 
-/** The node's settings for proxies. */
+/** The node's outbound HTTP proxy settings. */
 export type Proxies = Pick<RegistryOptions, "httpProxy" | "httpsProxy" | "noProxy">;
 
 export const NO_PROXIES: Proxies = { httpProxy: "", httpsProxy: "", noProxy: "" };
 
-/** The agent for one request. `ca`: the roots to trust, if not the usual ones. */
+/** Creates the HTTP agent for one request. `ca` overrides the trusted roots. */
 export function agentFor(url: URL, proxies: Proxies, ca?: string): HttpAgent {
   const proxy = proxyFor(url, proxies);
   if (proxy.startsWith("socks"))
@@ -23,14 +23,14 @@ export function agentFor(url: URL, proxies: Proxies, ca?: string): HttpAgent {
 
 /** The URL of the proxy, by the engine's rules, which differ from Node's; empty if there is none. */
 export function proxyFor(url: URL, { httpProxy, httpsProxy, noProxy }: Proxies): string {
-  const [proxy, usualPort] = url.protocol === "https:" ? [httpsProxy, "443"] : [httpProxy, "80"];
+  const [proxy, defaultPort] = url.protocol === "https:" ? [httpsProxy, "443"] : [httpProxy, "80"];
   const host = url.hostname.replace(/^\[|\]$/g, "");
   const entries = [...noProxy.toLowerCase().split(","), "localhost", "127.0.0.0/8", "::1"];
-  if (proxy === "" || entries.some((entry) => covers(entry.trim(), host, url.port || usualPort))) return "";
+  if (proxy === "" || entries.some((entry) => matchesNoProxyEntry(entry.trim(), host, url.port || defaultPort))) return "";
   return proxy.includes("://") ? proxy : `http://${proxy}`;
 }
 
-/** Node's errors have the URL of the proxy. */
+/** Strips credentials from URLs in `text`: Node's error messages include the proxy URL. */
 export function withoutPasswords(text: string): string {
   return text.replace(/:\/\/[^\s/]*@/g, "://");
 }
@@ -47,9 +47,9 @@ export function withoutCredentials(text: string, environment: Record<string, str
   return output;
 }
 
-function covers(entry: string, host: string, port: string): boolean {
-  const [, name = entry, ownPort = port] = /^\[?([^:\]]*|.*(?=\]))\]?(?::(\d+))?$/.exec(entry) ?? [];
-  if (name === "" || ownPort !== port) return false;
+function matchesNoProxyEntry(entry: string, host: string, port: string): boolean {
+  const [, name = entry, entryPort = port] = /^\[?([^:\]]*|.*(?=\]))\]?(?::(\d+))?$/.exec(entry) ?? [];
+  if (name === "" || entryPort !== port) return false;
   if (name === "*") return true;
   const [address = "", bits] = name.split("/");
   const version = isIP(address);

@@ -2,8 +2,8 @@ import type { PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objec
 import { findPortClash, isIngress, type StoreView, stackOf } from "../state/store/mod.ts";
 
 /**
- * Lets an updated service await ports that another service of its stack publishes: `docker stack deploy` updates the services
- * of a changed file one after the other, also those that exchange ports. The loop `awaited ports` publishes them.
+ * Defers publishing a port that another service of the same stack still holds. `docker stack deploy` updates services one by
+ * one, even if they swap ports. The `awaited ports` loop publishes the port once it is free.
  */
 export function withAwaitedPorts(
   id: string,
@@ -16,8 +16,8 @@ export function withAwaitedPorts(
   const warnings: string[] = [];
   const ports = endpoint.ports.map((port): PortConfig => {
     if (!isIngress(port)) return port;
-    const alone = { ...spec, endpoint: { ...endpoint, ports: [port] } };
-    const clash = findPortClash(view.services(), id, alone, { ingressOnly: false });
+    const singlePortSpec = { ...spec, endpoint: { ...endpoint, ports: [port] } };
+    const clash = findPortClash(view.services(), id, singlePortSpec, { ingressOnly: false });
     const owner = clash && view.serviceByName(clash.service);
     if (!clash || stackOf(owner) !== stack) return port;
     warnings.push(

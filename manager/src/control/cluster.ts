@@ -25,7 +25,7 @@ export async function updateCluster(request: UpdateCluster, context: RequestCont
     spec.encryptTraffic && !existing.spec?.encryptTraffic && encryptionProbeFailure(context.view.nodes());
   if (failure) throw new CreelError("unsupported", { message: `traffic cannot be encrypted: ${failure}` });
   const rootCa = await updatedRoot(request, existing, existing.rootCa, spec, context);
-  // Whoever knows the root's key has read the managers' state, and knows the network key too.
+  // If the root key was compromised, so was the managers' state, which includes the network key.
   const rotatesRoot = rootCa.rotation !== existing.rootCa.rotation;
   const cluster: Cluster = {
     ...existing,
@@ -99,7 +99,7 @@ function requestedRoot({ signingCaCert, signingCaKey }: UpdateCluster): RootKeys
   };
 }
 
-/** Whether it is already the root, or the target of the rotation in progress. */
+/** Whether `target` is already the root, or the target of the rotation in progress. */
 function isTarget(root: RootCa, target: RootKeys): boolean {
   return Buffer.from((root.rotation ?? root).certificate).equals(Buffer.from(target.certificate));
 }
@@ -117,7 +117,7 @@ function updatedUnlockKey(
   return existing.unlockKey === "" || rotateUnlockKey ? newUnlockKey(random) : existing.unlockKey;
 }
 
-/** Refuses invalid settings. Zero selects the default. */
+/** Rejects invalid settings. Zero selects the default. */
 export function checkClusterSpec(spec: ClusterSpec): void {
   if (spec.taskHistoryLimit < 0) throw invalid("task history limit cannot be negative");
   if (spec.heartbeatPeriod !== 0 && spec.heartbeatPeriod < 100) {
@@ -134,7 +134,7 @@ export function checkClusterSpec(spec: ClusterSpec): void {
   }
 }
 
-/** Refuses an invalid address pool. */
+/** Rejects an invalid address pool. */
 export function checkPool(pool: string[], subnetSize: number): void {
   if (subnetSize < 1 || subnetSize > 29) throw invalid(`subnet size ${subnetSize} is not between 1 and 29`);
   for (const range of pool) {

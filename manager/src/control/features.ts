@@ -1,3 +1,5 @@
+// Version-skew checks for clusters whose nodes run different releases.
+
 import {
   connectedOldNodes,
   type Feature,
@@ -12,9 +14,9 @@ import type { StoreView } from "../state/store/mod.ts";
 
 type RequestName = NonNullable<ControlRequest["kind"]>["$case"];
 
-/** With these, the operator drains, demotes or removes a node that is too old. */
+/** Always allowed, so that the operator can drain, demote or remove an outdated node. */
 const NODE_REQUESTS: RequestName[] = ["updateNode", "removeNode"];
-/** These change what workers and their proxies must do. */
+/** Requests that affect workers and their proxies. */
 const WORKLOAD_REQUESTS: RequestName[] = [
   "createService",
   "updateService",
@@ -24,20 +26,20 @@ const WORKLOAD_REQUESTS: RequestName[] = [
   "setMaintenance",
 ];
 
-/** Refuses a request of which a node that is too old could silently ignore a part. */
+/** Rejects a request that an outdated node could silently ignore in part. */
 export function checkOldNodes({ kind }: ControlRequest, view: StoreView): void {
   if (!kind || NODE_REQUESTS.includes(kind.$case)) return;
   const affectsWorkers = WORKLOAD_REQUESTS.includes(kind.$case);
   requireSupported(connectedOldNodes(view.nodes()).filter(({ manager }) => manager || affectsWorkers));
 }
 
-/** Refuses a request that begins to use what some nodes lack. */
+/** Rejects a request that introduces a feature which some nodes lack. */
 export function checkFeatures(request: ControlRequest, view: StoreView): void {
   const features = featuresOfRequest(request, view);
   if (features.length > 0) requireFeatures(features, view.nodes());
 }
 
-/** The features that a request begins to use. */
+/** The features that the request uses and the existing object does not. */
 function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[] {
   const added = (after: Feature[], before: Feature[]) => after.filter((each) => !before.includes(each));
   switch (kind?.$case) {

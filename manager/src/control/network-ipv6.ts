@@ -16,10 +16,10 @@ export function ipv6Subnet(id: string, spec: NetworkSpec, view: StoreView): stri
   if (spec.noIpv4 && !spec.ipv6) throw invalid("IPv4 or IPv6 must be enabled");
   if (!spec.ipv6) return "";
   if (spec.noIpv4 && spec.ingress) throw invalid("the ingress network needs IPv4: leave out --ipv4=false");
-  const unable = view.nodes().find(({ description }) => description?.ipv6 === false);
-  if (unable)
+  const nodeWithoutIpv6 = view.nodes().find(({ description }) => description?.ipv6 === false);
+  if (nodeWithoutIpv6)
     throw new CreelError("unsupported", {
-      message: `node ${unable.description!.hostname} has no IPv6 on overlay networks: upgrade Creel there, or enable IPv6 in its kernel`,
+      message: `node ${nodeWithoutIpv6.description!.hostname} has no IPv6 on overlay networks: upgrade Creel there, or enable IPv6 in its kernel`,
     });
   const subnet6 = checkSubnet(spec.subnet6 || uniqueLocalSubnet(id), view);
   const ipv4 = parseCidr(spec.subnet) ?? freeSubnet(view, takenSubnets(view))!;
@@ -36,7 +36,7 @@ export function ipv6Subnet(id: string, spec: NetworkSpec, view: StoreView): stri
   return subnet6;
 }
 
-/** A subnet of RFC 4193. */
+/** Derives a unique local /64 subnet (RFC 4193) from the network id. */
 function uniqueLocalSubnet(id: string): string {
   const digits = `fd${createHash("sha256").update(id).digest("hex").slice(0, 10)}`;
   return `${digits.match(/.{4}/g)!.join(":")}::/64`;

@@ -50,10 +50,10 @@ export function removeNetwork(id: string, { view }: RequestContext): Proposal {
   const network = view.network(id);
   if (!network) throw new CreelError("no_such_network", { id });
   for (const service of view.services()) {
-    const named = service.spec?.task?.networks.some((at) => at.target === id);
+    const isAttached = service.spec?.task?.networks.some((at) => at.target === id);
     const publishes =
       network.spec?.ingress && service.spec?.endpoint?.ports.some((p) => p.publishMode !== "host");
-    if (named || publishes)
+    if (isAttached || publishes)
       throw new CreelError("swarm_network_in_use", { id, user: `service ${service.id}` });
   }
   const attached = findAttachment(view.nodes(), id);
@@ -62,7 +62,7 @@ export function removeNetwork(id: string, { view }: RequestContext): Proposal {
 }
 
 function checkEncryption(view: StoreView): void {
-  // a node that has just joined describes itself in a moment; it gets no task of the network unless it can encrypt
+  // a newly joined node has no description yet; it gets no task on this network unless it supports encryption
   const failure = encryptionProbeFailure(view.nodes().filter(({ description }) => description !== undefined));
   if (failure)
     throw new CreelError("unsupported", { message: `the network cannot be encrypted: ${failure}` });
@@ -137,7 +137,7 @@ function checkMtu({ options, ipv6 }: NetworkSpec): void {
   const text = options[MTU];
   if (text === undefined) return;
   const mtu = Number(text);
-  const least = ipv6 ? 1280 : 68;
-  if (!/^\d+$/.test(text) || mtu < least || mtu > 65_000)
-    throw invalid(`invalid ${MTU} "${text}": use a number from ${least} to 65000`);
+  const min = ipv6 ? 1280 : 68;
+  if (!/^\d+$/.test(text) || mtu < min || mtu > 65_000)
+    throw invalid(`invalid ${MTU} "${text}": use a number from ${min} to 65000`);
 }

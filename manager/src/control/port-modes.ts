@@ -2,8 +2,8 @@ import type { PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objec
 import { isIngress, portName } from "../state/store/mod.ts";
 
 /**
- * A port cannot be published both in host mode and by the routing mesh. Clients ask for both when they mean to change the
- * mode, since docker's `--publish-rm 80` removes only a port of the mesh. The mode that the service did not have stays.
+ * A port cannot be published both in host mode and by the routing mesh. Clients request both when they mean to change the mode,
+ * since docker's `--publish-rm 80` removes only a mesh port. The newly added mode wins.
  */
 export function withOneModePerPort(
   spec: ServiceSpec,

@@ -9,7 +9,7 @@ import { write } from "@creel/shared/kind";
 import type { RaftStatus } from "node-raft-server";
 import type { StoreView } from "../state/store/mod.ts";
 
-/** What a request is checked against and carried out with. */
+/** The state and dependencies available to a request handler. */
 export interface RequestContext {
   view: StoreView;
   raft: RaftStatus;
@@ -18,28 +18,28 @@ export interface RequestContext {
   checks: readonly RequestChecks[];
 }
 
-/** What a feature demands of the core's requests. Each check throws to refuse. */
+/** Admission hooks by which a feature validates or mutates requests. A hook throws to reject the request. */
 export interface RequestChecks {
-  /** Changes a spec before it is checked. A spec that it has returned must stay as it is. */
+  /** Mutates a spec before `checkService`. Must be idempotent. */
   fitService?(spec: ServiceSpec, view: StoreView): Fitted;
-  /** `spec` is as it will be stored. Returns warnings. */
+  /** Validates the spec in its stored form. Returns warnings. */
   checkService?(spec: ServiceSpec, existing: Service | undefined, context: RequestContext): string[];
   /** As `fitService`, for a deployment's services before they are compared with the stored ones. */
   fitDeployment?(content: StackContent, request: Deploy, view: StoreView): StackContent;
   /** Adds to the proposal that stores a deployment. */
   extendDeployment?(proposal: Proposal, request: Deploy, context: RequestContext): Proposal;
-  /** Whether the stack's next deployment must not begin yet. An error makes it fail. */
+  /** Whether the stack's next deployment must wait. Throwing fails the deployment. */
   holdDeployment?(view: StoreView, stack: string): boolean;
   checkSecretValue?(id: string, value: Uint8Array, view: StoreView): void;
   checkSecretRemoval?(id: string, view: StoreView): void;
-  /** Keeps the procedure's current step from beginning, for as long as it returns what that has to wait for. */
+  /** Blocks the procedure's current step for as long as it returns a reason to wait. */
   holdStep?(procedure: Procedure, view: StoreView, now: Millis): StepHold | undefined;
 }
 
-/** What a step waits for, or a warning with which it begins. */
+/** The reason why a step must wait, or a warning that does not block it. */
 export type StepHold = string | { warning: string };
 
-/** A spec as a feature wants it, and what its user should know of that. */
+/** A spec as adjusted by a feature, with warnings for the user. */
 export interface Fitted {
   spec: ServiceSpec;
   warnings: string[];
@@ -47,13 +47,13 @@ export interface Fitted {
 
 type Kind = NonNullable<ControlRequest["kind"]>;
 
-/** How the leader carries out one kind of request. */
+/** The leader's handler for one kind of request. */
 export interface Handler<T> {
   /** Checks the request against the state, and returns the actions that carry it out. */
   propose(request: T, context: RequestContext): Proposal;
-  /** For a request that a supported older release lacks: what the managers must know before it is accepted. */
+  /** The feature that all managers must support, if a supported older release lacks this request. */
   needs?: Feature;
-  /** Whether it is checked again if the cluster has changed an object between the check and the change. */
+  /** Whether to retry the request after a version conflict. */
   retries?: boolean;
 }
 
@@ -69,7 +69,7 @@ export interface Proposal {
   moves?: Move[];
 }
 
-/** The proposal with further writes. All of its writes are then made, or none. */
+/** Adds writes to the proposal. All of its writes are applied atomically. */
 export function withWrites(proposal: Proposal, writes: ObjectWrite[]): Proposal {
   if (writes.length === 0) return proposal;
   const own = proposal.actions.flatMap(({ kind }) =>

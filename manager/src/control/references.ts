@@ -36,14 +36,14 @@ export function pinReferences(task: TaskSpec, view: StoreView): TaskSpec {
   return { ...task, container: { ...container, secrets, configs } };
 }
 
-/** Whether the spec is pinned to revisions, as a previous spec is. Those of clients are not. */
+/** Whether the spec is pinned to revisions, as a previous spec is. Specs from clients are not. */
 export function namesRevisions({ task }: ServiceSpec): boolean {
   return SECRETS_AND_CONFIGS.some((kind) => kind.refs(task).some(({ revision }) => revision !== 0));
 }
 
 /**
- * The spec with the revisions that the service has, if the request does not change its tasks: after a rollback they are not the
- * current ones. A staged value is meant for such a request, too.
+ * Keeps the service's pinned revisions if the request leaves its tasks unchanged: after a rollback they differ from the current
+ * revisions. A staged value is the exception, and is applied even by such a request.
  */
 export function withRevisionsOf(existing: ServiceSpec, spec: ServiceSpec, view: StoreView): ServiceSpec {
   const isStaged = (kind: SecretOrConfigKind) =>
@@ -73,7 +73,7 @@ function pin<R extends SecretReference>(kind: SecretOrConfigKind, ref: R, view: 
   };
 }
 
-/** Refuses incomplete references, and invalid or conflicting target files. */
+/** Rejects incomplete references, and invalid or conflicting target files. */
 export function checkReferences(secrets: SecretReference[], configs: ConfigReference[]): void {
   const targets = new Map<string, string>();
   for (const ref of secrets) {

@@ -4,7 +4,7 @@ import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { isJob, isUpdating, stackOf } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
-/** Replaces a service's tasks with tasks of the same spec. The previous spec stays the one that a rollback restores. */
+/** Replaces a service's tasks without changing their configuration. `previousSpec`, the rollback target, is preserved. */
 export function restartService(id: string, { view, clock }: RequestContext): Proposal {
   const existing = view.service(id);
   if (!existing?.spec?.task || !existing.meta) throw new CreelError("no_such_service", { id });
@@ -13,7 +13,7 @@ export function restartService(id: string, { view, clock }: RequestContext): Pro
   if (isJob(existing)) throw invalid(`${name} is a job: to run it again, use creel job run ${name}`);
   const conflict = (why: string) =>
     new CreelError("conflict", { message: `${name} cannot be restarted: ${why}` });
-  // its remaining old tasks would get the spec that has failed
+  // a restart would give the remaining old tasks the spec that failed
   if (status?.state === "paused" && !status.restart)
     throw conflict(`its update failed; roll back with creel service rollback ${name}, or update it again`);
   if (isUpdating(existing) && !status?.restart) throw conflict("it is being updated");

@@ -87,7 +87,7 @@ export function updateSecretOrConfig(
   return { actions: [labelled, ...rotation.map(withoutVersion)], id, warnings: [] };
 }
 
-/** The rotation as an action that follows another change of the object in the same entry. */
+/** Drops the version precondition, since an earlier action in the same entry changes the object. */
 function withoutVersion({ kind }: Action): Action {
   return kind?.$case === "setRevision"
     ? { kind: { $case: "setRevision", value: { ...kind.value, ifVersion: 0 } } }

@@ -24,9 +24,9 @@ const MIN_NANO_CPUS = 1_000_000;
 /** In nanoseconds. */
 const MIN_HEALTH_INTERVAL = 1_000_000;
 const MAX_REPLICAS = 1_000_000;
-const ID = /^[0-9a-f]{64}$|^sha256:[0-9a-f]{64}$/;
+const IMAGE_ID = /^[0-9a-f]{64}$|^sha256:[0-9a-f]{64}$/;
 
-/** Refuses a service spec that could never run, and names the invalid field. Checks nothing but the spec itself. */
+/** Rejects a service spec that could never run, naming the invalid field. Does not consult the cluster's state. */
 export function checkServiceSpec(spec: ServiceSpec): void {
   checkSpecLimits(spec);
   checkName(spec.name);
@@ -101,7 +101,7 @@ function checkConstraint(text: string): void {
 function checkContainer(container: ContainerSpec | undefined): void {
   if (!container) throw invalid("TaskSpec: missing runtime");
   if (container.image === "") throw invalid("ContainerSpec: image reference must be provided");
-  if (!parseReference(container.image) && !ID.test(container.image)) {
+  if (!parseReference(container.image) && !IMAGE_ID.test(container.image)) {
     throw invalid(`ContainerSpec: "${container.image}" is not a valid repository/tag`);
   }
   const seen = new Set<string>();
@@ -150,7 +150,7 @@ function checkContainer(container: ContainerSpec | undefined): void {
 }
 
 function checkRanges({ oomScoreAdj, runOptions }: ContainerSpec): void {
-  for (const [name, value = 0, least, most = Number.POSITIVE_INFINITY] of [
+  for (const [name, value = 0, min, max = Number.POSITIVE_INFINITY] of [
     ["OomScoreAdj", oomScoreAdj, -1000, 1000],
     ["CpuShares", runOptions?.cpuShares, 0],
     ["MemoryReservation", runOptions?.memoryReservation, 0],
@@ -158,7 +158,7 @@ function checkRanges({ oomScoreAdj, runOptions }: ContainerSpec): void {
     ["MemorySwappiness", runOptions?.memorySwappiness, 0, 100],
     ["BlkioWeight", runOptions?.blkioWeight, 0, 1000],
   ] as const)
-    if (value < least || value > most) throw invalid(`ContainerSpec: ${name} ${value} is out of range`);
+    if (value < min || value > max) throw invalid(`ContainerSpec: ${name} ${value} is out of range`);
 }
 
 function checkHealth(check: Healthcheck | undefined): void {

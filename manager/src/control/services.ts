@@ -33,9 +33,9 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   checkServiceSpec(spec);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
-  const ruled = fitted(withRuledReplicas(spec, spec, "declared"), context);
-  const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(ruled.spec, view));
-  const more = checks.flatMap((each) => each.checkService?.(resolved, undefined, context) ?? []);
+  const adjusted = adjustSpec(withRuledReplicas(spec, spec, "declared"), context);
+  const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(adjusted.spec, view));
+  const featureWarnings = checks.flatMap((each) => each.checkService?.(resolved, undefined, context) ?? []);
   checkPublishedPorts("", resolved, view);
   if (publishesOnInternal(resolved, view))
     throw invalid(
@@ -55,7 +55,7 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [...ruled.warnings, ...warnings, ...more, ...unfitWarnings(view, service)],
+    warnings: [...adjusted.warnings, ...warnings, ...featureWarnings, ...unfitWarnings(view, service)],
   };
 }
 
@@ -79,30 +79,30 @@ export function updateService(request: UpdateService, context: RequestContext): 
   }
   checkHostAccess(requested, existing.spec, view);
   const intent = request.rollback ? undefined : request.replicas;
-  const ruled = fitted(withRuledReplicas(requested, existing.spec, intent), context);
-  const complete = resolveSpec(withRequestedPorts(ruled.spec), view);
+  const adjusted = adjustSpec(withRuledReplicas(requested, existing.spec, intent), context);
+  const complete = resolveSpec(withRequestedPorts(adjusted.spec), view);
   const pinned = namesRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
   const oneMode = withOneModePerPort(pinned, existing.spec);
   const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
-  const more = checks.flatMap((each) => each.checkService?.(resolved, existing, context) ?? []);
+  const featureWarnings = checks.flatMap((each) => each.checkService?.(resolved, existing, context) ?? []);
   checkPublishedPorts(existing.id, resolved, view);
   const scaling = scalingAfter(existing, resolved, intent === "set", clock.now());
   const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec, scaling };
   const rollback = request.rollback && !existing.jobStatus;
-  const begun = rollback
+  const rollbackStatus = rollback
     ? UpdateStatus.fromPartial({
         state: "rollback_started",
         message: "manually requested rollback",
         startedAt: clock.now(),
       })
     : undefined;
-  const updateStatus = withPortTrial(view, existing, resolved, clock.now(), begun);
+  const updateStatus = withPortTrial(view, existing, resolved, clock.now(), rollbackStatus);
   return {
     actions: [
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [...ruled.warnings, ...oneMode.warnings, ...warnings, ...more, ...unfitWarnings(view, service)],
+    warnings: [...adjusted.warnings, ...oneMode.warnings, ...warnings, ...featureWarnings, ...unfitWarnings(view, service)],
   };
 }
 
@@ -117,8 +117,8 @@ function unfitWarnings(view: StoreView, service: Service): string[] {
   return unfit ? [`service ${service.spec.name} has no task yet: ${unfit.text}`] : [];
 }
 
-/** The spec as the features want it, with their warnings after the given ones. */
-function fitted(given: Fitted, { view, checks }: RequestContext): Fitted {
+/** Runs every feature's `fitService` hook on the spec, accumulating warnings. */
+function adjustSpec(given: Fitted, { view, checks }: RequestContext): Fitted {
   return checks.reduce((before, each) => {
     const after = each.fitService?.(before.spec, view);
     return after ? { spec: after.spec, warnings: [...before.warnings, ...after.warnings] } : before;
@@ -147,7 +147,7 @@ function withDefaults(port: PortConfig): PortConfig {
   return { ...port, protocol: port.protocol || "tcp", publishMode: port.publishMode || "ingress" };
 }
 
-/** Whether the service wants ports of its tasks' nodes, although its tasks have no connection to these. */
+/** Whether the service publishes host-mode ports although all of its networks are internal. */
 function publishesOnInternal({ task, endpoint }: ServiceSpec, view: StoreView): boolean {
   const networks = task?.networks ?? [];
   return (
@@ -157,7 +157,7 @@ function publishesOnInternal({ task, endpoint }: ServiceSpec, view: StoreView): 
   );
 }
 
-/** Refuses options that give root on the nodes, unless the cluster allows them or the service has them already. */
+/** Rejects options that grant root on the nodes, unless the cluster allows them or the service has them already. */
 function checkHostAccess(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): void {
   if (view.cluster().spec?.allowHostAccess) return;
   const known = hostAccessOf(existing?.task?.container);
@@ -165,7 +165,7 @@ function checkHostAccess(spec: ServiceSpec, existing: ServiceSpec | undefined, v
   if (options.length > 0) throw new CreelError("host_access_denied", { options: options.join(", ") });
 }
 
-/** Refuses ports that the service does not publish yet, and that a program of a node listens on. */
+/** Rejects a newly published port if a host process on some node already listens on it. */
 function checkListeners(id: string, spec: ServiceSpec, view: StoreView): void {
   const existing = view.service(id)?.spec?.endpoint?.ports ?? [];
   for (const port of spec.endpoint?.ports ?? []) {

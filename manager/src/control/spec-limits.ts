@@ -7,11 +7,11 @@ const MAX_NETWORKS = 128;
 const MAX_PORTS = 4096;
 const MAX_CONSTRAINTS = 256;
 
-/** Refuses a spec that is too large to store or to schedule. */
+/** Rejects a spec that is too large to store or to schedule. */
 export function checkSpecLimits(spec: ServiceSpec): void {
-  atMost("networks", spec.task?.networks.length ?? 0, MAX_NETWORKS);
-  atMost("published ports", spec.endpoint?.ports.length ?? 0, MAX_PORTS);
-  atMost("constraints", spec.task?.placement?.constraints.length ?? 0, MAX_CONSTRAINTS);
+  checkCount("networks", spec.task?.networks.length ?? 0, MAX_NETWORKS);
+  checkCount("published ports", spec.endpoint?.ports.length ?? 0, MAX_PORTS);
+  checkCount("constraints", spec.task?.placement?.constraints.length ?? 0, MAX_CONSTRAINTS);
   const bytes = encoded(spec).length;
   if (bytes > MAX_BYTES)
     throw invalid(
@@ -19,11 +19,11 @@ export function checkSpecLimits(spec: ServiceSpec): void {
     );
 }
 
-function atMost(what: string, count: number, max: number): void {
+function checkCount(what: string, count: number, max: number): void {
   if (count > max) throw invalid(`a service can have at most ${max} ${what}, not ${count}`);
 }
 
-/** Also refuses numbers that protobuf cannot represent. */
+/** Encodes the spec, rejecting numbers that protobuf cannot represent. */
 function encoded(spec: ServiceSpec): Uint8Array {
   try {
     const bytes = ServiceSpec.encode(spec).finish();

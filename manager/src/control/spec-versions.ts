@@ -6,9 +6,8 @@ interface Versioned {
 }
 
 /**
- * Knows since which version each object of one kind has its current spec. What the cluster itself writes, like a node's report
- * or the progress of a service's update, raises an object's version too, but is no reason to refuse an update that a client
- * has based on an earlier version.
+ * Tracks the version at which each object's spec last changed. Status writes, such as a node's report or an update's progress,
+ * also raise an object's version, but should not make a client's update fail with a version conflict.
  */
 export class SpecVersions<T extends Versioned> {
   readonly #since = new Map<string, number>();
@@ -28,7 +27,7 @@ export class SpecVersions<T extends Versioned> {
     }
   }
 
-  /** The object's current version, unless its spec has changed since `version`, which is returned then. */
+  /** Returns the object's current version if its spec is unchanged since `version`; otherwise `version`. */
   toCurrent(id: string, version: number, object: T | undefined): number {
     const current = object?.meta?.version ?? 0;
     const since = this.#since.get(id) ?? current;

@@ -12,8 +12,8 @@ export interface WriteCheck {
 }
 
 /**
- * Lets requests remove objects of a kind, and write those for which `check` does not throw. It should pass what is as in `stored`,
- * which an earlier release may have accepted.
+ * Allows requests to remove objects of a kind, and to write them if `check` does not throw. `check` should accept values that
+ * are unchanged from `stored`, since an earlier release may have allowed them.
  */
 export function writable<T extends Stored>(
   kind: Kind<T>,
@@ -29,7 +29,7 @@ export function writable<T extends Stored>(
   };
 }
 
-/** Refuses writes that are not valid, and those of kinds that only the leader's own loops and controllers write. */
+/** Rejects invalid writes, and writes to kinds that are reserved for the leader's loops and controllers. */
 export function checkWrites(writes: ObjectWrite[], checks: WriteCheck[], context: Context): void {
   for (const write of writes) {
     const known = checks.find(({ kind }) => kind === write.kind);

@@ -102,16 +102,15 @@ export async function issueCertificate(
   return await signLeaf(root, { ...leaf, extensions, notAfter: new Date(now + lifeMs) }, now, random);
 }
 
-/** What a certificate says. */
-interface Content {
+interface CertificateFields {
   subject: string | x509.JsonName;
   publicKey: CryptoKey | x509.PublicKey;
   extensions: x509.Extension[];
   notAfter: Date;
 }
 
-/** Signs a certificate that can sign no other, and returns PEM. */
-export function signLeaf(ca: RootKeys, leaf: Content, now: Millis, random: Random): Promise<string> {
+/** Signs a leaf (non-CA) certificate and returns it as PEM. */
+export function signLeaf(ca: RootKeys, leaf: CertificateFields, now: Millis, random: Random): Promise<string> {
   const extensions = [
     new x509.BasicConstraintsExtension(false, undefined, true),
     new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
@@ -120,7 +119,7 @@ export function signLeaf(ca: RootKeys, leaf: Content, now: Millis, random: Rando
   return sign(ca, { ...leaf, extensions }, now, random);
 }
 
-async function sign(ca: RootKeys, content: Content, now: Millis, random: Random): Promise<string> {
+async function sign(ca: RootKeys, content: CertificateFields, now: Millis, random: Random): Promise<string> {
   const issuer = new x509.X509Certificate(ca.certificate);
   const { key: signingKey, algorithm: signingAlgorithm } = await importKey(ca.key);
   const certificate = await x509.X509CertificateGenerator.create({

@@ -1,10 +1,12 @@
+// Renewal of expired node certificates, which can no longer authenticate a TLS connection.
+
 import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
 import { CreelError, type Millis } from "@creel/shared";
 import type { RecertifyRequest } from "@creel/shared/gen/cluster/v1/ca.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Identity, identityOfCertificate, issuerOf, type PeerIdentity } from "@creel/shared/tls";
 
-/** A machine that was off for longer may have been given away. */
+/** A machine that was offline for longer may have changed owners. */
 const MAX_EXPIRED_MS = 365 * 24 * 60 * 60 * 1000;
 
 /** Whether a certificate (PEM) is valid at `now`. */
@@ -13,7 +15,7 @@ export function isValidAt(certificate: string, now: Millis): boolean {
   return Date.parse(validFrom) <= now && now < Date.parse(validTo);
 }
 
-/** Shows that the request for a new certificate comes from the holder of the old one, which TLS no longer accepts. */
+/** Signs the CSR with the old key, to prove possession of the expired certificate. */
 export function recertifyRequest(
   { certificate, key }: Identity,
   csr: Uint8Array,
@@ -23,7 +25,10 @@ export function recertifyRequest(
   return { certificate: Buffer.from(certificate), csr: Buffer.from(csr), signature, token };
 }
 
-/** Who has made the request, whenever its certificate was valid. Throws `unauthenticated` unless one of `roots` issued that. */
+/**
+ * Authenticates the request, ignoring the certificate's validity period. Throws `unauthenticated` unless one of `roots` issued
+ * it.
+ */
 export function requester(
   { certificate, csr, signature }: RecertifyRequest,
   roots: string,
@@ -40,14 +45,14 @@ export function requester(
 }
 
 /**
- * Throws `certificate_expired` unless the certificate alone is enough to get a new one. It must be the node's latest:
- * otherwise each key that the node ever had, in any old copy of its disk, would work for ever.
+ * Throws `certificate_expired` unless the certificate may be renewed without a join token. It must be the node's latest:
+ * otherwise any key from an old copy of the node's disk would work forever.
  */
 export function checkLatest({ validFrom, validTo }: X509Certificate, node: Node, now: Millis): void {
-  const refuse = (reason: string) =>
+  const expiredError = (reason: string) =>
     new CreelError("certificate_expired", { at: new Date(validTo).toISOString(), reason });
   const latest = node.description?.tls?.validFrom ?? 0;
-  if (latest === 0) throw refuse("the managers do not know whether it is the node's latest");
-  if (Date.parse(validFrom) < latest) throw refuse("the node has used a newer one since");
-  if (now - Date.parse(validTo) > MAX_EXPIRED_MS) throw refuse("that is more than a year ago");
+  if (latest === 0) throw expiredError("the managers do not know whether it is the node's latest");
+  if (Date.parse(validFrom) < latest) throw expiredError("the node has used a newer one since");
+  if (now - Date.parse(validTo) > MAX_EXPIRED_MS) throw expiredError("that is more than a year ago");
 }

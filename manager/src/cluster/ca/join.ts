@@ -28,7 +28,6 @@ const CALL_TIMEOUT_MS = 10_000;
 /** How long a joining node waits while the managers elect a leader. */
 const ELECTION_TIMEOUT_MS = 15_000;
 
-/** What a machine needs to become a node of a cluster. */
 export interface JoinOptions {
   /** host:port of one or more managers. */
   remoteAddrs: string[];
@@ -36,7 +35,6 @@ export interface JoinOptions {
   availability: Availability;
 }
 
-/** What a new node receives from its cluster. */
 export interface JoinResult {
   identity: Identity;
   /** UDP port of the cluster's overlay networks. */

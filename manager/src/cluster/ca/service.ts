@@ -61,8 +61,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * A new identity for this manager, signed with the root in its own store: with expired certificates, the managers cannot
-   * elect a leader. Undefined while the store is behind what this node knew when it got `current`.
+   * Renews this manager's certificate with the root in its local store, because managers with expired certificates cannot elect
+   * a leader. Returns undefined while the store is behind the log or lacks the root that issued `current`.
    */
   async renewOwn(current: Identity): Promise<Identity | undefined> {
     const { replica } = this.#options;

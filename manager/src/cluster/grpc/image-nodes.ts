@@ -14,24 +14,24 @@ import { isFinished, type StoreView } from "../../state/store/mod.ts";
 import { nodeAddress } from "./addresses.ts";
 import { unaryMethod } from "./unary-method.ts";
 
-/** Up to this number of nodes, one that needs an image asks all others at once. */
-const FEW_NODES = 6;
+/** In clusters up to this size, a node that needs an image queries all other nodes itself. */
+const SMALL_CLUSTER_NODES = 6;
 const SEARCH_TIMEOUT_MS = 5_000;
-/** The nodes of one deployment ask within this time, and share a search. */
+/** How long a search result is cached, so that the nodes of one deployment share it. */
 const SEARCH_VALID_MS = 5_000;
 
-/** Whether a node has the image, by the ids of those that have answered. */
-type Answers = Map<string, boolean>;
+/** Whether each node has the image, by node id. Nodes that have not responded are absent. */
+type SearchResults = Map<string, boolean>;
 
 /**
- * Lists the nodes that may have an image. Any manager answers, from its own view. If no task tells where the image is, the manager
- * looks for it, once for all nodes: otherwise each of them would connect to every other.
+ * Lists the nodes that may have an image. Any manager can respond, from its local view. If no task reveals where the image is,
+ * the manager searches once on behalf of all nodes; otherwise every node would connect to every other.
  */
 export class ImageNodes {
   readonly #view: () => StoreView;
   readonly #peers: NodeConnector;
   readonly #clock: Clock;
-  readonly #searches = new Map<string, Promise<Answers>>();
+  readonly #searches = new Map<string, Promise<SearchResults>>();
 
   constructor(view: () => StoreView, peers: NodeConnector, clock: Clock) {
     this.#view = view;
@@ -52,20 +52,20 @@ export class ImageNodes {
   async list({ image, search }: ListImageNodesRequest): Promise<ImageNode[]> {
     const nodes = nodesWithImage(image, this.#view());
     const digest = digestOf(image);
-    if (!search || !digest || nodes.length <= FEW_NODES || nodes.some(({ hasImage }) => hasImage))
+    if (!search || !digest || nodes.length <= SMALL_CLUSTER_NODES || nodes.some(({ hasImage }) => hasImage))
       return nodes;
-    const answers = await this.#searches.getOrInsertComputed(image, () =>
+    const results = await this.#searches.getOrInsertComputed(image, () =>
       this.#search(nodes, repositoryOf(image), digest).finally(() =>
         this.#clock.after(SEARCH_VALID_MS, () => this.#searches.delete(image)),
       ),
     );
-    return nodes.map((node) => ({ ...node, hasImage: answers.get(node.id) }));
+    return nodes.map((node) => ({ ...node, hasImage: results.get(node.id) }));
   }
 
-  /** Asks the managers, where images are built, and then the workers, until one has the image. */
-  async #search(nodes: ImageNode[], name: string, digest: string): Promise<Answers> {
-    const answers: Answers = new Map();
-    const ask = async ({ id, addr }: ImageNode): Promise<void> => {
+  /** Queries the managers, where images are built, and then the workers, until one has the image. */
+  async #search(nodes: ImageNode[], name: string, digest: string): Promise<SearchResults> {
+    const results: SearchResults = new Map();
+    const query = async ({ id, addr }: ImageNode): Promise<void> => {
       using peer = this.#peers.open<NodeImagesServer>(
         NodeImagesService,
         addr,
@@ -73,19 +73,19 @@ export class ImageNodes {
         SEARCH_TIMEOUT_MS,
       );
       await peer.calls.manifest({ name, digest }).catch((error: unknown) => {
-        if (isCreelError(error, "no_such_image")) answers.set(id, false);
+        if (isCreelError(error, "no_such_image")) results.set(id, false);
         throw error;
       });
-      answers.set(id, true);
+      results.set(id, true);
     };
     const view = this.#view();
     const { managers = [], workers = [] } = Object.groupBy(nodes, ({ id }) =>
       view.node(id)?.manager ? "managers" : "workers",
     );
-    const found = Promise.any(managers.map(ask)).catch(() => Promise.any(workers.map(ask)));
-    // the caller itself asks those that have not answered
+    const found = Promise.any(managers.map(query)).catch(() => Promise.any(workers.map(query)));
+    // the caller queries the nodes that have not responded
     await withTimeout(this.#clock, SEARCH_TIMEOUT_MS, "the nodes", found).catch(() => {});
-    return answers;
+    return results;
   }
 }
 
@@ -104,7 +104,7 @@ function nodesWithImage(image: string, view: StoreView): ImageNode[] {
     }));
 }
 
-/** By node, how far a task with the image has come. */
+/** For each node, the most advanced state of an unfinished task that uses the image. */
 function furthestStates(image: string, view: StoreView): Map<string, TaskState> {
   const states = new Map<string, TaskState>();
   for (const { id, spec } of view.services()) {

@@ -24,20 +24,20 @@ export async function* taskLogs(
   const task = view.record(request.taskId);
   if (!task) throw new CreelError("no_such_task", { id: request.taskId });
   if (task.nodeId === "") return;
-  yield* fromNode(task.nodeId, view, identity, (calls) => calls.logs(request, { signal }));
+  yield* streamFromNode(task.nodeId, view, identity, (calls) => calls.logs(request, { signal }));
 }
 
-/** Streams the logs that the request's node has of several tasks, until `signal` aborts. */
+/** Streams the logs of several tasks from one node until `signal` aborts. */
 export function searchLogs(
   request: SearchLogsRequest,
   view: StoreView,
   identity: IdentitySource,
   signal: AbortSignal,
 ): AsyncGenerator<Chunk> {
-  return fromNode(request.nodeId, view, identity, (calls) => calls.searchLogs(request, { signal }));
+  return streamFromNode(request.nodeId, view, identity, (calls) => calls.searchLogs(request, { signal }));
 }
 
-async function* fromNode(
+async function* streamFromNode(
   nodeId: string,
   view: StoreView,
   identity: IdentitySource,
@@ -47,11 +47,11 @@ async function* fromNode(
   const addr = node ? nodeAddress(node) : "";
   if (addr === "") throw new CreelError("no_such_node", { id: nodeId });
   using client = connect(NodeStreamsClient, addr, identity, { nodeId });
-  await connected(client, addr);
+  await waitForConnection(client, addr);
   yield* call(createPromiseClient(client, NodeStreamsService, addr, 0));
 }
 
-function connected(client: NodeStreamsClient, addr: string): Promise<void> {
+function waitForConnection(client: NodeStreamsClient, addr: string): Promise<void> {
   return new Promise((resolve, reject) => {
     client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) => {
       const message = `no response within ${CONNECT_TIMEOUT_MS / 1000} seconds`;

@@ -5,13 +5,13 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { tooOldError } from "@creel/shared/version";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** Throws if the node, which is to become a manager, would lose something of the stored state at its feature level. */
+/** Throws if a prospective manager's feature level is too low to preserve all of the stored state. */
 export function requireLevelOfManager(node: Node, level: number, view: StoreView): void {
   if (level < OLDEST_PEER_LEVEL) throw tooOldError([hostnameOf(node)]);
-  const lost = [
+  const unsupported = [
     ...featuresOfCluster(view.cluster().spec),
     ...view.services().flatMap(({ spec }) => featuresOfService(spec)),
   ].find((feature) => feature.level > level);
   const nodes = hostnameOf(node);
-  if (lost) throw new CreelError("managers_outdated", { what: lost.what, nodes });
+  if (unsupported) throw new CreelError("managers_outdated", { what: unsupported.what, nodes });
 }

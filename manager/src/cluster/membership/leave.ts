@@ -8,7 +8,7 @@ import type { Replica } from "../../state/replica/replica.ts";
 const LEAVE_TIMEOUT_MS = 20_000;
 const RETRY_MS = 200;
 
-/** The voters that could lead instead of this one: those that it reaches, the one with most of the log first. */
+/** Candidates for a leadership transfer: the other reachable voters, most up-to-date log first. */
 export function successors({ id, voters, progress }: RaftStatus): number[] {
   return progress
     .filter((peer) => peer.id !== id && peer.active && voters.includes(peer.id))
@@ -23,14 +23,14 @@ export async function transferLeadership(raft: RaftServer): Promise<void> {
   await raft.transferLeader(successor);
 }
 
-/** Asks the leader to remove this manager from the Raft group. The only voter of a group has nobody to ask. */
+/** Requests this manager's removal from the Raft group. Does nothing if it is the only voter. */
 export async function leaveRaftGroup(
   raft: RaftServer,
   replica: Replica,
   peers: NodeConnector,
   clock: Clock,
 ): Promise<void> {
-  const end = elapsed(clock) + LEAVE_TIMEOUT_MS;
+  const deadline = elapsed(clock) + LEAVE_TIMEOUT_MS;
   for (let attempt = 0; ; attempt++) {
     const { id, voters, role, peers: members } = raft.status();
     if (voters.length === 1 && voters[0] === id) return;
@@ -41,7 +41,7 @@ export async function leaveRaftGroup(
       return await requestLeave(replica.leaderAddr() || others[attempt % others.length]?.address, peers);
     } catch (error) {
       if (raft.status().removed || isCreelError(error, "node_removed")) return;
-      if (elapsed(clock) >= end) throw error;
+      if (elapsed(clock) >= deadline) throw error;
       await sleep(clock, RETRY_MS);
     }
   }

@@ -16,12 +16,12 @@ export function effectiveRole(node: Node): NodeRole {
 }
 
 /**
- * The role in which a caller of `method` is authorized: a demoted node is a worker although its certificate still names a manager.
- * Undefined: the node was removed.
+ * The role under which a caller of `method` is authorized: a demoted node is a worker although its certificate still says
+ * manager. Returns undefined if the node was removed.
  *
- * Only the leader can tell that. The store of another manager may lack a node because it is behind, so it refers the caller to the
- * leader. For the same reason, a manager that is catching up takes the log from any node with a manager's certificate: the leader
- * may have joined while it was down.
+ * Only the leader can confirm a removal. A follower's store may lack a node merely because it lags, so a follower redirects the
+ * caller to the leader. For the same reason, a manager that is catching up accepts Raft messages from any node with a manager
+ * certificate: the leader may have joined while it was down.
  */
 export function actingRole(
   { nodeId, role }: PeerIdentity,
@@ -33,7 +33,7 @@ export function actingRole(
   if (method === RaftService.exchange.path && isCatchingUp(view, replica.status())) return role;
   const node = view.node(nodeId);
   if (node) return effectiveRole(node) === NodeRole.NODE_ROLE_MANAGER ? role : NodeRole.NODE_ROLE_WORKER;
-  // the dispatcher asks again once it knows that it leads, and names the leader otherwise
+  // the dispatcher repeats this check once it has confirmed its leadership, and otherwise redirects to the leader
   if (method === DispatcherService.session.path) return role;
   replica.requireLeader();
   return undefined;

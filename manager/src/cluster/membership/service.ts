@@ -18,7 +18,7 @@ import { unaryMethod } from "../grpc/unary-method.ts";
 import { requireLevelOfManager } from "./feature-level.ts";
 import { effectiveRole } from "./roles.ts";
 
-/** Attempts to update a node that others change at the same time. */
+/** Limit on attempts to update a node when versions conflict. */
 const MAX_UPDATE_ATTEMPTS = 10;
 
 export interface MembershipOptions {
@@ -29,7 +29,7 @@ export interface MembershipOptions {
   logger: Logger;
 }
 
-/** Adds managers to the Raft group and removes them; only the leader does. */
+/** Adds managers to the Raft group and removes them. Only the leader serves these requests. */
 export class Membership {
   readonly #options: MembershipOptions;
   /** Raft ids of joins in progress. No node has them yet; the reconciler must not remove them. */

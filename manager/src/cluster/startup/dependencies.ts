@@ -11,7 +11,7 @@ import { issueCertificate } from "../ca/certificates.ts";
 import { NO_PROXIES, type Proxies } from "../outbound.ts";
 import { diskFiles, type Files } from "./files.ts";
 
-/** What a manager uses of the outside world, besides its node's port; a simulation replaces it. */
+/** A manager's external dependencies, apart from its node's server. The simulator replaces them. */
 export interface ManagerDependencies {
   peers: NodeConnector;
   files: Files;
@@ -22,7 +22,7 @@ export interface ManagerDependencies {
   web: Web;
   orderByDns: OrderByDns;
   findDnsProviders: FindDnsProviders;
-  /** For the records of published hosts. */
+  /** For managing the DNS records of published hosts. */
   openDnsProvider: OpenDnsProvider;
   /** Carries the Raft messages of the member `id`; default: gRPC on the node's port. */
   raftTransport?: (id: number) => RaftOptions["transport"];

@@ -4,7 +4,7 @@ import { unless } from "@creel/shared";
 import { writeDurably } from "@creel/shared/durable-file";
 import { removeTree } from "@creel/shared/remove-tree";
 
-/** Access to a manager's small files; a simulation brings its own. */
+/** Access to a manager's small state files. The simulator has its own implementation. */
 export interface Files {
   /** The file's text; undefined if it does not exist. */
   read(path: string): Promise<string | undefined>;

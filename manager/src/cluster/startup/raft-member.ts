@@ -12,18 +12,18 @@ import { stateOfOnlyManager } from "./restored-cluster.ts";
 
 const CALL_TIMEOUT_MS = 20_000;
 const JOIN_TIMEOUT_MS = 60_000;
-/** Short, since the caller repeats it, and shows the error meanwhile. */
+/** Short, because the caller retries and displays the error in the meantime. */
 const REJOIN_TIMEOUT_MS = 10_000;
 const FORMAT = 1;
 
-/** This manager as a member of the Raft group, and the members that its log starts with if it has none yet. */
+/** This manager's Raft id, and the initial configuration to use if it has no log yet. */
 export interface RaftMember {
   id: number;
-  /** Of a new group. */
+  /** The peers of a new group. */
   bootstrap?: Peer[];
-  /** What a new group begins with. */
+  /** The initial snapshot of a new group. */
   state?: { index: number; data: Uint8Array };
-  /** Of an existing group. */
+  /** The peers of the existing group to join. */
   join?: Peer[];
 }
 
@@ -54,8 +54,8 @@ export async function readMember(options: ManagerOptions): Promise<RaftMember | 
   }
   if (file.isRetired && !options.forceNewCluster) return await replaceMember(options, file);
   if (file.isRetired) await writeMember(options, file.raftId, file.peers);
-  const only = file.peers.length === 1 && file.peers[0]?.id === file.raftId;
-  return only ? { id: file.raftId, bootstrap: file.peers } : { id: file.raftId, join: file.peers };
+  const isOnlyMember = file.peers.length === 1 && file.peers[0]?.id === file.raftId;
+  return isOnlyMember ? { id: file.raftId, bootstrap: file.peers } : { id: file.raftId, join: file.peers };
 }
 
 /**
@@ -69,7 +69,10 @@ export async function retireMember(
   if (voters.length !== 2 || !voters.includes(id)) await writeMember(options, id, peers, true);
 }
 
-/** The log is deleted only once a majority has accepted the new member, and so has the cluster's state. */
+/**
+ * Rejoins under a new Raft id. The log is deleted only after a majority has accepted the join, which proves that the state
+ * survives.
+ */
 async function replaceMember(options: ManagerOptions, file: MemberFile): Promise<RaftMember> {
   const known = file.peers.filter(({ id }) => id !== file.raftId).map(({ address }) => address);
   const reply = await requestJoin(options, [...(options.join ?? []), ...known], 0, REJOIN_TIMEOUT_MS).catch(

@@ -11,7 +11,7 @@ import { Store } from "../../state/store/mod.ts";
 import { DEFAULT_CERT_LIFE_MS, issueCertificate, newCertificateRequest } from "../ca/certificates.ts";
 import { signerOf, trustedRoots } from "../ca/root-rotation.ts";
 
-/** A cluster from a backup, and the identity of the only manager that it begins with. */
+/** A cluster restored from a backup, and the identity of its single initial manager. */
 export interface RestoredCluster {
   identity: Identity;
   cluster: Cluster;
@@ -20,7 +20,7 @@ export interface RestoredCluster {
   recovery: Recovery;
 }
 
-/** Throws unless a cluster could begin with this state. */
+/** Throws unless a cluster can be restored from this snapshot. */
 export function checkState(state: Uint8Array): void {
   const store = new Store();
   store.restore(state);
@@ -63,7 +63,7 @@ export async function restoreCluster(
     recovery: Recovery.fromPartial({
       id: BACKUP_CONFIG_ID,
       writer: newId(random).slice(0, 10),
-      // the state of a rehearsal has lost its alerts and certificates, so it stays one
+      // a rehearsal's state lacks alert receivers and ACME settings, so restoring it is also a rehearsal
       rehearsal: replaced.rehearsal === true || before?.rehearsal === true,
       ancestors: [
         ...(before?.ancestors ?? []),
@@ -84,21 +84,24 @@ export function stateOfOnlyManager(
     const isManager = node.id === identity.nodeId;
     const role = isManager ? NodeRole.NODE_ROLE_MANAGER : NodeRole.NODE_ROLE_WORKER;
     const restored = { ...node, spec: { ...node.spec, role }, manager: isManager ? manager : undefined };
-    return recovery.rehearsal && !isManager ? outOfReach(restored, now) : restored;
+    return recovery.rehearsal && !isManager ? asUnreachable(restored, now) : restored;
   });
   const meta = { version: snapshot.index, createdAt: now, updatedAt: now };
   const objects = [
     ...snapshot.objects
       .filter(({ kind }) => kind !== RECOVERIES.name)
-      .map(withoutOperation)
+      .map(failActiveOperation)
       .flatMap((object) => (recovery.rehearsal ? forRehearsal(object) : object)),
     { kind: RECOVERIES.name, id: recovery.id, meta, value: RECOVERIES.put(recovery).value },
   ];
   return { index: snapshot.index, data: Snapshot.encode({ ...snapshot, nodes, objects }).finish() };
 }
 
-/** The real node may be alive, and would do what a manager with its cluster's keys asks for. */
-function outOfReach(node: Node, since: number): Node {
+/**
+ * Marks the node down and clears its addresses. The production node may be alive, and would obey any manager with its cluster's
+ * keys.
+ */
+function asUnreachable(node: Node, since: number): Node {
   const status = { state: NodeState.NODE_STATE_DOWN, message: "not part of the rehearsal", addr: "", since };
   return { ...node, status, dataPathAddr: "" };
 }
@@ -112,15 +115,15 @@ function forRehearsal(object: StoredObject): StoredObject[] {
   ];
 }
 
-/** A move or a restore that was under way at the time of the backup must not happen again. */
-function withoutOperation(object: StoredObject): StoredObject {
+/** Fails a volume operation that was in progress at the time of the backup, so that it does not run again. */
+function failActiveOperation(object: StoredObject): StoredObject {
   const operation = object.kind === OPERATIONS.name ? OPERATIONS.decode(object.value) : undefined;
   if (!operation || !isActive(operation)) return object;
-  const over = ended(
+  const failed = ended(
     operation,
     false,
     "the cluster was restored from a backup of that time",
     operation.phaseSince,
   );
-  return { ...object, value: OPERATIONS.put(over).value };
+  return { ...object, value: OPERATIONS.put(failed).value };
 }

@@ -7,7 +7,7 @@ import { bootstrap } from "./bootstrap.ts";
 import type { ManagerOptions } from "./options.ts";
 import { reportAddress } from "./raft-member.ts";
 
-/** How long a new manager waits for a leader, for the log, and for its vote. */
+/** How long a new manager waits for each of: a leader, the log, and its promotion to voter. */
 const JOIN_TIMEOUT_MS = 60_000;
 /** How long a restarted manager waits for a leader before it serves without one: the others may start later. */
 const RESUME_TIMEOUT_MS = 5_000;
@@ -36,7 +36,7 @@ export class Startup {
     this.#dispatcher = parts.dispatcher;
   }
 
-  /** Of a new manager: resolves when there is a leader, the store is up to date and this manager is a voter. */
+  /** Starts a new manager. Resolves when there is a leader, the store is up to date and this manager is a voter. */
   async join(): Promise<void> {
     await this.#waitForLeader(JOIN_TIMEOUT_MS);
     await this.#bootstrap();
@@ -53,21 +53,21 @@ export class Startup {
     );
   }
 
-  /** Receiving and applying the whole log can take longer than one read may. */
+  /** Retries timed-out reads, since receiving and applying the whole log can exceed the read timeout. */
   async #catchUp(): Promise<void> {
     const { clock } = this.#options;
-    const end = elapsed(clock) + JOIN_TIMEOUT_MS;
+    const deadline = elapsed(clock) + JOIN_TIMEOUT_MS;
     for (;;) {
       try {
         await this.#replica.linearizableView();
         return;
       } catch (error) {
-        if (!isCreelError(error, "timeout") || this.#cancelled || elapsed(clock) >= end) throw error;
+        if (!isCreelError(error, "timeout") || this.#cancelled || elapsed(clock) >= deadline) throw error;
       }
     }
   }
 
-  /** Of a restarted manager: resolves when the store is up to date, or without a leader after a short wait. */
+  /** Starts a restarted manager. Resolves when the store is up to date, or after a short wait if there is no leader. */
   async resume(): Promise<void> {
     try {
       await this.#waitForLeader(RESUME_TIMEOUT_MS);
@@ -95,7 +95,7 @@ export class Startup {
     }
   }
 
-  /** Without a leader, the log may not have been applied far enough to tell. */
+  /** Whether Raft and the store have this manager's current address. False without a leader, since the store may be stale. */
   #isAddressKnown(): boolean {
     const { id, peers, leader } = this.#raft.status();
     const recorded = this.#replica.view().node(this.#nodeId)?.manager?.addr ?? this.#options.addr;
@@ -104,8 +104,8 @@ export class Startup {
   }
 
   /**
-   * Of a manager that leads after an outage of all managers: resolves when the nodes have reported which tasks still run, or
-   * after a short wait. Users would see no running tasks before.
+   * After an outage of all managers, the leader waits briefly for the nodes to report which tasks still run. Users would
+   * otherwise see no running tasks.
    */
   async waitForNodes(): Promise<void> {
     await this.#waitFor(() => this.#dispatcher.nodesConfirmed, NODES_TIMEOUT_MS);
@@ -126,7 +126,7 @@ export class Startup {
     if (create) await bootstrap(create, firstManager, this.#replica, random);
   }
 
-  /** The group must know the address at which this manager can be reached since its restart. */
+  /** Reports this manager's address to the group if it changed across the restart. */
   async #updateAddress(): Promise<void> {
     const { id, peers } = this.#raft.status();
     const { addr } = this.#options;
@@ -148,9 +148,9 @@ export class Startup {
   /** Polls until `condition` is true; returns false after `timeoutMs`. */
   async #waitFor(condition: () => boolean, timeoutMs: Millis): Promise<boolean> {
     const { clock } = this.#options;
-    const end = elapsed(clock) + timeoutMs;
+    const deadline = elapsed(clock) + timeoutMs;
     while (!condition()) {
-      if (elapsed(clock) >= end) return false;
+      if (elapsed(clock) >= deadline) return false;
       if (this.#cancelled) throw new CreelError("stopped", { what: "this manager" });
       await sleep(clock, POLL_MS);
     }

@@ -6,18 +6,18 @@ import { endText, nodeName, taskName } from "./format.ts";
 /** Why a service has not converged. */
 export interface VerdictCause {
   code: VerdictCode;
-  /** For people; nothing decides by it. */
+  /** For display only; logic must use `code`. */
   text: string;
-  /** The task that shows it. Its log may tell more. */
+  /** An affected task, whose log may have details. */
   task?: TaskRecord | undefined;
 }
 
-/** The code for a task that has ended. */
+/** The cause code for a terminated task. */
 export function endCode(task: TaskRecord): VerdictCode {
   return task.state === TaskState.TASK_STATE_ORPHANED ? "node-down" : (errorCodeOf(task) ?? "ended");
 }
 
-/** The end of a task as the cause of a failure: "web.1 failed on node2: exit 1". */
+/** Describes a task's termination as a failure cause: "web.1 failed on node2: exit 1". */
 export function endCause(view: StoreView, task: TaskRecord): VerdictCause {
   const text =
     task.state === TaskState.TASK_STATE_COMPLETE

@@ -18,8 +18,8 @@ export const PROGRESS_TIMEOUT_MS = { default: 5 * 60_000, preparing: 30 * 60_000
 const GRACE_PERIODS = 3;
 
 /**
- * When one of the tasks last got a step further. A task that fails and is replaced does not count. One that is stopping makes
- * progress throughout its grace period, as a worker does that finishes a long job. So does one that still has time to open its port.
+ * The last time any task made progress. Replacing a failed task is not progress. A stopping task counts as progressing
+ * throughout its grace period (it may be finishing a long job), and so does a task that still has time to open its port.
  */
 export function lastProgress(
   view: StoreView,
@@ -36,10 +36,10 @@ export function lastProgress(
     );
   const endOfGrace = ({ updatedAt, spec }: TaskRecord): Millis =>
     updatedAt + GRACE_PERIODS * (spec.container?.stopGracePeriod ?? 0);
-  const first = tasks.filter(({ madeBy }) => madeBy?.kind !== CauseKind.CAUSE_RESTART);
+  const firstAttempts = tasks.filter(({ madeBy }) => madeBy?.kind !== CauseKind.CAUSE_RESTART);
   return maxOf(
     [
-      ...first.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
+      ...firstAttempts.map((task) => (hasFailed(task) ? task.createdAt : task.updatedAt)),
       ...stopping.map((task) => Math.min(now, endOfGrace(task))),
       ...awaitedPorts(view, service).map(({ task, until }) => (task.runningSince ? Math.min(now, until) : 0)),
       ...stopped.map(({ updatedAt }) => updatedAt),
@@ -48,15 +48,15 @@ export function lastProgress(
   );
 }
 
-/** How long a service may be without progress. `timeoutMs`: 0 for the default, less for no limit. */
+/** How long a service may go without progress. `timeoutMs`: 0 for the default, negative for no limit. */
 export function progressTimeoutOf(service: Service, tasks: TaskRecord[], timeoutMs: number): number {
   if (timeoutMs < 0) return Number.POSITIVE_INFINITY;
   const { update, task } = service.spec ?? {};
-  const isIn = (state: TaskState) => tasks.some((each) => isLive(each) && each.state === state);
+  const hasTaskInState = (state: TaskState) => tasks.some((each) => isLive(each) && each.state === state);
   const byDefault = Math.max(
     PROGRESS_TIMEOUT_MS.default + (task?.container?.healthcheck?.startPeriodNanos ?? 0) / 1e6,
-    isIn(TaskState.TASK_STATE_PREPARING) ? PROGRESS_TIMEOUT_MS.preparing : 0,
-    isJob(service) && isIn(TaskState.TASK_STATE_RUNNING) ? PROGRESS_TIMEOUT_MS.job : 0,
+    hasTaskInState(TaskState.TASK_STATE_PREPARING) ? PROGRESS_TIMEOUT_MS.preparing : 0,
+    isJob(service) && hasTaskInState(TaskState.TASK_STATE_RUNNING) ? PROGRESS_TIMEOUT_MS.job : 0,
   );
   const pauses = isUpdating(service) ? (update?.delay ?? 0) + (update?.monitor || STARTED_MS) : 0;
   return (timeoutMs || byDefault) + pauses;

@@ -3,28 +3,28 @@ import type { Problem, Subject } from "@creel/shared/api/status";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** Of one problem. */
+/** Per problem. */
 const MAX_CAUSES = 4;
 const MAX_CAUSE_LENGTH = 500;
 
-/** A problem as a check finds it. */
+/** The internal form of a problem, as returned by a health check. */
 export interface Finding extends Omit<Problem, "Since" | "Causes"> {
   since: Millis;
-  /** How long it has to last before it is worth an alert. */
+  /** How long the problem must persist before it triggers an alert. */
   alertDelay: Millis;
-  /** Besides the subject's name, the names whose silence holds its alert back. */
+  /** Other names, besides the subject's, whose silences suppress the alert. */
   silencedWith?: string[];
-  /** Computed on demand: explaining takes longer than finding. */
+  /** Computed on demand, because explaining a problem costs more than detecting it. */
   causes(): string[];
 }
 
-/** What a feature adds to `creel why`. */
+/** Hooks by which a feature adds causes to `creel why`. */
 export interface CauseSource {
   serviceCauses?(view: StoreView, service: Service): WhyCause[];
   nodeCauses?(view: StoreView, node: Node): WhyCause[];
 }
 
-/** What causes and problems are found in. */
+/** The input for detecting problems and their causes. */
 export interface Facts {
   view: StoreView;
   now: Millis;
@@ -42,7 +42,7 @@ export function toProblem({ since, alertDelay: _, silencedWith: __, causes, ...r
   return { ...rest, Causes, Since: new Date(since).toISOString() };
 }
 
-/** The first lines of `creel why`, of the causes that are `relevant`. */
+/** Formats the first few `relevant` causes as `creel why` prints them. */
 export function causeLines({ causes }: Why, relevant: (cause: WhyCause) => boolean = () => true): string[] {
   return causes
     .filter(relevant)

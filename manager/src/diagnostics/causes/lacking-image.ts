@@ -9,13 +9,13 @@ import { shortList } from "./placement.ts";
 /** An image that a service's tasks cannot get. */
 export interface LackingImage {
   name: string;
-  /** Names the nodes that could not be asked for it; absent if all are ready. */
+  /** Names the unreachable nodes that may have the image; absent if all nodes are ready. */
   cause?: WhyCause;
-  /** One of them that has run it. */
+  /** An unreachable node that has run the image. */
   lostNodeId?: string | undefined;
 }
 
-/** Undefined unless a task is being tried again because its image was not found. */
+/** Returns undefined unless a task is being retried because its image was not found. */
 export function lackingImage(view: StoreView, service: Service): LackingImage | undefined {
   const tasks = view.recordsOfService(service.id);
   // a rejected task is wanted until its restart delay is over

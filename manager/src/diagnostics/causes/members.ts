@@ -12,14 +12,14 @@ const RESULTS: Record<number, string> = {
 };
 const MAX_RESULTS = 5;
 
-/** Whether the service is to have members, and its check gives the address to none of them. */
+/** Whether the service should have members, but none passes the check that assigns the service's address. */
 export function lacksAddress(view: StoreView, service: Service): boolean {
   return (
     hasMemberCheck(service) && wantedReplicas(view, service) > 0 && addressedTasks(view, service).length === 0
   );
 }
 
-/** How the checks of the healthy members end, a line for each result. */
+/** The check results of the healthy members, one line per exit code. */
 export function checkResults(view: StoreView, service: Service): string[] {
   const healthy = view.recordsOfService(service.id).filter(acceptsTraffic);
   return [...Map.groupBy(healthy, ({ checkExit }) => checkExit)]

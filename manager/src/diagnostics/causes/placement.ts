@@ -12,10 +12,10 @@ export function unplacedText(view: StoreView, task: TaskRecord, now: number): st
   const { fitting, nodes, refused } = explanation;
   if (fitting[0]) return `${fitting[0].hostname} can run it now`;
   if (nodes === 0) return "the cluster has no nodes";
-  return refused.map((each) => refusalText(view, explanation, each)).join("; ");
+  return refused.map((each) => describeRejection(view, explanation, each)).join("; ");
 }
 
-function refusalText(view: StoreView, { nodes }: Explanation, refused: Rejection): string {
+function describeRejection(view: StoreView, { nodes }: Explanation, refused: Rejection): string {
   const share = `${refused.nodes.length} of ${plural(nodes, "node")}`;
   if (refused.filter !== "ready") return `${share}: ${heading(refused)}${refused.text}`;
   const states = new Map<string, string[]>();
@@ -24,7 +24,7 @@ function refusalText(view: StoreView, { nodes }: Explanation, refused: Rejection
     const state = unavailableText(node);
     states.set(state, [...(states.get(state) ?? []), node ? hostnameOf(node) : ""]);
   }
-  return `${share}: ${[...states].map(([state, names]) => `${shortList(names)} ${names.length > 1 ? inPlural(state) : state}`).join(", ")}`;
+  return `${share}: ${[...states].map(([state, names]) => `${shortList(names)} ${names.length > 1 ? pluralize(state) : state}`).join(", ")}`;
 }
 
 function heading({ filter, shortages }: Rejection): string {
@@ -44,7 +44,7 @@ export function unavailableText(node: Node | undefined): string {
   return isPaused(node) ? "is paused" : "";
 }
 
-function inPlural(state: string): string {
+function pluralize(state: string): string {
   return state.replace(/^is /, "are ").replace(/^has /, "have ");
 }
 

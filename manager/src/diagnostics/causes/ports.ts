@@ -18,13 +18,13 @@ export function currentPortFaults(view: StoreView, service: Service): PortFault[
   return portFaults(service, observedTasks(view, service));
 }
 
-/** A cause for each running task that has a fault, or that leaves a published port unused. */
+/** A cause for each running task that has a port failure or does not listen on a published port. */
 export function portCauses(view: StoreView, service: Service): WhyCause[] {
-  const faults = new Map(currentPortFaults(view, service).map(({ task, port }) => [task, port]));
+  const failures = new Map(currentPortFaults(view, service).map(({ task, port }) => [task, port]));
   const targets = [...targetPorts(service.spec).values()];
   return observedTasks(view, service).flatMap((task) => {
     const isCurrent = task.specVersion === service.specVersion;
-    const port = faults.get(task) ?? targets.find((each) => isCurrent && !mayServePort(task, each));
+    const port = failures.get(task) ?? targets.find((each) => isCurrent && !mayServePort(task, each));
     if (port === undefined) return [];
     return newCause("not-listening", task.statusAt, conditionText({ task, port }), {
       tasks: [taskName(view, task)],

@@ -29,22 +29,22 @@ export function currentTasks(view: StoreView, service: Service): TaskRecord[] {
   return view.recordsOfService(service.id).filter(isCurrent);
 }
 
-/** How far the slots of a service have come with its current spec. */
+/** The progress of a service's slots towards its current spec. */
 export class Progress {
-  /** Those of the current spec or run, the oldest first. */
+  /** Tasks of the current spec or job run, oldest first. */
   readonly tasks: TaskRecord[];
-  /** The number of slots; of a job: completions. */
+  /** The desired number of slots, or of completions for a job. */
   readonly wanted: number;
-  /** Tasks of an earlier spec that are still to run, except those that the plan or a paused node keeps. */
+  /** Live tasks of an earlier spec, except those retained by the update plan or on a paused node. */
   readonly outdated: TaskRecord[];
-  /** Tasks that have been told to stop, on nodes that will report it. */
+  /** Tasks that are shutting down on nodes that are not down. */
   readonly stopping: TaskRecord[];
-  /** A task that was ready when its node was last heard from. The node either returns or is soon taken for down. */
+  /** A task that was ready at its node's last contact. The node will either reconnect or soon be marked down. */
   readonly unheard: TaskRecord | undefined;
   readonly #service: Service;
   readonly #now: Millis;
 
-  /** With `only`, it looks at these tasks alone, whatever their spec, and at their slots. */
+  /** If `only` is given, considers just those tasks and their slots, regardless of spec version. */
   constructor(view: StoreView, service: Service, now: Millis, only?: TaskRecord[]) {
     const all = only ? [] : view.recordsOfService(service.id);
     this.#service = service;
@@ -66,7 +66,7 @@ export class Progress {
     });
   }
 
-  /** The number of slots whose task has been ready for so long, or has completed. */
+  /** The number of slots whose task has been ready for at least `ms`, or has completed. */
   readyFor(ms: Millis): number {
     return this.#count((task) => this.#isReadyFor(task, ms));
   }
@@ -82,7 +82,7 @@ export class Progress {
     );
   }
 
-  /** The number of slots whose task has done its work, and is not restarted. */
+  /** The number of slots whose task has completed and will not be restarted. */
   get completed(): number {
     return this.#count((task) => this.#isComplete(task));
   }
@@ -105,7 +105,7 @@ export class Progress {
   }
 }
 
-/** Whether the task runs and is to go on, and its node has found nothing wrong with it. */
+/** Whether the task is running, should keep running, and reports no error. */
 export function isTaskReady(task: TaskRecord): boolean {
   return isLive(task) && task.state === TaskState.TASK_STATE_RUNNING && task.err === "";
 }

@@ -18,34 +18,33 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 
-/** A slot is in a crash loop after so many ends within the window, until a task has run for `STABLE_MS`. */
-const CRASHES = 3;
+/** A slot is in a crash loop after this many crashes within the window, until a task has run for `STABLE_MS`. */
+const CRASH_LOOP_THRESHOLD = 3;
 const CRASH_WINDOW_MS = 10 * 60_000;
 const STABLE_MS = 60_000;
-/** A new task may take its time to get its volumes, to listen and to become healthy. */
+/** Errors that are normal while a new task waits for its volumes, opens its ports and becomes healthy. */
 const STARTUP_WAITS: TaskErrorCode[] = ["volume-in-use", "unreachable", "unhealthy"];
 
 /** A replica that does not run. */
 export interface MissingReplica {
   since: Millis;
-  /** Its first task is on its way, after a change by the user. */
+  /** Its first task is starting after a change by the user. */
   isStarting: boolean;
-  /** The node whose loss is the reason; empty if there is another. */
+  /** The node whose loss caused this; empty for any other cause. */
   lostNodeId: string;
 }
 
-/** How the slots of a service are. */
 export interface Replicas {
-  /** Of a job: completions. */
+  /** For a job, the number of completions. */
   desired: number;
   /** Running, healthy, and on a node that is ready. */
   running: number;
-  /** Those that have ended well and are not restarted now. */
+  /** Replicas that exited successfully and are not currently being restarted. */
   completed: number;
   missing: MissingReplica[];
-  /** A failure of each slot that is in a crash loop, the earliest that is known, or of a job's slots that are not tried again. */
+  /** The earliest known failure of each crash-looping slot, and a job's failed tasks that will not be retried. */
   failures: TaskRecord[];
-  /** The tasks that have not ended, and for slots without any the last one. */
+  /** All unfinished tasks, plus the last task of each slot that has none. */
   tasks: TaskRecord[];
 }
 
@@ -56,13 +55,13 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
     const task = slot.findLast(isWanted) ?? slot.at(-1);
     for (const each of all) if (!isFinished(each) && each !== task) replicas.tasks.push(each);
     if (!task) continue;
-    const counts = isWanted(task) || hasEndedForGood(view, service, task);
+    const counts = isWanted(task) || hasExitedPermanently(view, service, task);
     if (counts || !isFinished(task)) replicas.tasks.push(task);
     if (!counts) continue;
     replicas.desired++;
     const failure = failureOf(service, slot, task, now);
     if (failure) replicas.failures.push(failure);
-    if (slot.some((each) => runs(view, each))) replicas.running++;
+    if (slot.some((each) => isRunningHealthy(view, each))) replicas.running++;
     else if (hasCompleted(service, task)) replicas.completed++;
     else replicas.missing.push(missingReplica(view, slot, task));
   }
@@ -80,30 +79,30 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
     );
     replicas.missing.push({ since, isStarting: true, lostNodeId: "" });
   }
-  // a failed wake is one problem, through all further attempts
+  // a failed wake-up remains the same problem across retries
   for (const missing of replicas.missing)
     if (sleep?.failure) Object.assign(missing, { since: sleep.failure.since, isStarting: false });
   replicas.desired = expected;
-  // and those whose tasks it has not stopped yet
+  // ignore surplus tasks that the leader has not stopped yet
   replicas.running = Math.min(replicas.running, replicas.desired);
   return replicas;
 }
 
-function runs(view: StoreView, task: TaskRecord): boolean {
+function isRunningHealthy(view: StoreView, task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_RUNNING && task.err === "" && isReady(view.node(task.nodeId));
 }
 
-/** Whether the task has ended by itself, and the restart policy leaves its slot empty. */
-function hasEndedForGood(view: StoreView, service: Service, task: TaskRecord): boolean {
+/** Whether the task exited on its own and the restart policy leaves its slot empty. */
+function hasExitedPermanently(view: StoreView, service: Service, task: TaskRecord): boolean {
   if (task.desiredState === TaskState.TASK_STATE_REMOVE || !endedByItself(task)) return false;
   return isJob(service) || !isPerNode(service) || !isUnavailable(view.node(task.nodeId));
 }
 
-/** Also if the next task waits for its time: a service may exit with 0 to be restarted after its delay. */
+/** Also true while the next task waits out its restart delay: a service may exit with code 0 in order to run periodically. */
 function hasCompleted(service: Service, { state, desiredState, madeBy }: TaskRecord): boolean {
   if (state === TaskState.TASK_STATE_COMPLETE) return true;
-  const rests = madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail === "" && madeBy.backoff > 0;
-  return rests && !isJob(service) && desiredState === TaskState.TASK_STATE_READY;
+  const isBetweenRuns = madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail === "" && madeBy.backoff > 0;
+  return isBetweenRuns && !isJob(service) && desiredState === TaskState.TASK_STATE_READY;
 }
 
 function failureOf(
@@ -123,7 +122,7 @@ function failureOf(
       (hasFailed(each) || (endedByItself(each) && endedWithin(each, STARTUP_PERIOD))),
   );
   // the backoff also counts tasks that the history no longer has
-  return crashes.length >= CRASHES || task.madeBy.backoff > CRASHES ? (crashes[0] ?? task) : undefined;
+  return crashes.length >= CRASH_LOOP_THRESHOLD || task.madeBy.backoff > CRASH_LOOP_THRESHOLD ? (crashes[0] ?? task) : undefined;
 }
 
 function missingReplica(view: StoreView, slot: TaskRecord[], task: TaskRecord): MissingReplica {

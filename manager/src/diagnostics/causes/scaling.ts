@@ -1,4 +1,4 @@
-// How changes of the number of replicas are told, in `creel why` and in events.
+// Describes changes of the replica count, for `creel why` and events.
 import { plural } from "@creel/shared/amounts";
 import type { Load, ScaleChange, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 
@@ -8,7 +8,7 @@ export function scaleChangeBetween(before: Service, after: Service): ScaleChange
   return change?.fromVersion === before.meta?.version ? change : undefined;
 }
 
-/** A number with three digits, or all that come before the point. */
+/** Rounds to about three significant digits, keeping the whole integer part. */
 export function rounded(value: number): number {
   return value >= 100 ? Math.round(value) : Number(value.toFixed(value >= 10 ? 1 : 2));
 }
@@ -21,7 +21,7 @@ export function loadText({ kind, total, target }: Load): string {
   return `${rounded(total)} ${what}, at ${rounded(target)} for each replica`;
 }
 
-/** Why the number has changed, with the numbers. */
+/** Describes why the replica count changed, including the measured load. */
 export function scaleCauseText({ cause, from, to, loads }: ScaleChange): string {
   const numbers = loads.map(loadText).join("; ");
   switch (cause) {
