@@ -13,42 +13,41 @@ import type { NamedLoop } from "./orchestration/loops/mod.ts";
 import type { Replica } from "./state/replica/replica.ts";
 import type { Store, StoreView } from "./state/store/mod.ts";
 
-/** All that the core knows of a feature. `Needs` is what it uses of `ManagerDependencies`. */
+/** The hooks by which a feature extends the core. `Dependencies` is the subset of `ManagerDependencies` that it uses. */
 export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {
   requests?: Handlers;
-  /** Actions that follow those of a user's request to the core, in the same log entry. */
+  /** Returns actions to append to a core request's actions, in the same log entry. */
   afterRequest?(request: ControlRequest, actions: Action[], view: StoreView): Action[];
   /** The stored kinds that the request `writeObjects` may change. */
   writes?: WriteCheck[];
-  /** Loops that come before the core's, so that in a round they change a service before those can. */
+  /** Loops that run before the core's, so that their changes to a service take precedence within a round. */
   firstLoops?(options: LoopOptions): NamedLoop[];
   loops?(options: LoopOptions): NamedLoop[];
-  /** By their names. Each term of leadership starts with new ones. */
+  /** Creates the feature's controllers, by name. Called for each leadership term. */
   controllers?(parts: ManagerParts & Needs): Record<string, Controller>;
   /** For `creel why route`. */
   explainHost?(view: StoreView, host: string, now: Millis): HostExplanation | undefined;
-  /** For a plan. */
+  /** The route changes to show in a plan. */
   routeChanges?(before: StoreView, after: StoreView): Plan["routes"];
-  /** Makes the object that answers the REST API on each manager. */
+  /** Creates the object that serves the feature's REST API on each manager. */
   serve?(parts: ManagerParts & Needs & HostExplainers): object;
 }
 
-/** What a feature knows about a host name. */
+/** A feature's explanation of a host name's state. */
 export type HostExplanation = Pick<Why, "summary" | "causes">;
 
-/** The features, for the one that serves `creel why route`. */
+/** Gives the feature that serves `creel why route` access to every `explainHost` hook. */
 export interface HostExplainers {
   explainers: readonly Pick<ManagerFeature, "explainHost">[];
 }
 
-/** What loops are made with. */
 export interface LoopOptions {
-  /** In a plan, loops are left out whose work is no consequence of a change. */
+  /** True in a dry run, which omits loops whose work does not result from the planned change. */
   planning: boolean;
   checks: readonly RequestChecks[];
 }
 
-/** What a manager gives its features. */
+/** The manager's components that are available to features. */
 export interface ManagerParts {
   replica: Replica;
   raft: RaftServer;
@@ -76,7 +75,7 @@ export interface ManagerParts {
 export interface Rehearsal {
   readonly view: StoreView;
   apply(actions: Action[]): unknown;
-  /** Lets the loops do what needs no waiting. */
+  /** Runs the loops until only work that has to wait remains. */
   settle(): Promise<void>;
   /** Marks the node as down, and settles. */
   loseNode(node: Node): Promise<void>;

@@ -38,7 +38,7 @@ import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./state/s
 
 const RETIRE_RETRY_MS = 5_000;
 const TRANSFER_TIMEOUT_MS = 1_000;
-/** Every deployment begins with a plan, and CI may start those of all stacks at once. */
+/** Every deployment begins with a plan, and CI may deploy all stacks at once. */
 const MAX_QUEUED_PLANS = 256;
 
 /** A manager's state in the Raft group. */
@@ -67,13 +67,13 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
   }
 }
 
-/** A manager of the cluster: replicates its state, answers its users and, as the leader, runs the cluster. */
+/** A cluster manager: replicates the state, serves user requests and, as the leader, orchestrates the cluster. */
 export class Manager {
   /** Resolves when the manager has stopped: with the error that stopped it, if any. */
   readonly closed: Promise<CreelError | undefined>;
-  /** Tells how the cluster is. */
+  /** Reports the cluster's health. */
   readonly monitor: Monitor;
-  /** What the features offer the REST API. */
+  /** The features' interfaces to the REST API. */
   readonly features: Served;
   readonly #options: ManagerOptions;
   readonly #raft: RaftServer;
@@ -116,7 +116,7 @@ export class Manager {
     this.#replica = replica;
     this.monitor = new Monitor({ replica, stalls: () => raft.stalls(), peers, clock, sources: FEATURES });
     this.#control = new Control({ ...common, peers });
-    const parts: ManagerParts & ManagerDependencies = {
+    const context: ManagerParts & ManagerDependencies = {
       ...common,
       ...dependencies,
       raft,
@@ -130,14 +130,14 @@ export class Manager {
       why: (view, kind, id) => this.#why(view, kind, id),
       stopped: this.#stopped.signal,
     };
-    this.features = serveFeatures(parts);
+    this.features = serveFeatures(context);
     this.#dispatcher = new Dispatcher({ ...common, routing: new RoutingTable() });
-    this.#clockWatch = new ClockWatch({ replica, clock, logger, setWorking: this.#setWorking.bind(this) });
+    this.#clockWatch = new ClockWatch({ replica, clock, logger, setWorking: this.#setLeaderComponentsRunning.bind(this) });
     this.#orchestrator = new Orchestrator({
       ...common,
       hasClockJumped: () => this.#clockWatch.hasJumped,
       createControllers: () =>
-        FEATURES.flatMap((feature) => Object.entries(feature.controllers?.(parts) ?? {})).map(
+        FEATURES.flatMap((feature) => Object.entries(feature.controllers?.(context) ?? {})).map(
           ([name, controller]) => ({ name, controller }),
         ),
     });
@@ -289,7 +289,7 @@ export class Manager {
     return taskLogs(request, this.view(), this.#options.identity, signal);
   }
 
-  /** Streams the logs that a node has of several tasks, also of removed ones, until `signal` aborts. */
+  /** Streams a node's logs of several tasks, including removed ones, until `signal` aborts. */
   searchLogs(request: SearchLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array }> {
     return searchLogs(request, this.view(), this.#options.identity, signal);
   }
@@ -354,7 +354,7 @@ export class Manager {
     this.#stopped.abort();
     if (this.#replica.leading) {
       const transfer = transferLeadership(this.#raft);
-      // saves the others an election; if it fails, they hold one
+      // best effort: if the transfer fails, the other managers hold an election
       await withTimeout(this.#options.clock, TRANSFER_TIMEOUT_MS, "another manager", transfer).catch(
         () => {},
       );
@@ -381,14 +381,14 @@ export class Manager {
 
   #setLeading(leading: boolean): void {
     this.#leadership?.abort();
-    this.#setWorking(leading);
+    this.#setLeaderComponentsRunning(leading);
     if (!leading) return;
     this.#leadership = new AbortController();
     void this.#clockWatch.run(this.#leadership.signal);
   }
 
-  #setWorking(isWorking: boolean): void {
-    if (isWorking) {
+  #setLeaderComponentsRunning(isRunning: boolean): void {
+    if (isRunning) {
       this.#leadsAfterOutage = !this.#hadLeader;
       this.#dispatcher.start(this.view(), this.#leadsAfterOutage);
       this.#hadLeader = true;

@@ -1,4 +1,4 @@
-// How tasks have ended, in words for users.
+// User-facing descriptions of why tasks terminated.
 import { type Cause, CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { StoreView, TaskRecord } from "../state/store/mod.ts";
@@ -23,7 +23,7 @@ export function stopText(view: StoreView, cause: Cause): string {
   return changeText(view, cause);
 }
 
-/** The change of the cluster for which tasks were created or stopped. */
+/** Describes the cluster change that caused tasks to be created or stopped. */
 export function changeText(view: StoreView, { kind, subject, detail }: Cause): string {
   switch (kind) {
     case CauseKind.CAUSE_UPDATE:

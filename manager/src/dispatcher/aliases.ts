@@ -5,8 +5,8 @@ import { isPreview } from "../state/feature-state/mod.ts";
 import { type StoreView, stackOf } from "../state/store/mod.ts";
 
 /**
- * The DNS names that a service's aliases give it on a network. On another's network, a preview has them only in its stack's domain,
- * where its own tasks look first: production has the same aliases.
+ * The DNS names for a service's aliases on a network. On another stack's network, a preview gets only names qualified by its
+ * stack's domain, which its tasks search first. The bare aliases would collide with production's.
  */
 export function aliasNames(view: StoreView, service: Service, networkId: string, suffix = ""): string[] {
   const attachment = service.spec.task.networks.find(({ target }) => target === networkId);

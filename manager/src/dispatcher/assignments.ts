@@ -33,7 +33,7 @@ export class AssignmentTracker {
   readonly nodeId: string;
   /** False for a node that is too old. It gets whole balancers, so that its sites stay up until it is upgraded. */
   takesBackendChanges = false;
-  /** Whether the node is not to learn yet that the task has to stop. */
+  /** Whether to withhold the task's stop from the node while the task drains. */
   keepsRunning: (task: TaskRecord) => boolean = () => false;
   #full = true;
   #sequence = 0;
@@ -132,24 +132,24 @@ export class AssignmentTracker {
     const sent = this.#tasks.get(id);
     if (!task || task.nodeId !== this.nodeId || !isAssigned(task)) {
       if (!sent) return;
-      this.#count(sent, -1);
+      this.#adjustRefCounts(sent, -1);
       this.#tasks.delete(id);
       message.removeTasks.push(id);
       return;
     }
-    const now: SentTask = {
+    const current: SentTask = {
       desired: this.keepsRunning(task) ? TaskState.TASK_STATE_RUNNING : task.desiredState,
       spec: task.spec,
       taskNetworks: isFinished(task) ? NO_NETWORKS : task.taskNetworks,
       live: isLive(task),
     };
-    this.#count(now, 1);
-    if (sent) this.#count(sent, -1);
-    this.#tasks.set(id, now);
-    if (sent?.desired !== now.desired) addTask(message, task, now.desired, view);
+    this.#adjustRefCounts(current, 1);
+    if (sent) this.#adjustRefCounts(sent, -1);
+    this.#tasks.set(id, current);
+    if (sent?.desired !== current.desired) addTask(message, task, current.desired, view);
   }
 
-  #count({ taskNetworks, live, spec }: SentTask, sign: 1 | -1): void {
+  #adjustRefCounts({ taskNetworks, live, spec }: SentTask, sign: 1 | -1): void {
     for (const { networkId } of taskNetworks) add(this.#needed.networks, networkId, sign);
     if (live) add(this.#needed.specs, spec, sign);
   }
@@ -214,7 +214,7 @@ function addTask(
   if (source?.nodeId === task.nodeId) sent.reuseContainer = source.containerId;
   const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
   if (limits) sent.limits = { volumes: limits.volumes, onlyRead: limits.onlyRead };
-  // What the node has reported may be a few seconds old, so it checks the volumes again.
+  // The node's last report may be a few seconds old, so the node verifies these volumes again.
   for (const name of isLive(task) ? dataVolumes(view, task) : []) {
     const copy = view.volume(name)?.copies.find(({ nodeId }) => nodeId === task.nodeId);
     if (copy && isNeeded(view, name, copy)) sent.volumes[name] = copy.createdAt;

@@ -47,7 +47,7 @@ import { type AgentStream, Session, type SessionHandler } from "./session.ts";
 
 /** Changes within this time are sent in one message. */
 const FLUSH_DELAY_MS = 5;
-/** Sessions served before other work gets its turn on the thread. */
+/** Sessions flushed before yielding to the event loop. */
 const MAX_SESSIONS_PER_TURN = 64;
 
 export interface DispatcherOptions {
@@ -76,7 +76,7 @@ export class Dispatcher implements SessionHandler {
   readonly #draining: DrainingTasks;
   #endpoints = new Endpoints();
   readonly #routing: Routing;
-  /** Made when it is asked for, after a change that concerns it. */
+  /** Computed lazily, and invalidated by relevant changes. */
   #needs: Needs | undefined;
   #serving = false;
   #flushTimer: Timer | undefined;
@@ -170,24 +170,24 @@ export class Dispatcher implements SessionHandler {
         tracker.touchAll(view);
       }
     }
-    let all =
+    let affectsAllNodes =
       this.#routing.apply(changes, view) || changes.full || changes.cluster || changes.networks.size > 0;
     if (changesNeeds(changes)) {
       this.#needs = undefined;
-      all = true;
+      affectsAllNodes = true;
     }
-    all ||=
+    affectsAllNodes ||=
       changes.objects.size > 0 &&
       changesOf(CLUSTER_PLUGINS, changes).length + changesOf(LEASES, changes).length > 0;
     for (const [id, { before, after }] of changes.nodes) {
       if (after) this.#markChanged(id);
       else this.#onNodeRemoved(id);
-      if (before?.manager?.addr !== after?.manager?.addr) all = true;
+      if (before?.manager?.addr !== after?.manager?.addr) affectsAllNodes = true;
     }
     this.#onTasksChanged(changes.tasks, view);
-    if (all || tables.size > 0) {
+    if (affectsAllNodes || tables.size > 0) {
       for (const session of this.#sessions.values()) {
-        if (all || [...tables].some((id) => session.tracker.hasNetwork(id))) this.#pending.add(session);
+        if (affectsAllNodes || [...tables].some((id) => session.tracker.hasNetwork(id))) this.#pending.add(session);
       }
     }
     // draining tasks may have waited for a node that is now down or unreachable
@@ -195,7 +195,7 @@ export class Dispatcher implements SessionHandler {
       this.#schedule();
   }
 
-  /** A hold of connections ends without a change of the store. */
+  /** Sets a timer for the next connection hold to expire, since no store change signals that. */
   #watchHolds(): void {
     this.#holdTimer?.cancel();
     const end = this.#endpoints.nextHoldEnd;
@@ -218,7 +218,7 @@ export class Dispatcher implements SessionHandler {
     }
     for (const [id, { before, after }] of tasks) {
       if (before && after && (drained.has(after) || !affectsNode(before, after))) continue;
-      if (after && isToStart(after) && this.#draining.holdSuccessor(after)) continue;
+      if (after && isAboutToStart(after) && this.#draining.holdSuccessor(after)) continue;
       if (before) this.#markChanged(before.nodeId, id);
       if (after && after.nodeId !== before?.nodeId) this.#markChanged(after.nodeId, id);
     }
@@ -228,7 +228,7 @@ export class Dispatcher implements SessionHandler {
 
   async register(session: Session, hello: Hello): Promise<void> {
     const running = new Set(hello.tasks?.running);
-    // a stop that the node has begun is not taken back
+    // never revoke a stop that the node has already begun
     session.tracker.keepsRunning = (task) => running.has(task.id) && this.#draining.keepsRunning(task);
     await this.#presence.arrived(session.nodeId, session.addr, hello);
     if (!this.#serving) return;
@@ -362,7 +362,7 @@ export class Dispatcher implements SessionHandler {
         session.sendPlugins(plugins, node?.description?.clusterPlugins !== undefined);
         this.#needs ??= new Needs(view);
         if (node && session.open) session.sendNeeds(this.#needs.of(node));
-        // the loop `returns` has yet to decide which of its tasks go on
+        // wait until the `returns` loop has decided which of the node's tasks keep running
         if (!node?.status?.survivors)
           session.flush(view, this.#endpoints, this.#routing, elapsed(this.#clock));
       } catch (error) {
@@ -380,7 +380,7 @@ export class Dispatcher implements SessionHandler {
   }
 }
 
-function isToStart({ state, desiredState }: TaskRecord): boolean {
+function isAboutToStart({ state, desiredState }: TaskRecord): boolean {
   return desiredState === TaskState.TASK_STATE_RUNNING && state < TaskState.TASK_STATE_STARTING;
 }
 

@@ -8,29 +8,29 @@ import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../sta
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 
-/** Short, as the next task may have to wait for this one's end. The slowest of many nodes takes longer. */
+/** Drain timeout for a task that may block its successor. It is short, but grows with the number of nodes to wait for. */
 const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nodes), 10_000);
-/** While other replicas serve, waiting costs only time. By default, a node that stalls for longer is marked down. */
+/** Drain timeout while other replicas serve. By default, a node that stalls for longer is marked down. */
 const REDUNDANT_DELAY_MS = 15_000;
-/** A task whose replacement runs holds nothing up, so it also waits for nodes that reconnect. */
+/** Drain timeout for a task whose replacement is running. It blocks nothing, so it also waits for reconnecting nodes. */
 const REPLACED_DELAY_MS = 30_000;
-/** Its longest wait, for a node that is slow but not stuck, or lost but running. */
+/** Upper limit for a replaced task, if a node is slow but not stuck, or lost but still running. */
 const REPLACED_LIMIT_MS = 120_000;
 /** A node is stuck if it takes longer than this to apply one message. */
 const STUCK_MS = 60_000;
 /** A node that is down but running still forwards connections by its old tables. It is waited for this long after it went down. */
 const LOST_NODE_MS = 120_000;
-/** The longest wait for such a node without a running replacement. After a minute, the restart loop would start that anyway. */
+/** Upper limit without a running replacement. After a minute, the restart loop would start the replacement anyway. */
 const REDUNDANT_LIMIT_MS = 50_000;
 const RECHECK_MS = 5_000;
 
 type Tables = Pick<Endpoints, "table">;
 
-interface Group {
+interface DrainGroup {
   tasks: TaskRecord[];
-  /** The versions of the networks' endpoint tables from which the tasks are missing. */
+  /** For each network, the endpoint table version that no longer contains the tasks. */
   versions: Map<string, number>;
-  /** When the user's own proxy has dropped them too. */
+  /** The earliest release time, which gives a user's own proxy time to drop the tasks too. */
   notBefore: Millis;
   until: Millis;
   /** How far a slow or lost node can extend `until`. Without it, the tasks wait only for connected nodes. */
@@ -38,14 +38,14 @@ interface Group {
   isReplaced: boolean;
 }
 
-/** What matters of a node's session. */
+/** The part of a session that draining reads. */
 interface NodeSession {
   open: boolean;
   applyingSince: Millis | undefined;
   tracker: Pick<AssignmentTracker, "hasApplied">;
 }
 
-/** Whether the change stops a task that has got connections until now. */
+/** Whether the change stops a task that was receiving connections. */
 export function isDrained(before: TaskRecord, after: TaskRecord): boolean {
   return before.desiredState === TaskState.TASK_STATE_RUNNING && isLeaving(after);
 }
@@ -58,14 +58,14 @@ function isLeaving({ state, desiredState, taskNetworks }: TaskRecord): boolean {
   );
 }
 
-/** Until when the tasks wait for the node with this session. */
-function deadlineOf({ until, limit = until, isReplaced }: Group, session: NodeSession | undefined): Millis {
+/** The deadline until which the group waits for this session's node. */
+function deadlineOf({ until, limit = until, isReplaced }: DrainGroup, session: NodeSession | undefined): Millis {
   if (!isReplaced || !session?.open) return until;
   const stuckAt = (session.applyingSince ?? Number.POSITIVE_INFINITY) + STUCK_MS;
   return Math.min(Math.max(until, stuckAt), limit);
 }
 
-/** Whether a task may be held for long. Not if it writes to a volume, whose next user may be waiting. */
+/** Whether a task may drain for long. A task that writes to a volume may not, since the volume's next user may be waiting. */
 function mayLinger(view: StoreView, { spec, nodeId }: TaskRecord): boolean {
   return writtenVolumes(spec.container?.mounts).length === 0 && isReady(view.node(nodeId));
 }
@@ -74,15 +74,15 @@ const discoveryMs = (view: StoreView, { serviceId }: TaskRecord): Millis =>
   policyOf(view.service(serviceId)?.spec).discoveryMs;
 
 /** The tasks that may linger, and whose services have another replica that serves. Members cannot stand in for each other. */
-function redundantOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
+function redundantTasks(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
   const candidates = tasks.filter((task) => !task.spec.members && mayLinger(view, task));
   return [...Map.groupBy(candidates, ({ serviceId }) => serviceId)].flatMap(([serviceId, own]) =>
     view.recordsOfService(serviceId).some(acceptsTraffic) ? own : [],
   );
 }
 
-/** The tasks that may linger or have to for the user's proxy, and in whose slots another task serves. */
-function replacedOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
+/** Tasks whose slot has another serving task, and that may linger or must do so for a user's own proxy. */
+function replacedTasks(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
   const finder = new SlotFinder(view);
   return tasks.filter((task) => {
     const service = view.service(task.serviceId);
@@ -94,15 +94,15 @@ function replacedOf(view: StoreView, tasks: TaskRecord[]): TaskRecord[] {
 }
 
 /**
- * Tasks whose nodes learn that they are to stop only when no other node sends them new connections. The next users of their
- * volumes are held back with them: a node lets tasks that it believes to be wanted share a volume.
+ * Connection draining: delays a task's stop until no node sends it new connections. The next users of its volumes are delayed
+ * with it, because a node lets all tasks that it believes should run share a volume.
  */
 export class DrainingTasks {
   readonly #clock: Clock;
   readonly #onTimeout: () => void;
   readonly #timers = new Set<Timer>();
   readonly #replaced = new Map<string, TaskRecord>();
-  #groups: Group[] = [];
+  #groups: DrainGroup[] = [];
   #successors: TaskRecord[] = [];
 
   /** `onTimeout` is called when tasks may have waited long enough. */
@@ -111,23 +111,23 @@ export class DrainingTasks {
     this.#onTimeout = onTimeout;
   }
 
-  /** Adds tasks that are missing from the current endpoint tables. `nodes`: how many are connected. */
+  /** Starts draining tasks that were just removed from the endpoint tables. `nodes` is the number of connected nodes. */
   add(tasks: TaskRecord[], view: StoreView, endpoints: Tables, nodes: number): void {
-    this.#addReplaced(replacedOf(view, tasks), view, endpoints);
+    this.#addReplaced(replacedTasks(view, tasks), view, endpoints);
     const others = tasks.filter((task) => !this.keepsRunning(task));
-    const redundant = new Set(redundantOf(view, others));
+    const redundant = new Set(redundantTasks(view, others));
     const urgent = others.filter((task) => !redundant.has(task));
     for (const [minDelay, group] of Map.groupBy(redundant, (task) => discoveryMs(view, task)))
       this.#addGroup(group, endpoints, REDUNDANT_DELAY_MS, REDUNDANT_LIMIT_MS, minDelay);
     this.#addGroup(urgent, endpoints, maxDelayMs(nodes));
   }
 
-  /** Goes on holding the replaced tasks that the leader before this one may have held. */
+  /** Resumes draining the replaced tasks that the previous leader may have been draining. */
   resume(view: StoreView, endpoints: Tables): void {
-    this.#addReplaced(replacedOf(view, [...view.records()].filter(isLeaving)), view, endpoints);
+    this.#addReplaced(replacedTasks(view, [...view.records()].filter(isLeaving)), view, endpoints);
   }
 
-  /** Whether the task goes on even if its node begins a new session, and so gets all its tasks anew. */
+  /** Whether the task must keep running even if its node reconnects and receives a full set of assignments. */
   keepsRunning({ id, desiredState }: TaskRecord): boolean {
     return this.#replaced.get(id)?.desiredState === desiredState;
   }
@@ -147,7 +147,7 @@ export class DrainingTasks {
     }
     const now = elapsed(this.#clock);
     const isReplaced = tasks.every((task) => this.keepsRunning(task));
-    const group: Group = {
+    const group: DrainGroup = {
       tasks,
       versions,
       notBefore: now + minDelay,
@@ -159,7 +159,7 @@ export class DrainingTasks {
     this.#checkAfter(minDelay || delay, group);
   }
 
-  #checkAfter(delay: Millis, group: Group): void {
+  #checkAfter(delay: Millis, group: DrainGroup): void {
     const timer = this.#clock.after(delay, () => {
       this.#timers.delete(timer);
       if (!this.#groups.includes(group)) return;
@@ -201,7 +201,7 @@ export class DrainingTasks {
     const isLost = (node: Node): boolean =>
       mayStillServe(view, node.id) && Math.abs(this.#clock.now() - (node.status?.since ?? 0)) < LOST_NODE_MS;
     if (nodes.some(isLost)) for (const group of this.#groups) group.until = group.limit ?? group.until;
-    const lacks = (node: Node, { versions, limit }: Group): boolean => {
+    const isBehind = (node: Node, { versions, limit }: DrainGroup): boolean => {
       const session = sessions.get(node.id);
       const isExpected = isReady(node) || isLost(node) || node.status?.survivors !== undefined;
       if (!session?.open) return limit !== undefined && isExpected;
@@ -210,9 +210,9 @@ export class DrainingTasks {
     const released = this.#groups.filter(
       (group) =>
         now >= group.notBefore &&
-        !nodes.some((node) => lacks(node, group) && now < deadlineOf(group, sessions.get(node.id))),
+        !nodes.some((node) => isBehind(node, group) && now < deadlineOf(group, sessions.get(node.id))),
     );
-    const late = nodes.filter((node) => released.some((group) => lacks(node, group)));
+    const late = nodes.filter((node) => released.some((group) => isBehind(node, group)));
     if (late.length > 0) onLate?.(late.map(({ id }) => id));
     const tasks = released.flatMap((group) => group.tasks);
     for (const { id } of tasks) this.#replaced.delete(id);

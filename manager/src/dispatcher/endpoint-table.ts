@@ -20,7 +20,7 @@ interface OwnedPeer {
 
 interface KnownBalancer {
   balancer: Balancer;
-  /** All of it but the backends, for comparisons. */
+  /** The balancer serialized without its backends, for comparisons. */
   text: string;
   /** By address. */
   backends: Map<string, Backend>;
@@ -63,17 +63,17 @@ export class EndpointTable {
     const before = this.#balancers.get(id);
     this.#balancers.set(id, { balancer, text, backends });
     if (before?.text !== text) {
-      this.#note({ balancer: id });
+      this.#recordChange({ balancer: id });
       return;
     }
     for (const [backend, { names }] of backends)
-      if (!isSame(names, before.backends.get(backend)?.names)) this.#note({ balancer: id, backend });
+      if (!isSame(names, before.backends.get(backend)?.names)) this.#recordChange({ balancer: id, backend });
     for (const backend of before.backends.keys())
-      if (!backends.has(backend)) this.#note({ balancer: id, backend });
+      if (!backends.has(backend)) this.#recordChange({ balancer: id, backend });
   }
 
   removeBalancer(id: string): void {
-    if (this.#balancers.delete(id)) this.#note({ balancer: id });
+    if (this.#balancers.delete(id)) this.#recordChange({ balancer: id });
   }
 
   /** Replaces the owner's addresses. */
@@ -82,7 +82,7 @@ export class EndpointTable {
       if (peers.some((peer) => peer.address === address) || this.#peers.get(address)?.owner !== owner)
         continue;
       this.#peers.delete(address);
-      this.#note({ address });
+      this.#recordChange({ address });
     }
     if (peers.length === 0) this.#byOwner.delete(owner);
     else
@@ -95,7 +95,7 @@ export class EndpointTable {
       this.#peers.set(peer.address, { peer, owner, nodeId });
       const { vtep, key } = known?.peer ?? {};
       if (known?.nodeId !== nodeId || vtep !== peer.vtep || !key?.equals(peer.key))
-        this.#note({ address: peer.address });
+        this.#recordChange({ address: peer.address });
     }
   }
 
@@ -103,11 +103,11 @@ export class EndpointTable {
   setKeys(keys: NetworkKey[]): void {
     if (isDeepStrictEqual(keys, this.#keys)) return;
     this.#keys = keys;
-    for (const address of this.#peers.keys()) this.#note({ address });
+    for (const address of this.#peers.keys()) this.#recordChange({ address });
   }
 
   renewAnnouncementKeys(): void {
-    this.#note("announcement-keys");
+    this.#recordChange("announcement-keys");
   }
 
   /**
@@ -170,7 +170,7 @@ export class EndpointTable {
     return { ...peer, presharedKey: presharedKey(this.#keys, [receiver, nodeId]) };
   }
 
-  #note(change: TableChange): void {
+  #recordChange(change: TableChange): void {
     this.#onChange(this.networkId);
     this.#log.push(change);
     if (this.#log.length <= 2 * LOG_LENGTH) return;

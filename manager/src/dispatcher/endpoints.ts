@@ -58,7 +58,7 @@ export function networksOf(service: Service): Set<string> {
   return ids;
 }
 
-/** The names of a task alone: its name in Docker's format, and its host name, by default the start of its container's id. */
+/** A task's own DNS names: its name in Docker's format, and its host name (by default, a prefix of its container id). */
 function ownNames(record: TaskRecord, view: StoreView): string[] {
   const task = record.toTask();
   const { description } = view.node(task.nodeId) ?? {};
@@ -68,7 +68,7 @@ function ownNames(record: TaskRecord, view: StoreView): string[] {
     const expanded = expandName(hostname, { task, nodeId: task.nodeId, node }, "hostname");
     return [taskName(task), expanded || defaultHostname(record.containerId)].filter((name) => name !== "");
   } catch {
-    // such a task is refused by its node
+    // the host name template is invalid, so the node rejects the task
     return [taskName(task)];
   }
 }
@@ -77,8 +77,8 @@ function isStarting(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_STARTING && task.desiredState === TaskState.TASK_STATE_RUNNING;
 }
 
-/** Of the balancers without an address: one adds further tasks to `tasks.NAME`, and one has the names of members. */
-const furtherId = (serviceId: string) => `${serviceId}-starting`;
+/** Ids of the DNS-only balancers: one adds non-serving tasks to `tasks.NAME`, the other holds the members' names. */
+const dnsOnlyId = (serviceId: string) => `${serviceId}-starting`;
 const membersId = (serviceId: string) => `${serviceId}-members`;
 
 /**
@@ -98,7 +98,7 @@ export class Endpoints {
   readonly #tables = new Map<string, EndpointTable>();
   readonly #issuer = new AnnouncementKeyIssuer();
   #changed = new Set<string>();
-  /** Until when the connections of each service wait for its next task. */
+  /** By service id, the deadline until which new connections are held while no task serves. */
   readonly #holds = new Map<string, Millis>();
 
   /** When `endHolds` has to be called next. */
@@ -106,7 +106,7 @@ export class Endpoints {
     return this.#holds.size > 0 ? minOf([...this.#holds.values()]) : undefined;
   }
 
-  /** Refuses the connections that have waited long enough; returns the networks whose endpoint table changed. */
+  /** Ends expired connection holds; returns the networks whose endpoint table changed. */
   endHolds(view: StoreView, now: Millis): Set<string> {
     this.#changed = new Set();
     for (const id of [...this.#holds.keys()]) {
@@ -216,7 +216,7 @@ export class Endpoints {
       if (previous) {
         for (const network of networksOf(previous)) {
           if (current.has(network)) continue;
-          for (const each of [id, furtherId(id), membersId(id)])
+          for (const each of [id, dnsOnlyId(id), membersId(id)])
             this.#tables.get(network)?.removeBalancer(each);
         }
       }
@@ -271,11 +271,11 @@ export class Endpoints {
     const vtep = node?.dataPathAddr ?? "";
     for (const { networkId, address } of task.attachments()) {
       const key = keyOf(node, view.network(networkId));
-      const chosen = driverOptionsOf(task.spec, networkId)[MAC_ADDRESS];
+      const fixedMac = driverOptionsOf(task.spec, networkId)[MAC_ADDRESS];
       // the service's tasks share a fixed MAC address, so a task that is not started yet or whose node is down gets no FDB entry
       const isWithheld =
-        chosen !== undefined && (task.desiredState < TaskState.TASK_STATE_RUNNING || isDown(node));
-      const peer = { address, mac: chosen ?? macOf(address), vtep, node: false, key };
+        fixedMac !== undefined && (task.desiredState < TaskState.TASK_STATE_RUNNING || isDown(node));
+      const peer = { address, mac: fixedMac ?? macOf(address), vtep, node: false, key };
       const peers = vtep === "" || address === "" || isWithheld ? [] : [peer];
       this.#tables.get(networkId)?.setPeers(task.id, task.nodeId, peers);
     }
@@ -292,8 +292,8 @@ export class Endpoints {
     const candidates = candidateTasks(view, service);
     const serving = preferListening(service, candidates);
     // a task that does not listen keeps its names, which it or its peers may need in order to start
-    const silent = new Set(candidates).difference(new Set(serving));
-    // a starting member may ask its service's address whether there are others
+    const notListening = new Set(candidates).difference(new Set(serving));
+    // no hold for members: a starting member may probe the service's address to discover its peers
     const until = serving.length === 0 && !hasMembers(service) ? heldUntil(view, service) : undefined;
     const hold = until !== undefined && now < until;
     if (hold) this.#holds.set(service.id, until);
@@ -301,13 +301,13 @@ export class Endpoints {
       policyOf(service?.spec).resolvesStartingTasks,
       hasMemberCheck(service),
     ];
-    const further =
-      withStarting || withHealthy || silent.size > 0
+    const dnsOnlyTasks =
+      withStarting || withHealthy || notListening.size > 0
         ? view
             .recordsOfService(service.id)
             .filter(
               (task) =>
-                silent.has(task) ||
+                notListening.has(task) ||
                 (withStarting && isStarting(task)) ||
                 (withHealthy && acceptsTraffic(task)),
             )
@@ -317,11 +317,11 @@ export class Endpoints {
       if (!table) continue;
       table.setBalancer({ ...balancerOf(service, networkId, serving, view), ...(hold && { hold }) });
       if (view.network(networkId)?.spec?.ingress) continue;
-      if (further) {
-        const balancer = balancerOf(service, networkId, further, view);
+      if (dnsOnlyTasks) {
+        const balancer = balancerOf(service, networkId, dnsOnlyTasks, view);
         const names = balancer.names.map((name) => `tasks.${name}`);
-        table.setBalancer({ ...balancer, id: furtherId(service.id), vip: "", names });
-      } else table.removeBalancer(furtherId(service.id));
+        table.setBalancer({ ...balancer, id: dnsOnlyId(service.id), vip: "", names });
+      } else table.removeBalancer(dnsOnlyId(service.id));
       if (hasMembers(service)) {
         const backends = memberBackends(view, service, networkId);
         table.setBalancer({ id: membersId(service.id), networkId, vip: "", names: [], backends, ports: [] });

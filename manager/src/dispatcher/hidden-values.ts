@@ -5,8 +5,8 @@ import { type StoreView, stackOf } from "../state/store/mod.ts";
 type Updates = StatusReport["updates"];
 
 /**
- * Takes the values of `creel env` out of the errors of tasks, which quote commands and the output of hooks and health checks. All
- * that tells of a task's failure later is made from what is stored here.
+ * Redacts `creel env` values from task errors, which quote commands and the output of hooks and health checks. Every later
+ * report of a task's failure derives from the error stored here.
  */
 export function withHiddenValues(view: StoreView, updates: Updates): Updates {
   const byStack = new Map<string, (text: string) => string>();
@@ -14,7 +14,7 @@ export function withHiddenValues(view: StoreView, updates: Updates): Updates {
     if (!update.status?.err) return update;
     const stack = stackOf(view.service(view.task(update.taskId)?.serviceId ?? ""));
     if (stack === undefined) return update;
-    const hide = byStack.getOrInsertComputed(stack, () => hiding(valuesInUse(view, stack)));
-    return { ...update, status: { ...update.status, err: hide(update.status.err) } };
+    const redact = byStack.getOrInsertComputed(stack, () => hiding(valuesInUse(view, stack)));
+    return { ...update, status: { ...update.status, err: redact(update.status.err) } };
   });
 }

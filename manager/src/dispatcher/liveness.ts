@@ -44,7 +44,7 @@ export class Liveness {
     this.wait(nodeId, GRACE_PERIODS);
   }
 
-  /** Lets the node time out after so many periods from now, unless it is touched. */
+  /** Times the node out after `periods` heartbeat periods, unless it is touched. */
   wait(nodeId: string, periods: number): void {
     const [lastSeen, grace] = [this.#clock.now(), periods * this.#period()];
     this.#nodes.get(nodeId)?.timer.cancel();

@@ -4,7 +4,7 @@ import { byAge } from "../orchestration/loops/slots.ts";
 import { isDown, isFinished, isWanted, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import { aliasNames } from "./aliases.ts";
 
-/** The members' lasting names on a network: each name of the service with the slot's number. They do not depend on health. */
+/** The members' stable DNS names on a network: each service name with the slot number appended. They do not depend on health. */
 export function memberBackends(view: StoreView, service: Service, networkId: string): Backend[] {
   const hasStarted = (task: TaskRecord) =>
     task.state >= TaskState.TASK_STATE_STARTING && !isDown(view.node(task.nodeId));

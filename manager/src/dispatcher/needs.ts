@@ -11,18 +11,21 @@ import { replicasIn } from "../state/feature-state/scaling-rule.ts";
 import { isActive, leavesOriginals, replacesData } from "../state/locations/mod.ts";
 import { type ChangeSet, changesOf, isJob, nextTask, type StoreView } from "../state/store/mod.ts";
 
-/** Of the slots that a template gives a volume each, so many are looked at for each node. */
+/** Limit on the slots for which a templated volume name is expanded per node. */
 const MAX_SLOTS = 100;
 
-/** Gives the names that one mount or operation needs on a node. */
-interface Need {
+/** The volumes that one mount or operation needs on each node. `sleeper` names the service if it can scale to zero. */
+interface VolumeNeed {
   namesOn(node: Node): string[];
   sleeper: string;
 }
 
-/** What services need on the nodes while they have no containers there, as when they sleep or wait for a drained node. */
+/**
+ * The volumes and images that nodes must retain although no container uses them, as when a service sleeps or waits for a
+ * drained node.
+ */
 export class Needs {
-  readonly #volumes: Need[];
+  readonly #volumes: VolumeNeed[];
   readonly #images: string[];
   readonly #byNode = new Map<string, ServiceNeeds>();
 
@@ -65,10 +68,11 @@ function hasNeeds(service: Service | undefined): boolean {
   return (service.spec.task?.container?.mounts.length ?? 0) > 0 || isJob(service) || maySleep(service);
 }
 
-function volumesOf(view: StoreView, service: Service): Need[] {
+function volumesOf(view: StoreView, service: Service): VolumeNeed[] {
   const sleeper = maySleep(service) ? service.spec.name : "";
   const data = policyOf(service.spec).data.volumes;
-  // The managers do not record where the others are: caches, and those of drivers. An awake service has a container that keeps them.
+  // Cache and driver volumes have no recorded location. They matter only for a service that sleeps; otherwise its container
+  // retains them.
   const mounts = sleeper ? service.spec.task.container.mounts.filter(isNamedVolume) : data;
   return mounts.map((mount) => ({
     sleeper,
@@ -78,10 +82,10 @@ function volumesOf(view: StoreView, service: Service): Need[] {
   }));
 }
 
-function recordedNames(view: StoreView, service: Service, source: string): Need["namesOn"] {
+function recordedNames(view: StoreView, service: Service, source: string): VolumeNeed["namesOn"] {
   if (!isTemplate(source)) {
     const copies = view.volume(source)?.copies;
-    // while no task has used it, any node's may be meant
+    // until a task has used the volume, retain it on every node
     return ({ id }) => ((copies?.some(({ nodeId }) => nodeId === id) ?? true) ? [source] : []);
   }
   const own = view
@@ -104,14 +108,14 @@ function expandedNames(service: Service, source: string, { id, description }: No
       expandName(source, { task: { ...task, slot: i + 1 }, nodeId: id, node }, "mount source"),
     );
   } catch (error) {
-    // the node refuses such a task
+    // the template is invalid, so the node rejects the task
     if (isCreelError(error)) return [];
     throw error;
   }
 }
 
-/** They have the writes that a failover has lost. */
-function volumesLeftBehind(view: StoreView): Need[] {
+/** Volumes on the old node after a failover. They contain the writes that the failover lost. */
+function volumesLeftBehind(view: StoreView): VolumeNeed[] {
   return view
     .of(FAILOVERS)
     .list()
@@ -122,7 +126,7 @@ function volumesLeftBehind(view: StoreView): Need[] {
 }
 
 /** After a restore on another node, the original volumes are not pruned until the record of the restore expires. */
-function originalsOfRestores(view: StoreView): Need[] {
+function originalsOfRestores(view: StoreView): VolumeNeed[] {
   return view
     .of(OPERATIONS)
     .list()
@@ -133,8 +137,8 @@ function originalsOfRestores(view: StoreView): Need[] {
     }));
 }
 
-/** A node knows of a volume that is moved to it before the data arrives, and so before the other node gives up its copy. */
-function arrivingVolumes(view: StoreView): Need[] {
+/** Protects a moved volume on its target before the data arrives, and thus before the source node deletes its copy. */
+function arrivingVolumes(view: StoreView): VolumeNeed[] {
   return view
     .of(OPERATIONS)
     .list()
@@ -145,7 +149,7 @@ function arrivingVolumes(view: StoreView): Need[] {
     }));
 }
 
-/** By its spec alone, so that nodes get no message at each sleep and wake. */
+/** Depends only on the spec, so that sleeping and waking send no messages to the nodes. */
 function maySleep({ spec }: Service): boolean {
   return replicasIn(spec) > 0 && policyOf(spec).sleep !== undefined;
 }

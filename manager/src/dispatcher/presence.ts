@@ -23,9 +23,9 @@ import {
 } from "../state/store/mod.ts";
 import { GRACE_PERIODS, Liveness } from "./liveness.ts";
 
-/** A leader that has lost most nodes at once waits for so many more heartbeat periods before it takes them for down. */
-const DOUBT_PERIODS = 12;
-/** A node that is silent for so many periods when another one times out was lost together with it. */
+/** A leader that loses most nodes at once waits this many extra heartbeat periods before marking them down. */
+const MASS_LOSS_GRACE_PERIODS = 12;
+/** A node that has been silent for this many periods when another times out counts as lost together with it. */
 const SILENT_PERIODS = 1.5;
 const SHUTDOWN = "orderly shutdown";
 
@@ -39,7 +39,7 @@ export interface PresenceOptions {
   logger: Logger;
 }
 
-/** Keeps the states of the nodes in the store while this manager leads: by their sessions, and by their missed heartbeats. */
+/** Maintains the nodes' states in the store while this manager leads, based on their sessions and heartbeats. */
 export class Presence {
   readonly #options: PresenceOptions;
   readonly #liveness: Liveness;
@@ -50,8 +50,11 @@ export class Presence {
   readonly #unconfirmed = new Set<string>();
   /** Nodes that have missed their heartbeats since their last session; the store may not show it yet. */
   readonly #timedOut = new Set<string>();
-  /** Each node's last arrival, until it times out. A write can take so long that it ends after the next one has begun. */
-  readonly #arrivals = new Map<string, symbol>();
+  /**
+   * A token for each node's latest registration, cleared on timeout. Detects a slow write that completes after a newer
+   * registration.
+   */
+  readonly #registrations = new Map<string, symbol>();
   #isLeading = false;
 
   constructor(options: PresenceOptions) {
@@ -90,7 +93,7 @@ export class Presence {
     this.#liveness.stop();
     this.#unconfirmed.clear();
     this.#timedOut.clear();
-    this.#arrivals.clear();
+    this.#registrations.clear();
   }
 
   /** The node has sent a message. */
@@ -102,8 +105,8 @@ export class Presence {
   async arrived(nodeId: string, addr: string, hello: Hello): Promise<void> {
     const view = this.#options.replica.view();
     const node = view.node(nodeId);
-    const arrival = Symbol();
-    this.#arrivals.set(nodeId, arrival);
+    const registration = Symbol();
+    this.#registrations.set(nodeId, registration);
     const hasTimedOut = this.#timedOut.has(nodeId);
     const isOutdated = hasTimedOut || this.#unconfirmed.has(nodeId) || !isReady(node);
     const wasLost = hasTimedOut || isDown(node) || node?.status?.survivors !== undefined;
@@ -120,7 +123,7 @@ export class Presence {
       };
     const refusals = await this.#write(nodeId, status, hello.description, hello.dataPathAddr);
     if (refusals.length > 0) throw new CreelError("node_removed", { id: nodeId });
-    if (this.#arrivals.get(nodeId) !== arrival) return;
+    if (this.#registrations.get(nodeId) !== registration) return;
     this.#timedOut.delete(nodeId);
     if (!waitForReport) this.#unconfirmed.delete(nodeId);
     this.heard(nodeId);
@@ -129,12 +132,12 @@ export class Presence {
   /** The node has applied its assignments, and reported which of its tasks have ended. */
   async reported(nodeId: string, addr: string): Promise<void> {
     if (!this.#unconfirmed.has(nodeId)) return;
-    const arrival = this.#arrivals.get(nodeId);
+    const registration = this.#registrations.get(nodeId);
     await this.#write(nodeId, this.#ready(addr));
-    if (this.#arrivals.get(nodeId) === arrival) this.#unconfirmed.delete(nodeId);
+    if (this.#registrations.get(nodeId) === registration) this.#unconfirmed.delete(nodeId);
   }
 
-  /** The node has said that it leaves the cluster. */
+  /** The node has announced that it is leaving the cluster. */
   async left(nodeId: string): Promise<void> {
     this.#liveness.forget(nodeId);
     await this.#markDown(nodeId, LEFT);
@@ -159,7 +162,7 @@ export class Presence {
       });
     if (stage === "stopped" || (stage === "stopping" && !hasExclusiveTask(view, nodeId))) {
       this.#timedOut.add(nodeId);
-      this.#arrivals.delete(nodeId);
+      this.#registrations.delete(nodeId);
       onSilent(nodeId);
       await this.#markDown(nodeId, SHUTDOWN);
       this.#liveness.forget(nodeId);
@@ -171,7 +174,7 @@ export class Presence {
     this.#liveness.forget(nodeId);
     this.#unconfirmed.delete(nodeId);
     this.#timedOut.delete(nodeId);
-    this.#arrivals.delete(nodeId);
+    this.#registrations.delete(nodeId);
   }
 
   async #onTimeout(nodeId: string): Promise<void> {
@@ -179,10 +182,10 @@ export class Presence {
     const view = replica.view();
     const hasWaited = view.node(nodeId)?.status?.state === NodeState.NODE_STATE_DISCONNECTED;
     this.#timedOut.add(nodeId);
-    this.#arrivals.delete(nodeId);
+    this.#registrations.delete(nodeId);
     onSilent(nodeId);
     try {
-      if (!hasWaited && this.#hasLostMost(view, nodeId)) await this.#doubt(nodeId);
+      if (!hasWaited && this.#hasLostMost(view, nodeId)) await this.#markDisconnected(nodeId);
       else await this.#markDown(nodeId, `heartbeat failure: missed ${GRACE_PERIODS} heartbeats`, hasWaited);
     } catch (error) {
       if (!this.#isLeading) return;
@@ -204,10 +207,13 @@ export class Presence {
     return lost.length > 1 && lost.length > present.length / 2;
   }
 
-  /** The fault is more likely the leader's than that of all these nodes: their tasks stay where they are for a while. */
-  async #doubt(nodeId: string): Promise<void> {
+  /**
+   * Marks the node disconnected rather than down, so its tasks stay for a while: the leader is more likely at fault than most
+   * nodes.
+   */
+  async #markDisconnected(nodeId: string): Promise<void> {
     this.#options.logger.warn({ node: nodeId }, "most nodes are lost at once; waiting for this one");
-    this.#liveness.wait(nodeId, DOUBT_PERIODS);
+    this.#liveness.wait(nodeId, MASS_LOSS_GRACE_PERIODS);
     this.#unconfirmed.delete(nodeId);
     const message = "the leader has lost most nodes at once";
     const status = this.#status(nodeId, NodeState.NODE_STATE_DISCONNECTED, message);
@@ -241,7 +247,7 @@ export class Presence {
   }
 }
 
-/** The node's tasks that still run, and those of jobs that have done their work meanwhile. */
+/** The node's tasks that still run, and job tasks that completed while it was disconnected. */
 function survivorsOf(view: StoreView, nodeId: string, { tasks }: Hello): string[] {
   const [running, completed] = [new Set(tasks?.running), new Set(tasks?.completed)];
   const hasCompleted = ({ id, serviceId }: TaskRecord) => {

@@ -1,11 +1,11 @@
 import type { Primaries } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { isWanted, type StoreView } from "../state/store/mod.ts";
 
-const known = new WeakMap<StoreView, Primaries>();
+const cache = new WeakMap<StoreView, Primaries>();
 
-/** The services with a primary, and the nodes that a node has to reach to trust its address. */
+/** The services that have a primary, and the peers that a node must reach in order to trust the primary's address. */
 export function primariesOf(view: StoreView): Primaries {
-  return known.getOrInsertComputed(view, () => {
+  return cache.getOrInsertComputed(view, () => {
     const addressesOf = (ids: string[]) =>
       [...new Set(ids)].flatMap((id) => view.node(id)?.dataPathAddr || []).sort();
     const services = view

@@ -9,7 +9,7 @@ export interface Routing {
   apply(changes: ChangeSet, view: StoreView): boolean;
 }
 
-/** What one node has been sent of the table. */
+/** Tracks which routing entries were sent to one node. */
 export class RoutingTracker {
   readonly #sent = new Map<string, RoutingEntry>();
   #version = -1;

@@ -14,16 +14,16 @@ export class SecretTracker {
 
   /** Returns the next values that the specs need, up to the size limit, and those that the node no longer needs. */
   next(specs: Iterable<TaskSpec>, view: StoreView): { setData: AssignedData[]; removeData: DataKey[] } {
-    const named = namedBy(specs);
+    const referenced = referencedKeys(specs);
     const removeData: DataKey[] = [];
     for (const [text, key] of this.#sent) {
-      if (named.has(text)) continue;
+      if (referenced.has(text)) continue;
       this.#sent.delete(text);
       removeData.push(key);
     }
     const setData: AssignedData[] = [];
     let bytes = 0;
-    for (const [text, key] of named) {
+    for (const [text, key] of referenced) {
       if (this.#sent.has(text)) continue;
       const value = assignedData(key, view);
       if (!value) continue;
@@ -36,15 +36,15 @@ export class SecretTracker {
   }
 }
 
-function namedBy(specs: Iterable<TaskSpec>): Map<string, DataKey> {
-  const named = new Map<string, DataKey>();
+function referencedKeys(specs: Iterable<TaskSpec>): Map<string, DataKey> {
+  const referenced = new Map<string, DataKey>();
   for (const spec of specs) {
     for (const kind of SECRETS_AND_CONFIGS) {
-      for (const { id, revision } of kind.refs(spec)) named.set(`${id} ${revision}`, { id, revision });
+      for (const { id, revision } of kind.refs(spec)) referenced.set(`${id} ${revision}`, { id, revision });
     }
-    for (const id of sentParts(spec.container)) named.set(id, { id, revision: 0 });
+    for (const id of sentParts(spec.container)) referenced.set(id, { id, revision: 0 });
   }
-  return named;
+  return referenced;
 }
 
 /** The value of a secret, a config or sent files, as nodes get it. */

@@ -22,7 +22,7 @@ export type AgentStream = ServerDuplexStream<AgentMessage, DispatcherMessage>;
 /** The protocol version of this manager. */
 export const PROTOCOL = 1;
 /** Limit of reports for which an agent has no acknowledgement yet. */
-const MAX_UNANSWERED_REPORTS = 16;
+const MAX_PENDING_REPORTS = 16;
 
 /** Handles the messages of a session; implemented by the dispatcher. */
 export interface SessionHandler {
@@ -54,7 +54,7 @@ export class Session {
   #state: "new" | "joining" | "open" | "closed" = "new";
   #unacknowledged = 0;
   #sentAt: Millis = 0;
-  #unanswered = 0;
+  #pendingReports = 0;
   #sentPeriod = 0;
   #sentRole: NodeRole | undefined;
   #sentManagers = "";
@@ -76,7 +76,7 @@ export class Session {
     this.#stream = stream;
     this.#handler = handler;
     this.#log = log.child({ node: peer.nodeId });
-    stream.on("data", (message: AgentMessage) => this.#take(message));
+    stream.on("data", (message: AgentMessage) => this.#handleMessage(message));
     stream.on("end", () => this.close());
     stream.on("cancelled", () => this.close());
     stream.on("error", () => this.close());
@@ -86,7 +86,7 @@ export class Session {
     return this.#state === "open";
   }
 
-  /** When the assignments that the node has yet to acknowledge were sent, in the time given to `flush`. */
+  /** When the unacknowledged assignments were sent, on the clock of `flush`'s `now`. */
   get applyingSince(): Millis | undefined {
     return this.#unacknowledged === 0 ? undefined : this.#sentAt;
   }
@@ -137,7 +137,7 @@ export class Session {
     this.#send({ kind: { $case: "trustedRoots", value: roots } });
   }
 
-  /** Sends the cluster's plugins if they have changed. A node that has none need not be told that there are none. */
+  /** Sends the cluster's plugins if they have changed. Skips the initial empty list for a node without plugins. */
   sendPlugins(plugins: ClusterPlugin[], nodeHasSome: boolean): void {
     const text = plugins.map(({ id, meta }) => `${id} ${meta?.version}`).join();
     if (!this.open || text === (this.#sentPlugins ?? (nodeHasSome ? undefined : ""))) return;
@@ -145,7 +145,7 @@ export class Session {
     this.#send({ kind: { $case: "plugins", value: { plugins } } });
   }
 
-  /** Sends what the services need on the node, if that has changed. */
+  /** Sends the volumes and images that the node must retain, if they have changed. */
   sendNeeds(needs: ServiceNeeds): void {
     if (!isDeepStrictEqual(needs, this.#sentNeeds)) this.#send({ kind: { $case: "needs", value: needs } });
     this.#sentNeeds = needs;
@@ -169,7 +169,7 @@ export class Session {
     this.#stream.write(message);
   }
 
-  #take({ kind }: AgentMessage): void {
+  #handleMessage({ kind }: AgentMessage): void {
     if (this.#state === "closed") return;
     if (kind?.$case === "hello") {
       this.#hello(kind.value);
@@ -208,14 +208,14 @@ export class Session {
   }
 
   #report(report: StatusReport): void {
-    if (this.#unanswered >= MAX_UNANSWERED_REPORTS) {
+    if (this.#pendingReports >= MAX_PENDING_REPORTS) {
       this.close(new CreelError("queue_full"));
       return;
     }
-    this.#unanswered++;
+    this.#pendingReports++;
     this.#handler.report(this, report).then(
       () => {
-        this.#unanswered--;
+        this.#pendingReports--;
         if (this.#state === "closed") return;
         this.#send({ kind: { $case: "reportAck", value: { sequence: report.sequence } } });
       },
@@ -224,7 +224,7 @@ export class Session {
         this.close(error);
       },
     );
-    // afterwards, so that what the acknowledgement changes is stored after the statuses
+    // handled last, so that the acknowledgement's effects are stored after the statuses
     if (report.assignmentsAck !== 0) this.#acknowledged(report.assignmentsAck);
   }
 }

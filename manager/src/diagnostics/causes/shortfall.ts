@@ -2,16 +2,16 @@ import { type Millis, minOf } from "@creel/shared";
 import type { TaskRecord } from "../../state/store/mod.ts";
 import type { Replicas } from "./replicas.ts";
 
-/** How long a first start may take, with its download and its health check, before it is a problem. */
+/** How long a first start, including the image pull and health check, may take before it is reported as a problem. */
 export const START_MS = 120_000;
 
-/** What a service lacks, whether or not it may still converge. */
+/** Why a service has fewer running replicas than desired, whether or not it may still converge. */
 export type Shortfall =
-  /** Replicas fail again and again, or those of a job for good. `task` is one of the failures. */
+  /** Replicas are crash-looping, or a job's have failed permanently. `task` is one of the failures. */
   | { code: "failing"; since: Millis; task: TaskRecord }
-  /** Replicas do not run, and should by now. `lostNodeId`: the node whose loss is the only reason, if there is one. */
+  /** Replicas are overdue. `lostNodeId` is set if node loss is the only reason. */
   | { code: "missing"; since: Millis; lostNodeId: string }
-  /** Replicas are on their way, after a change by the user. */
+  /** Replicas are starting after a change by the user. */
   | { code: "starting"; since: Millis };
 
 export function shortfallOf({ failures, missing }: Replicas, now: Millis): Shortfall | undefined {
@@ -19,12 +19,12 @@ export function shortfallOf({ failures, missing }: Replicas, now: Millis): Short
   if (task) return { code: "failing", since: minOf(failures.map(({ updatedAt }) => updatedAt)), task };
   if (missing.length === 0) return undefined;
   const since = minOf(missing.map((each) => each.since));
-  const late = missing.filter((each) => !each.isStarting || now - each.since >= START_MS);
-  const [first] = late;
+  const overdue = missing.filter((each) => !each.isStarting || now - each.since >= START_MS);
+  const [first] = overdue;
   if (!first) return { code: "starting", since };
   return {
     code: "missing",
     since,
-    lostNodeId: late.every((each) => each.lostNodeId) ? first.lostNodeId : "",
+    lostNodeId: overdue.every((each) => each.lostNodeId) ? first.lostNodeId : "",
   };
 }

@@ -20,10 +20,10 @@ import {
 import { endCode, type VerdictCause } from "./cause.ts";
 import { failureText } from "./format.ts";
 
-/** A task without a node for so long is unlikely to get one. */
+/** A task that stays unscheduled for this long is unlikely to get a node. */
 const UNPLACED_MS = 5_000;
-/** Another service of the stack releases a port sooner, as clients update one service after the other. */
-const AWAITED_MS = 3_000;
+/** Grace period for another service of the stack to release a port, since clients update services one by one. */
+const PORT_RELEASE_GRACE_MS = 3_000;
 /**
  * Consecutive tasks that could not be set up (no such image, no such mount). With more suitable nodes than this, each of
  * them may fail once.
@@ -34,8 +34,8 @@ const MAX_FAILURES = 5;
 
 /**
  * Why a service cannot reach its desired state without intervention: no node can run a task, a task repeatedly fails at
- * its start, or a failed task is not restarted. Undefined if the service has reached that state, or while any task still
- * makes progress. With `only`, it looks at some tasks alone, which could not be placed before a certain time.
+ * startup, or a failed task is not restarted. Undefined if the service has reached that state, or while any task still makes
+ * progress. `only` restricts the check to some tasks, whose wait for a node counts from `only.since`.
  */
 export function stuckCause(
   view: StoreView,
@@ -44,23 +44,23 @@ export function stuckCause(
   only?: { tasks: TaskRecord[]; since: Millis },
 ): VerdictCause | undefined {
   const port =
-    only || now - (service.meta?.updatedAt ?? 0) < AWAITED_MS ? "" : awaitedPortText(view, service);
+    only || now - (service.meta?.updatedAt ?? 0) < PORT_RELEASE_GRACE_MS ? "" : awaitedPortText(view, service);
   let cause: VerdictCause | undefined = port === "" ? undefined : { code: "port-taken", text: port };
   const maxRejections = () => {
     if (isPerNode(service)) return MAX_REJECTIONS;
     const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec.task, node));
     return Math.max(MAX_REJECTIONS, suitable.length);
   };
-  // what has ended with an earlier spec, or in an earlier run, says nothing about this one
-  const counts = (task: TaskRecord) =>
+  // finished tasks of an earlier spec or run are irrelevant
+  const isRelevant = (task: TaskRecord) =>
     !isFinished(task) ||
     (isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion);
   const chosen = new Set(only?.tasks);
   for (const tasks of slotsOf(view, service).values()) {
-    // a task of an earlier spec that has no place is about to be replaced
+    // an unscheduled task of an earlier spec is about to be replaced
     const isOutdated = tasks.some((task) => isWanted(task) && task.specVersion !== service.specVersion);
-    const slot = judgeSlot(
-      tasks.filter(only ? (task) => chosen.has(task) : counts),
+    const slot = evaluateSlot(
+      tasks.filter(only ? (task) => chosen.has(task) : isRelevant),
       only?.since ?? (isOutdated ? (service.meta?.updatedAt ?? 0) : 0),
       now,
       maxRejections,
@@ -71,7 +71,7 @@ export function stuckCause(
   return cause;
 }
 
-/** Which published port the service awaits from another one; empty if none. */
+/** Describes the published port that another service has yet to release; empty if none. */
 export function awaitedPortText(view: StoreView, { id, spec }: Service): string {
   if (!spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort)) return "";
   const clash = findPortClash(view.services(), id, withRequestedPorts(spec), { ingressOnly: false });
@@ -80,8 +80,8 @@ export function awaitedPortText(view: StoreView, { id, spec }: Service): string 
     : "";
 }
 
-/** Whether a slot has reached its desired state or still may, or else why it cannot. */
-function judgeSlot(
+/** Returns "well" if the slot has reached its desired state, "on-its-way" if it still may, or else why it is stuck. */
+function evaluateSlot(
   tasks: TaskRecord[],
   since: Millis,
   now: Millis,

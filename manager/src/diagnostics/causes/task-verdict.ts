@@ -6,12 +6,12 @@ import { failureText } from "./format.ts";
 import { Progress } from "./progress.ts";
 import { stuckCause } from "./stuck.ts";
 
-/** Some tasks of a service, whatever their spec, each of whose slots has to become ready. */
+/** A subset of a service's tasks, of any spec version, whose slots must all become ready. */
 export interface AwaitedTasks {
   tasks: TaskRecord[];
   /** Earlier failures do not count. */
   since: Millis;
-  /** How long they have to be ready. */
+  /** How long the tasks must stay ready. */
   steadyMs: Millis;
   /** This many failed tasks end the wait, even if they ran for a while. */
   maxFailures: number;

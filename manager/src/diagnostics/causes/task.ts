@@ -21,21 +21,21 @@ const MAX_PREDECESSORS = 20;
 export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
   const service = view.service(task.serviceId);
   const causes = [...presentCauses(view, task, now)];
-  const fault = service && currentPortFaults(view, service).find((each) => each.task.id === task.id);
-  if (fault) causes.unshift(newCause("not-listening", task.statusAt, conditionText(fault)));
+  const portFailure = service && currentPortFaults(view, service).find((each) => each.task.id === task.id);
+  if (portFailure) causes.unshift(newCause("not-listening", task.statusAt, conditionText(portFailure)));
   append(causes, pastCauses(view, task));
   for (const before of predecessors(view, service, task)) {
     const past = pastCauses(view, before).filter(({ code }) => code !== "restarted");
-    append(causes, [...endCauses(view, before), ...past]);
+    append(causes, [...terminationCauses(view, before), ...past]);
   }
   const summary = `${taskName(view, task)} ${stateText(view, task)}`;
   return { kind: "task", id: task.id, name: taskName(view, task), now, summary, stuck: "", causes };
 }
 
-/** What the explanations of one service's tasks share. */
+/** Results shared between the explanations of one service's tasks. */
 export class WhyCache {
   readonly slots: SlotFinder;
-  /** Why tasks have no place, by their version and what the scheduler has said. */
+  /** Explanations of unschedulable tasks, keyed by spec version, node and scheduler error. */
   readonly unplaced = new Map<string, string>();
 
   constructor(view: StoreView) {
@@ -50,7 +50,7 @@ export function presentCauses(
   now: Millis,
   cache = new WhyCache(view),
 ): WhyCause[] {
-  if (isFinished(task)) return endCauses(view, task);
+  if (isFinished(task)) return terminationCauses(view, task);
   const on = nodeName(view, task.nodeId);
   const at = task.statusAt;
   if (!isWanted(task)) return [];
@@ -106,7 +106,7 @@ export function crashLogOf(task: TaskRecord | undefined): Pick<WhyCause, "failed
 }
 
 /** How a finished task ended. */
-function endCauses(view: StoreView, task: TaskRecord): WhyCause[] {
+function terminationCauses(view: StoreView, task: TaskRecord): WhyCause[] {
   if (!isFinished(task)) return [];
   if (hasFailed(task)) {
     const code = task.state === TaskState.TASK_STATE_REJECTED ? "rejected" : "failed";

@@ -26,27 +26,30 @@ import { endBefore, waitingCause } from "./waiting.ts";
 
 /** How long new tasks have to be ready before their service has converged. */
 const STEADY_MS = 1_000;
-/** Failures of a job's task whose restart policy would go on trying. */
+/** A job counts as stuck after this many failures in a slot, even if its restart policy would keep retrying. */
 const MAX_JOB_FAILURES = 5;
-/** Tasks of a server that end without an error, one after the other. */
+/** A long-running service counts as stuck after this many consecutive exits with code 0. */
 const MAX_EXITS = 3;
 
-/** A change whose end somebody waits for. */
+/** A change to a service that a caller waits for, with its success criteria. */
 export interface Expectation {
-  /** When it was made. What has failed earlier does not count. */
+  /** When the change was made. Earlier failures do not count. */
   since: Millis;
-  /** How long it may be without progress: 0 for the default, less for no limit. */
+  /** Progress timeout: 0 for the default, negative for no limit. */
   timeoutMs: number;
   /**
-   * When it is done. `ready`: as soon as all tasks are. `steady`, the default: a second later. `settled`: the spec is a second old too,
-   * and tasks may restart meanwhile as often as their policy says. `completed`: its tasks have exited with 0, like those of a job.
+   * When the change is complete:
+   * - `ready`: all tasks are ready.
+   * - `steady` (default): all tasks have been ready for a second.
+   * - `settled`: the spec is also a second old. Until then, tasks may restart as often as their policy allows.
+   * - `completed`: all tasks have exited with code 0, as in a job.
    */
   goal?: "ready" | "steady" | "settled" | "completed";
-  /** When a rollback of the service counts as the failure of the change. Absent: the rollback is what was asked for. */
+  /** The stage at which a rollback counts as failure of the change. Absent if the change is itself a rollback. */
   failsWithRollback?: "begun" | "completed" | undefined;
 }
 
-/** How a service stands with its spec, and why. */
+/** Whether a service has converged to its spec, and if not, why. */
 export interface Verdict {
   state: VerdictState;
   /** Absent if it has converged. */
@@ -54,7 +57,7 @@ export interface Verdict {
   progress: Progress;
   /** Whether no task of an earlier spec is left to be replaced. */
   isReplaced: boolean;
-  /** How its slots are, with tasks of any spec. Computed when it is first read, as is `shortfall`. */
+  /** Replica counts across all spec versions. Computed lazily, as is `shortfall`. */
   readonly replicas: Replicas;
   readonly shortfall: Shortfall | undefined;
   /** When the change times out, unless it makes progress before. */
@@ -62,8 +65,8 @@ export interface Verdict {
 }
 
 /**
- * Judges a service. This is the only place that decides whether one has converged, is on its way, or has failed. Without an
- * expectation it judges the present alone: nothing times out, and a rollback is an update like any other.
+ * Decides whether a service has converged, is converging, or has failed; no other code does. Without `expected`, only the
+ * current state counts: nothing times out, and a rollback is treated like any other update.
  */
 export function verdictOf(view: StoreView, service: Service, now: Millis, expected?: Expectation): Verdict {
   const progress = new Progress(view, service, now);
@@ -77,7 +80,7 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const isReplaced =
     progress.outdated.length === 0 && !isUpdating(service) && !hasUntriedVersion(view, service);
   let replicas: Replicas | undefined;
-  const slots = () => {
+  const lazyReplicas = () => {
     replicas ??= replicasOf(view, service, now);
     return replicas;
   };
@@ -88,10 +91,10 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
     isReplaced,
     deadline,
     get replicas() {
-      return slots();
+      return lazyReplicas();
     },
     get shortfall() {
-      return shortfallOf(slots(), now);
+      return shortfallOf(lazyReplicas(), now);
     },
   });
   if (expected && (hasSchedule(service.spec) || isResting(service))) return verdict("converged");
@@ -106,7 +109,7 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   if (expected && isDone) return verdict("converged");
   const stuck =
     wakeCause(view, service, expected?.since ?? 0) ??
-    (expected ? changeStuck(view, service, progress, now, expected) : stuckCause(view, service, now));
+    (expected ? stuckChangeCause(view, service, progress, now, expected) : stuckCause(view, service, now));
   if (stuck) return verdict("stuck", stuck);
   if (isDone) return verdict("converged");
 
@@ -142,18 +145,18 @@ function hasConverged(
   return isSettled && progress.readyFor(goal === "ready" ? 0 : STEADY_MS) >= wanted;
 }
 
-/** Why a change cannot get through; undefined while it may. */
-function changeStuck(
+/** Why a change cannot succeed; undefined while it still may. */
+function stuckChangeCause(
   view: StoreView,
   service: Service,
   progress: Progress,
   now: Millis,
   { since, goal }: Expectation,
 ): VerdictCause | undefined {
-  const repeated = goal === "settled" ? undefined : repeatedEnd(view, service, progress, since, now);
-  // Earlier failures are no reason to give up tasks that are ready: their database may have come at last.
-  const mayGetThrough = !awaitsPort(service) && progress.readyFor(0) >= progress.wanted;
-  return repeated ?? (mayGetThrough ? undefined : stuckCause(view, service, now));
+  const repeated = goal === "settled" ? undefined : repeatedExitCause(view, service, progress, since, now);
+  // Ignore earlier failures once all tasks are ready: a dependency such as a database may have come up since.
+  const maySucceed = !awaitsPort(service) && progress.readyFor(0) >= progress.wanted;
+  return repeated ?? (maySucceed ? undefined : stuckCause(view, service, now));
 }
 
 function failedUpdateState({ updateStatus }: Service, expected?: Expectation): VerdictState | undefined {
@@ -174,7 +177,7 @@ function failedUpdateState({ updateStatus }: Service, expected?: Expectation): V
 function updateCause(view: StoreView, { updateStatus: status }: Service): VerdictCause {
   const task = status && view.record(failedTaskIdOf(status));
   if (task && status.failure && !endedByItself(task)) {
-    // it was given up while it ran: it had never been ready, its route has missed it, or it answered badly
+    // the task was abandoned while running: it never became ready, its route could not reach it, or it returned errors
     const code =
       task.runningSince === 0 || status.portTrial?.taskId === task.id ? "unreachable" : "bad-answers";
     return { code, text: `${taskName(view, task)} ${status.failure}`, task };
@@ -182,8 +185,8 @@ function updateCause(view: StoreView, { updateStatus: status }: Service): Verdic
   return task ? endCause(view, task) : { code: "update-failed", text: status?.message ?? "" };
 }
 
-/** A task of a job has failed for good or too often, or a server ends again and again without an error. */
-function repeatedEnd(
+/** Detects a job task that failed permanently or too often, and a service whose tasks keep exiting with code 0. */
+function repeatedExitCause(
   view: StoreView,
   service: Service,
   progress: Progress,

@@ -20,22 +20,22 @@ import { lacksAddress, unaddressedText } from "./members.ts";
 import { isTaskReady, type Progress } from "./progress.ts";
 import { awaitedPortText } from "./stuck.ts";
 
-/** What a service that is on its way waits for. A task with an error comes before one that only takes its time. */
+/** Explains the wait of a converging service. A task with an error takes precedence over one that is merely slow. */
 export function waitingCause(view: StoreView, service: Service, progress: Progress): VerdictCause {
   const { tasks, outdated, stopping, unheard, wanted } = progress;
   const waiting = tasks.filter((task) => isLive(task) && !isTaskReady(task));
   const task = waiting.findLast(errorCodeOf) ?? waiting.at(-1);
-  if (task) return taskWaits(view, task);
+  if (task) return taskWaitCause(view, task);
   if (unheard) {
     const text = `${taskName(view, unheard)} is on ${nodeName(view, unheard.nodeId)}, which is not responding`;
     return { code: "node-down", text, task: unheard };
   }
-  const [fault] = awaitedPorts(view, service);
-  if (fault)
+  const [portFailure] = awaitedPorts(view, service);
+  if (portFailure)
     return {
       code: "unreachable",
-      text: `${taskName(view, fault.task)} cannot be reached: ${fault.obstacle}`,
-      task: fault.task,
+      text: `${taskName(view, portFailure.task)} cannot be reached: ${portFailure.obstacle}`,
+      task: portFailure.task,
     };
   const port = awaitedPortText(view, service);
   if (port !== "") return { code: "port-taken", text: port };
@@ -58,19 +58,19 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
   return { code: isUpdating(service) ? "updating" : "settling", text: "verifying that the tasks are stable" };
 }
 
-function taskWaits(view: StoreView, task: TaskRecord): VerdictCause {
-  const [code, text] = waitOf(view, task);
+function taskWaitCause(view: StoreView, task: TaskRecord): VerdictCause {
+  const [code, text] = describeWait(view, task);
   return { code, text: `${taskName(view, task)} ${text}${endBefore(task)}`, task };
 }
 
-/** The failure of the task that this one replaces, to follow a text about it; empty if there is none, or it has its own. */
+/** A message suffix with the previous task's failure; empty if there was none, or if this task has its own error. */
 export function endBefore({ err, madeBy }: TaskRecord): string {
   return err === "" && madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail !== ""
     ? `; the previous container exited: ${failureText(madeBy.detail)}`
     : "";
 }
 
-function waitOf(view: StoreView, task: TaskRecord): [VerdictCode, string] {
+function describeWait(view: StoreView, task: TaskRecord): [VerdictCode, string] {
   const { state, desiredState, nodeId, err, madeBy } = task;
   const code = errorCodeOf(task);
   const node = nodeName(view, nodeId);
@@ -87,11 +87,11 @@ function waitOf(view: StoreView, task: TaskRecord): [VerdictCode, string] {
   if (desiredState === TaskState.TASK_STATE_READY)
     return madeBy?.kind === CauseKind.CAUSE_RESTART
       ? ["restart-delay", `is waiting to restart on ${node}`]
-      : ["turn", turnText(view, task)];
+      : ["turn", describeSlotWait(view, task)];
   return ["starting", `is starting on ${node}`];
 }
 
-function turnText(view: StoreView, task: TaskRecord): string {
+function describeSlotWait(view: StoreView, task: TaskRecord): string {
   const old = view
     .recordsOfService(task.group.serviceId)
     .find(

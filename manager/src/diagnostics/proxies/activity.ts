@@ -1,4 +1,4 @@
-// The requests of services, as the nodes' proxies count them.
+// Aggregates per-service request activity from the nodes' proxies.
 
 import type { Millis } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -9,34 +9,34 @@ import { isDown } from "../../state/store/mod.ts";
 import { activityCounter } from "./counters.ts";
 import { type Sample, sampleProxies } from "./sampler.ts";
 
-/** A mean over a longer time says nothing about the present. */
+/** A mean over a longer interval is too stale to use. */
 const MAX_MEAN_MS = 30_000;
 
-/** One service's requests on all nodes that have answered. */
+/** One service's requests, summed over the nodes that responded. */
 export interface Activity {
-  /** The mean number of open requests since the reading before, or else the present one. Waiting ones and WebSockets count. */
+  /** Mean open requests since the previous reading, or else the current count. Includes queued requests and WebSockets. */
   inFlight: number;
   /** For how long no request has been open. */
   idleMs: number;
-  /** The number of the sleep that all proxies know of, and during which they have had no request; otherwise 0. */
+  /** The sequence number of the sleep, if all proxies agree on it and saw no request during it; otherwise 0. */
   quietSleep: number;
   /** Whether each node that is not down has counted all of its requests. If not, there may be more. */
   isComplete: boolean;
 }
 
-/** What the nodes have said at one time. */
+/** The result of polling all nodes once. */
 export interface ActivityReading {
-  /** Whether all nodes that are not down have answered, and count all requests. */
+  /** Whether every node that is not down responded with complete counts. */
   isComplete: boolean;
-  /** Those that have not, or do not. */
+  /** Nodes that did not respond, or whose counts are incomplete. */
   silentNodes: Node[];
-  /** By the ids of services; without those that no proxy knows. */
+  /** By service id. Omits services that no proxy knows. */
   services: Map<string, Activity>;
 }
 
 type Context = Pick<ControllerContext, "view" | "signal" | "clock" | "logger">;
 
-/** Asks the proxies for one term of leadership. Each reader needs its own, as means go from one reading to the next. */
+/** Polls the proxies during one leadership term. Each consumer needs its own instance, since means span consecutive reads. */
 export class ProxyActivity {
   readonly #peers: NodeConnector;
   #last: Sample<ActivityReport>[] = [];
@@ -55,7 +55,7 @@ export class ProxyActivity {
     this.#last = samples;
     const services = new Map<string, Activity>();
     for (const id of serviceIds) {
-      const activity = sumOf(id, samples);
+      const activity = aggregateActivity(id, samples);
       if (activity) services.set(id, activity);
     }
     const silentNodes = samples.filter(({ value }) => !value?.isComplete).map(({ node }) => node);
@@ -63,10 +63,10 @@ export class ProxyActivity {
   }
 }
 
-function sumOf(id: string, samples: Sample<ActivityReport>[]): Activity | undefined {
+function aggregateActivity(id: string, samples: Sample<ActivityReport>[]): Activity | undefined {
   const counts = samples.flatMap(({ at, value, before }) => {
     const now = value?.services[id];
-    return now ? [{ ...now, mean: meanOf(now, before?.value?.services[id], at - (before?.at ?? at)) }] : [];
+    return now ? [{ ...now, mean: meanInFlight(now, before?.value?.services[id], at - (before?.at ?? at)) }] : [];
   });
   const [first] = counts;
   if (!first) return undefined;
@@ -81,8 +81,8 @@ function sumOf(id: string, samples: Sample<ActivityReport>[]): Activity | undefi
   };
 }
 
-/** A proxy that was restarted counts from 0. */
-function meanOf(now: ServiceActivity, before: ServiceActivity | undefined, ms: Millis): number {
+/** Falls back to the current count if the counters are not comparable, as after a proxy restart resets them. */
+function meanInFlight(now: ServiceActivity, before: ServiceActivity | undefined, ms: Millis): number {
   const isContinued = before !== undefined && before.busy <= now.busy && ms > 0 && ms <= MAX_MEAN_MS;
   return isContinued ? (now.busy - before.busy) / ms : now.inFlight;
 }

@@ -1,4 +1,4 @@
-// What the nodes' proxies count, and the call that reads each counter. Released nodes serve these calls, so they stay separate.
+// The proxies' counters and the RPC that reads each. The RPCs stay separate for compatibility with released nodes.
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -21,12 +21,12 @@ import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 import { canAskTasks } from "../../state/store/mod.ts";
 import type { Counter } from "./sampler.ts";
 
-/** A proxy's problems, and its counts since its start by the ids of routes. */
+/** A proxy's problems, and its cumulative metrics by route id. */
 export type RouteReport = Omit<ProxyReport, "metrics"> & { routes: Map<string, RouteMetrics> };
 
 const hasProxy = (node: Node): boolean => Boolean(node.description?.proxyKey);
 
-/** Whether the node can be asked for the open requests of services. */
+/** Whether the node can be queried for services' open requests. */
 export function countsRequests(node: Node): boolean {
   return nodeAddress(node) !== "";
 }

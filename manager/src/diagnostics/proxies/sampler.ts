@@ -1,5 +1,5 @@
-// The only reader of the proxies' counters. It has no timer and no cache: a service may fall asleep, and a rollout may pass, only by
-// numbers that are newer than the question.
+// The only reader of the proxies' counters. It deliberately has no timer or cache: decisions to scale to zero or to pass a
+// rollout must use values that were read after the caller's request.
 import {
   type Clock,
   type Logger,
@@ -14,13 +14,13 @@ import type { ServiceDefinition } from "@grpc/grpc-js";
 import { nodeAddress, openNode } from "../../cluster/grpc/addresses.ts";
 import { isDown } from "../../state/store/mod.ts";
 
-const AT_ONCE = 32;
+const MAX_CONCURRENCY = 32;
 
 /** How one kind of value is read from a node. */
 export interface Counter<Server, T> {
   service: ServiceDefinition;
   timeoutMs: number;
-  /** False for a node that cannot be asked, such as one without a proxy. */
+  /** False for a node that cannot be queried, such as one without a proxy. */
   isServedBy(node: Node): boolean;
   read(calls: PromiseClient<Server>): Promise<T>;
 }
@@ -35,7 +35,6 @@ export interface Sample<T> {
   before?: { at: Millis; value: T | undefined };
 }
 
-/** What the sampler works with. */
 export interface SamplerIo {
   peers: NodeConnector;
   clock: Clock;
@@ -51,10 +50,10 @@ export function sampleProxies<Server, T>(
   previous: Sample<T>[] = [],
 ): Promise<Sample<T>[]> {
   const earlier = new Map(previous.map(({ node, at, value }) => [node.id, { at, value }]));
-  const turns = new Semaphore(AT_ONCE);
+  const semaphore = new Semaphore(MAX_CONCURRENCY);
   return Promise.all(
     nodes.map(async (node) => {
-      const result = await turns.run(() => read(io, counter, node));
+      const result = await semaphore.run(() => read(io, counter, node));
       return { ...result, node, at: io.clock.now(), before: earlier.get(node.id) };
     }),
   );

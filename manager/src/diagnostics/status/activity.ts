@@ -21,11 +21,11 @@ import { nodeSubject } from "./nodes.ts";
 
 const MAX_TEXT = 500;
 
-/** What has happened lately, in sentences, and how often each service was restarted; both since this manager's start. */
+/** Recent events in readable form, and restart counts per service. Held in memory since this manager's start. */
 export class ActivityLog {
   #entries: Activity[] = [];
   #count = 0;
-  /** By the ids of services. */
+  /** By service id. */
   readonly restarts = new Map<string, number>();
 
   /** The number of all entries so far. */
@@ -33,7 +33,7 @@ export class ActivityLog {
     return this.#count;
   }
 
-  /** The entries after the first `count`, as far as they are kept. */
+  /** The retained entries after the first `count`. */
   after(count: number): Activity[] {
     return count >= this.#count ? [] : this.#entries.slice(Math.max(count - this.#count, -MAX_ACTIVITY));
   }
@@ -76,7 +76,7 @@ export class ActivityLog {
     if (this.#entries.length > 2 * MAX_ACTIVITY) this.#entries = this.#entries.slice(-MAX_ACTIVITY);
   }
 
-  /** The tasks that have started, completed or failed, grouped by service and state. Counts restarts on the way. */
+  /** The tasks that have started, completed or failed, grouped by service and state. Also updates the restart counts. */
   #notableTasks(changes: Iterable<Change<TaskRecord>>): NonEmpty<TaskRecord>[] {
     const notable: TaskRecord[] = [];
     for (const { before, after } of changes) {

@@ -2,15 +2,15 @@ import { hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
 import type { Finding } from "../causes/finding.ts";
 import { nodeSubject } from "./nodes.ts";
 
-/** A node that follows its address has done so by then. */
+/** Long enough for a node that tracks its interface to adopt the new address. */
 const ALERT_DELAY_MS = 15_000;
 
-/** The id of the problem that other nodes look for this one at an address which it does not have. */
+/** The problem id for a node that no longer has its advertised address. */
 export function lostAddressId(nodeId: string): string {
   return `address/${nodeId}`;
 }
 
-/** Nodes whose machines have another address than they. */
+/** Reports nodes whose machines no longer have the advertised address. */
 export function addressFindings(view: StoreView): Finding[] {
   return view.nodes().flatMap((node): Finding[] => {
     const lost = node.description?.lostAddress;

@@ -5,7 +5,7 @@ export const DEFAULT_NAME = "default";
 /** Set by `creel cluster create`. */
 const NAME_LABEL = "creel.cluster";
 
-/** What users call the cluster; {@link DEFAULT_NAME} if they have given it no name. */
+/** The cluster's display name; {@link DEFAULT_NAME} if none was set. */
 export function clusterName(view: StoreView): string {
   const { name = "", labels = {} } = view.cluster().spec ?? {};
   return (name === DEFAULT_NAME && labels[NAME_LABEL]) || name;

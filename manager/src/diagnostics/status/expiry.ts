@@ -1,4 +1,4 @@
-// Certificates that only an admin can renew. Those of routes are in sites/status.ts.
+// Expiry warnings for certificates that only an admin can renew. Route certificates are covered in sites/status.ts.
 import { X509Certificate } from "node:crypto";
 import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
@@ -10,17 +10,17 @@ import { clusterSubject } from "./nodes.ts";
 const DAY_MS = 86_400_000;
 const CA_NOTICE_MS = 60 * DAY_MS;
 const USER_NOTICE_MS = 21 * DAY_MS;
-/** Access for a shorter time is meant to end. */
-const LASTING_USER_MS = 60 * DAY_MS;
+/** Shorter-lived access is meant to expire, and gets no warning. */
+const LONG_LIVED_USER_MS = 60 * DAY_MS;
 const MAX_USERS_NAMED = 4;
 
 type Expiry = Pick<Finding, "ID" | "Summary" | "since" | "causes">;
 
 const dateOf = (time: Millis): string => new Date(time).toISOString().slice(0, 10);
 
-/** What expires within weeks. */
-export function expiryFindings(facts: Facts): Finding[] {
-  const { view, now } = facts;
+/** Reports CA and user certificates that have expired or will within weeks. */
+export function expiryFindings(context: Facts): Finding[] {
+  const { view, now } = context;
   const root = view.cluster().rootCa?.certificate;
   const directory = directoryOf(view);
   const usersCa = directory?.users.length ? directory.caCertificate : undefined;
@@ -28,7 +28,7 @@ export function expiryFindings(facts: Facts): Finding[] {
   return [
     ...expiringCa("nodes", root, now, `replace it: ${rotate}`),
     ...expiringCa("users", usersCa, now, `run ${rotate}, remove all users, and add them again`),
-    ...expiringUsers(facts),
+    ...expiringUsers(context),
   ].map((each) => ({
     ...each,
     Kind: "expiring",
@@ -52,7 +52,7 @@ function expiringUsers({ view, now }: Facts): Expiry[] {
   const users = (directoryOf(view)?.users ?? [])
     .filter(
       ({ createdAt, expiresAt }) =>
-        expiresAt - createdAt >= LASTING_USER_MS && now >= expiresAt - USER_NOTICE_MS,
+        expiresAt - createdAt >= LONG_LIVED_USER_MS && now >= expiresAt - USER_NOTICE_MS,
     )
     .sort((a, b) => a.expiresAt - b.expiresAt);
   const first = users[0]?.expiresAt;

@@ -8,16 +8,16 @@ import { clusterSubject } from "./nodes.ts";
 /** Networks that are nearly full and cannot grow: an update or a lost node needs more addresses. */
 export function fullNetworks(view: StoreView): Risk[] {
   const networks = view.networks();
-  const most = mostUsed(view);
-  const suspects = networks.filter(
+  const upperBounds = usageUpperBounds(view);
+  const candidates = networks.filter(
     (network) =>
-      isNearlyFull({ used: most.get(network.id) ?? 0, total: sizeOf(network) }) &&
+      isNearlyFull({ used: upperBounds.get(network.id) ?? 0, total: sizeOf(network) }) &&
       !(mayGrow(network) && secondSubnetFor(network, networks, view)),
   );
-  if (suspects.length === 0) return [];
+  if (candidates.length === 0) return [];
   const pools = new AddressPools();
   pools.rebuild(view);
-  return suspects.flatMap((network): Risk[] => {
+  return candidates.flatMap((network): Risk[] => {
     const usage = pools.usage(network);
     if (!isNearlyFull(usage)) return [];
     return [
@@ -31,8 +31,8 @@ export function fullNetworks(view: StoreView): Risk[] {
   });
 }
 
-/** How many addresses of each network are in use at most. It reads no task, as there may be many. */
-function mostUsed(view: StoreView): Map<string, number> {
+/** An upper bound of the addresses in use on each network. Avoids reading tasks, of which there may be many. */
+function usageUpperBounds(view: StoreView): Map<string, number> {
   const counts = new Map<string, number>();
   const add = (id: string, count: number) => counts.set(id, (counts.get(id) ?? 0) + count);
   for (const { id, spec } of view.networks()) add(id, 1 + Object.keys(spec?.auxAddresses ?? {}).length);

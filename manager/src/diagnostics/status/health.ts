@@ -18,7 +18,7 @@ const MAX_PROBLEMS = 200;
 const SITE_OUTAGE_MS = 75_000;
 const RANKS: Record<Severity, number> = { critical: 0, warning: 1, pending: 2 };
 
-/** How the cluster is at one moment. */
+/** A snapshot of the cluster's health. */
 export interface Health extends StatusFacts {
   raft: RaftFacts;
   services: ServiceHealth[];
@@ -27,26 +27,26 @@ export interface Health extends StatusFacts {
 }
 
 /** Runs all checks. */
-export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
-  const { view, now, sources } = facts;
+export function healthOf(context: StatusFacts, raft: RaftFacts): Health {
+  const { view, now, sources } = context;
   const onHold = new Map(sources.flatMap((source) => source.servicesOnHold?.(view) ?? []));
-  const services = view.services().map((service) => serviceHealth(facts, service, onHold.get(service.id)));
+  const services = view.services().map((service) => serviceHealth(context, service, onHold.get(service.id)));
   const findings = withCommonCauses(view, raft.leaderId, [
     ...managerFindings(view, raft, now),
-    ...nodeFindings(facts),
+    ...nodeFindings(context),
     ...addressFindings(view),
     ...clearTextFindings(view),
-    ...sources.flatMap((source) => source.firstFindings?.(facts, services) ?? []),
+    ...sources.flatMap((source) => source.firstFindings?.(context, services) ?? []),
     ...services.flatMap((each) => each.findings),
     ...oomFindings(view, services, now),
     ...damagedImageFindings(view, services),
-    ...expiryFindings(facts),
-    ...sources.flatMap((source) => source.findings?.(facts, services) ?? []),
+    ...expiryFindings(context),
+    ...sources.flatMap((source) => source.findings?.(context, services) ?? []),
   ]);
-  // a node that was drained before it went down is no problem itself
+  // the cause may be unreported, such as a node that was drained before it went down
   const ids = new Set(findings.map(({ ID }) => ID));
-  for (const finding of findings) if (finding.CausedBy && !ids.has(finding.CausedBy)) delete finding.CausedBy;
-  // a reboot raises no alert, but a site that it keeps down does
+  for (const problem of findings) if (problem.CausedBy && !ids.has(problem.CausedBy)) delete problem.CausedBy;
+  // a reboot raises an alert only if it keeps a site down
   const rebooting = findings.filter(
     ({ Kind, Severity, Subject }) =>
       Kind === "node-down" && Severity === "pending" && isShuttingDown(view.node(Subject.ID)),
@@ -59,14 +59,14 @@ export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
       });
   const rank = ({ Severity, CausedBy }: Finding) =>
     CausedBy && Severity !== "pending" ? RANKS.warning + 0.5 : RANKS[Severity];
-  return { ...facts, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };
+  return { ...context, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };
 }
 
 export function statusOf({ view, sources, raft, services, findings }: Health): ClusterStatus {
   const nodes = view.nodes().filter((node) => !hasLeft(node));
   const { Well, Total } = managerTally(view, raft);
-  const lasting = services.filter(({ service }) => !isJob(service));
-  const sum = (of: (each: ServiceHealth) => number) => lasting.reduce((total, each) => total + of(each), 0);
+  const longRunning = services.filter(({ service }) => !isJob(service));
+  const sum = (of: (each: ServiceHealth) => number) => longRunning.reduce((total, each) => total + of(each), 0);
   return {
     Healthy: findings.every(({ Severity }) => Severity === "pending"),
     Name: clusterName(view),
@@ -74,8 +74,8 @@ export function statusOf({ view, sources, raft, services, findings }: Health): C
     Nodes: { Well: nodes.filter(isReady).length, Total: nodes.length },
     Managers: { Well, Total },
     Services: {
-      Well: lasting.filter(({ state }) => state !== "down" && state !== "degraded").length,
-      Total: lasting.length,
+      Well: longRunning.filter(({ state }) => state !== "down" && state !== "degraded").length,
+      Total: longRunning.length,
     },
     Tasks: {
       Well: sum(({ replicas }) => replicas.running),

@@ -21,12 +21,12 @@ import { type Snapshot, watch } from "./watch.ts";
 
 /** How long a status waits for a leader: longer than an election takes. */
 const LEADER_WAIT_MS = 5_000;
-/** Watchers share a snapshot for so long, unless the state changes. */
+/** Watchers share a snapshot for this long, unless the state changes. */
 const SNAPSHOT_MS = 2_000;
 
-/** What the nodes have answered while the state stands still. */
-interface Answers {
-  /** Of the state. */
+/** Results of probing the nodes directly while the store cannot advance. */
+interface ProbeResults {
+  /** The store index at the time of the probe. */
   index: number;
   silent: string[];
   reports: Action[];
@@ -40,7 +40,7 @@ export interface MonitorOptions {
   clock: Clock;
 }
 
-/** Tells how the cluster is, from this manager's own copy of the state: so it also does without a leader. */
+/** Reports the cluster's health from this manager's local state, so it also works without a leader. */
 export class Monitor {
   readonly #options: MonitorOptions;
   readonly #activity = new ActivityLog();
@@ -49,9 +49,9 @@ export class Monitor {
   readonly #listeners = new Set<() => void>();
   readonly #stopped = new AbortController();
   #snapshot: { at: Millis; value: Snapshot } | undefined;
-  #answers: Answers | undefined;
-  #asking: Promise<void> | undefined;
-  /** Since when this manager cannot write its log while no other leads. */
+  #probeResults: ProbeResults | undefined;
+  #probing: Promise<void> | undefined;
+  /** When this manager's log ran out of disk space; undefined if it has space or another manager leads. */
   #fullSince: Millis | undefined;
   #leader = 0;
   #leaderlessSince: Millis;
@@ -77,7 +77,7 @@ export class Monitor {
     this.#changed();
   }
 
-  /** How often each service's tasks were restarted since this manager's start, by the services' ids. */
+  /** Task restarts since this manager's start, by service id. */
   get restarts(): ReadonlyMap<string, number> {
     return this.#activity.restarts;
   }
@@ -107,16 +107,16 @@ export class Monitor {
     return healthOf({ view: replica.view(), now: clock.now(), sources }, this.raftFacts());
   }
 
-  /** With all changes that were acknowledged before the call, if there is a leader. */
+  /** The cluster's status. Linearizable if there is a leader. */
   async status(): Promise<ClusterStatus> {
     const { replica, clock } = this.#options;
-    // without a leader, that is what the status says
+    // the status itself reports a missing leader
     await withTimeout(clock, LEADER_WAIT_MS, "the leader", replica.linearizableView()).catch(() => {});
-    await this.#askNodes();
+    await this.#probeNodes();
     return statusOf(this.#observedHealth());
   }
 
-  /** The containers of all nodes, or the tasks of some services. */
+  /** Resource usage of the given services' tasks, or of all containers if `serviceIds` is empty. */
   stats(serviceIds: string[]): Promise<ClusterStats> {
     return this.#usage.stats(this.#options.replica.view(), serviceIds);
   }
@@ -129,7 +129,7 @@ export class Monitor {
   watch(signal: AbortSignal): AsyncIterable<OverviewChanges> {
     const onChange = this.#onChange.bind(this);
     const { clock } = this.#options;
-    const sources = { snapshot: () => this.#current(), onChange, usage: this.#liveUsage, clock };
+    const sources = { snapshot: () => this.#currentSnapshot(), onChange, usage: this.#liveUsage, clock };
     return watch({ ...sources, activity: this.#activity }, AbortSignal.any([signal, this.#stopped.signal]));
   }
 
@@ -152,44 +152,44 @@ export class Monitor {
     };
   }
 
-  get #standsStill(): boolean {
+  get #isStoreStalled(): boolean {
     return this.#leader === 0 || this.#fullSince !== undefined;
   }
 
-  async #askNodes(): Promise<void> {
-    if (!this.#standsStill) {
-      this.#answers = undefined;
+  async #probeNodes(): Promise<void> {
+    if (!this.#isStoreStalled) {
+      this.#probeResults = undefined;
       return;
     }
     const { replica, peers, clock } = this.#options;
     const view = replica.view();
-    this.#asking ??= Promise.all([
+    this.#probing ??= Promise.all([
       this.#leader === 0 ? silentManagers(view, this.raftFacts().selfId, peers) : [],
       this.#fullSince === undefined ? [] : missingReports(view, this.#usage, clock.now()),
     ]).then(([silent, reports]) => {
-      this.#answers = { index: view.index, silent, reports };
-      this.#asking = undefined;
+      this.#probeResults = { index: view.index, silent, reports };
+      this.#probing = undefined;
     });
-    await this.#asking;
+    await this.#probing;
   }
 
   #observedHealth(): Health {
     const { replica, sources, clock } = this.#options;
-    const answers = this.#answers;
-    if (!this.#standsStill || answers?.index !== replica.view().index) return this.health();
+    const probed = this.#probeResults;
+    if (!this.#isStoreStalled || probed?.index !== replica.view().index) return this.health();
     const [raft, now] = [this.raftFacts(), clock.now()];
     const view =
-      answers.reports.length > 0 ? withReports(replica.fork(), answers.reports, now) : replica.view();
+      probed.reports.length > 0 ? withReports(replica.fork(), probed.reports, now) : replica.view();
     const health = healthOf({ view, now, sources }, raft);
     const full = this.#fullSince === undefined ? [] : [fullLogFinding(view, raft.selfId, this.#fullSince)];
-    const findings = [...full, ...health.findings.map((each) => namingSilent(each, view, answers.silent))];
+    const findings = [...full, ...health.findings.map((each) => namingSilent(each, view, probed.silent))];
     return { ...health, findings };
   }
 
-  #current(): Snapshot {
+  #currentSnapshot(): Snapshot {
     const at = this.#options.clock.now();
     if (!this.#snapshot || Math.abs(at - this.#snapshot.at) >= SNAPSHOT_MS) {
-      void this.#askNodes();
+      void this.#probeNodes();
       const health = this.#observedHealth();
       const value = { index: health.view.index, status: statusOf(health), ...summariesOf(health) };
       this.#snapshot = { at, value };

@@ -15,23 +15,23 @@ import { nodeName } from "../causes/format.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
 import { clusterName } from "./cluster-name.ts";
 
-/** Nodes that are lost together are found within this time, and make one message. */
+/** Nodes that fail together are detected within this time, and share one alert. */
 const ALERT_DELAY_MS = 5_000;
 /** A node that shuts down hands over its tasks within this time. Older moves belong to an earlier outage. */
 const HANDOVER_MS = 60_000;
-/** For a manager that Raft misses while its node is not down: it may be restarting. */
+/** For a manager that is unreachable in Raft although its node is not down: it may be restarting. */
 const MANAGER_ALERT_DELAY_MS = 60_000;
 
 /** A disk that is mounted a little after the boot raises no alert. */
 const LATE_DISK_MS = 30_000;
 
-/** What a manager knows of the Raft group besides the store. */
+/** A manager's local view of the Raft group. */
 export interface RaftFacts {
   /** The node id of this manager. */
   selfId: string;
   /** The leader's node id; empty while there is none. */
   leaderId: string;
-  /** Since when there is none. */
+  /** When the last leader was lost. */
   leaderlessSince: Millis;
   isReachable(nodeId: string): boolean;
   /** The managers that are slow. */
@@ -51,16 +51,16 @@ export function clusterSubject(view: StoreView): Subject {
 }
 
 /** Nodes that are down or too old, or whose disks are full or have failed. One that has left, or was drained, may be switched off. */
-export function nodeFindings(facts: Facts): Finding[] {
-  const { view, now } = facts;
+export function nodeFindings(context: Facts): Finding[] {
+  const { view, now } = context;
   return view.nodes().flatMap((node): Finding[] => {
     const isSwitchedOff = isDrained(node) && !isReady(node) && unmanagedTasks(view, node.id).length === 0;
     if (hasLeft(node) || isSwitchedOff) return [];
     const Subject = nodeSubject(node);
-    const findings: Finding[] = [];
+    const problems: Finding[] = [];
     if (!isReady(node)) {
       const isExpected = isRebooting(node, now);
-      findings.push({
+      problems.push({
         ID: nodeDownId(node.id),
         Kind: "node-down",
         Severity: isDown(node) && !isExpected ? "critical" : "pending",
@@ -69,8 +69,8 @@ export function nodeFindings(facts: Facts): Finding[] {
         since: node.status?.since || (node.meta?.createdAt ?? now),
         alertDelay: ALERT_DELAY_MS,
         causes() {
-          const why = whyNode(facts, node);
-          // apart, so that many tasks do not push out the cause
+          const why = whyNode(context, node);
+          // limited separately, so that many moved tasks cannot crowd out the cause
           return [
             ...causeLines(why, ({ code }) => code === "node-state" || code === "half-there").reverse(),
             ...causeLines(
@@ -82,7 +82,7 @@ export function nodeFindings(facts: Facts): Finding[] {
       });
     }
     if (isReady(node) && isTooOld(node)) {
-      findings.push({
+      problems.push({
         ID: `release/${node.id}`,
         Kind: "node-too-old",
         Severity: "critical",
@@ -96,11 +96,11 @@ export function nodeFindings(facts: Facts): Finding[] {
         ],
       });
     }
-    return [...findings, ...diskFindings(view, node)];
+    return [...problems, ...detectDiskProblems(view, node)];
   });
 }
 
-function diskFindings(view: StoreView, node: Node): Finding[] {
+function detectDiskProblems(view: StoreView, node: Node): Finding[] {
   const { failed, full } = diskProblems(view, node);
   const name = hostnameOf(node);
   const common = { Subject: nodeSubject(node), ...(isDown(node) && { CausedBy: nodeDownId(node.id) }) };
@@ -132,7 +132,7 @@ function diskFindings(view: StoreView, node: Node): Finding[] {
   ];
 }
 
-/** The managers, and those of them that take part. */
+/** Counts all managers and the reachable ones. */
 export function managerTally(view: StoreView, raft: RaftFacts): Tally & { lost: Node[] } {
   const managers = view.nodes().filter((node) => node.manager);
   const lost = managers.filter((node) => !raft.isReachable(node.id));
@@ -142,7 +142,7 @@ export function managerTally(view: StoreView, raft: RaftFacts): Tally & { lost: 
 /** Problems of the managers as a group. */
 export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): Finding[] {
   const Subject = clusterSubject(view);
-  const findings = view.cluster().failingLoops.map(
+  const problems = view.cluster().failingLoops.map(
     (failure): Finding => ({
       ID: `loop/${failure.loop}`,
       Kind: "loop-failed",
@@ -154,13 +154,13 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
       causes: () => [loopFailureText(failure)],
     }),
   );
-  if (raft.leaderId === "") return [noLeaderFinding(view, raft), ...findings];
+  if (raft.leaderId === "") return [noLeaderFinding(view, raft), ...problems];
   const { Well, Total, lost } = managerTally(view, raft);
-  if (lost.length === 0 || Well > quorumOf(Total)) return findings;
+  if (lost.length === 0 || Well > quorumOf(Total)) return problems;
   const down = lost.filter(isDown);
   const [only] = lost;
   const names = lost.map(hostnameOf).join(", ");
-  findings.push({
+  problems.push({
     ID: "quorum",
     Kind: "quorum-at-risk",
     Severity: "warning",
@@ -174,7 +174,7 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
       `${Well} of ${Total} managers are reachable, and the quorum is ${quorumOf(Total)}; missing: ${names}`,
     ],
   });
-  return findings;
+  return problems;
 }
 
 export function noLeaderFinding(

@@ -11,7 +11,7 @@ import type { ServiceHealth } from "./services.ts";
 
 const MAX_NODES_NAMED = 3;
 
-/** Services in whose tasks the OOM killer has recently taken a process, whether or not the task survived. */
+/** Reports services with a recent OOM kill in one of their tasks, whether or not the task survived. */
 export function oomFindings(view: StoreView, services: ServiceHealth[], now: Millis): Finding[] {
   const reported = view
     .nodes()

@@ -1,4 +1,4 @@
-// The problems that follow from those of nodes.
+// Correlates problems with the node failures that caused them.
 import { type Millis, minOf } from "@creel/shared";
 import type { ProblemKind } from "@creel/shared/api/status";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -13,11 +13,11 @@ import { nodeDownId, nodeSubject } from "./nodes.ts";
 const MOST_LOST_ID = "most-nodes";
 /** If the leader has lost its address, its own worker reports that at about the same time. */
 const MOST_LOST_DELAY_MS = 3_000;
-/** A service's problem follows from a node's if it has begun this long before that was found, or after it. */
-const EARLIER_MS = 30_000;
-const LATER_MS = 120_000;
-/** These do not come from a dependency that is out of reach, or need an alert of their own. */
-const OWN_KINDS: ReadonlySet<ProblemKind> = new Set([
+/** A service's problem is attributed to a node's if it began within this window around the node's problem. */
+const WINDOW_BEFORE_MS = 30_000;
+const WINDOW_AFTER_MS = 120_000;
+/** Never attributed to a node: these do not result from an unreachable dependency, or need their own alert. */
+const INDEPENDENT_KINDS: ReadonlySet<ProblemKind> = new Set([
   "update-failed",
   "route-failed",
   "certificate-failed",
@@ -25,30 +25,30 @@ const OWN_KINDS: ReadonlySet<ProblemKind> = new Set([
   "failover-blocked",
 ]);
 
-/** The findings with each consequence tied to its cause, so that one fault makes one alert. */
+/** Links each problem to its root cause through `CausedBy`, so that one failure raises one alert. */
 export function withCommonCauses(view: StoreView, leaderId: string, found: Finding[]): Finding[] {
   for (const cause of found.filter(({ Kind }) => Kind === "node-down" || Kind === "node-unreachable"))
-    for (const finding of dependents(view, cause, found)) finding.CausedBy = cause.CausedBy ?? cause.ID;
+    for (const problem of dependents(view, cause, found)) problem.CausedBy = cause.CausedBy ?? cause.ID;
   const causes = new Set(found.map(({ CausedBy }) => CausedBy));
-  // an unconfirmed fault is worth a line only as the cause of something
-  const findings = found.filter(
+  // report an unconfirmed failure only if it explains another problem
+  const problems = found.filter(
     ({ ID, Kind, Severity }) => Kind !== "node-unreachable" || Severity !== "pending" || causes.has(ID),
   );
   const lost = view.nodes().filter((node) => node.status?.lostWithMost && !isReady(node));
   const leader = view.node(leaderId);
-  if (!leader || lost.length < 2) return findings;
+  if (!leader || lost.length < 2) return problems;
   const ids = new Set(lost.map(({ id }) => nodeDownId(id)));
-  const lostAddress = findings.find(({ ID }) => ID === lostAddressId(leaderId))?.ID;
-  for (const finding of findings)
-    if (ids.has(finding.ID) || ids.has(finding.CausedBy ?? ""))
-      finding.CausedBy = lostAddress ?? MOST_LOST_ID;
+  const lostAddress = problems.find(({ ID }) => ID === lostAddressId(leaderId))?.ID;
+  for (const problem of problems)
+    if (ids.has(problem.ID) || ids.has(problem.CausedBy ?? ""))
+      problem.CausedBy = lostAddress ?? MOST_LOST_ID;
   return [
-    { ...mostLostFinding(leader, lost), ...(lostAddress && { CausedBy: lostAddress }) },
-    ...findings.filter(({ ID, Severity }) => !ids.has(ID) || Severity !== "pending"),
+    { ...leaderIsolatedProblem(leader, lost), ...(lostAddress && { CausedBy: lostAddress }) },
+    ...problems.filter(({ ID, Severity }) => !ids.has(ID) || Severity !== "pending"),
   ];
 }
 
-function mostLostFinding(leader: Node, lost: Node[]): Finding {
+function leaderIsolatedProblem(leader: Node, lost: Node[]): Finding {
   const name = hostnameOf(leader);
   const names = lost.map(hostnameOf).sort();
   return {
@@ -68,17 +68,17 @@ function mostLostFinding(leader: Node, lost: Node[]): Finding {
   };
 }
 
-/** The problems of services that have begun with the node's, and share a network with a service that it has put out of reach. */
-function dependents(view: StoreView, cause: Finding, findings: Finding[]): Finding[] {
+/** Problems that began around the time of the node's, in services that it made unreachable or that share a network with one. */
+function dependents(view: StoreView, cause: Finding, problems: Finding[]): Finding[] {
   const nodeId = cause.Subject.ID;
-  const trouble = view.of(NODE_TROUBLES).get(nodeId);
-  const serviceIds = trouble?.symptoms.some(isOnOverlay)
+  const connectivity = view.of(NODE_TROUBLES).get(nodeId);
+  const serviceIds = connectivity?.symptoms.some(isOnOverlay)
     ? view.recordsOnNode(nodeId).flatMap((task) => (isLive(task) ? task.serviceId : []))
-    : findings.filter(({ CausedBy }) => CausedBy === cause.ID).map(({ Subject }) => Subject.ID);
+    : problems.filter(({ CausedBy }) => CausedBy === cause.ID).map(({ Subject }) => Subject.ID);
   const networks = new Set(serviceIds.flatMap((id) => networksOf(view.service(id))));
-  const isAround = (since: Millis) => since >= cause.since - EARLIER_MS && since <= cause.since + LATER_MS;
-  return findings.filter(({ Kind, Subject, CausedBy, since }) => {
-    if (CausedBy || OWN_KINDS.has(Kind) || !isAround(since)) return false;
+  const isInWindow = (since: Millis) => since >= cause.since - WINDOW_BEFORE_MS && since <= cause.since + WINDOW_AFTER_MS;
+  return problems.filter(({ Kind, Subject, CausedBy, since }) => {
+    if (CausedBy || INDEPENDENT_KINDS.has(Kind) || !isInWindow(since)) return false;
     const service = view.service(Subject.ID);
     return serviceIds.includes(Subject.ID) || networksOf(service).some((id) => networks.has(id));
   });

@@ -1,4 +1,4 @@
-// Risks: nothing is wrong yet, but one ordinary event would stop the cluster or lose data. They are no problems, and begin no alert.
+// A risk means that nothing is wrong yet, but one ordinary event would stop the cluster or lose data. Risks raise no alerts.
 
 import type { Risk } from "@creel/shared/api/status";
 import { hostnameOf } from "@creel/shared/node-name";

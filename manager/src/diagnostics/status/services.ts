@@ -26,10 +26,10 @@ import { type Verdict, verdictOf } from "../causes/verdict.ts";
 import { whyService } from "../why/service.ts";
 import { nodeDownId } from "./nodes.ts";
 
-/** A replica that is back within this time is worth no alert. */
+/** A replica that recovers within this time raises no alert. */
 export const ALERT_DELAY_MS = 30_000;
 
-/** A service's replicas, its problems, and both in a word. */
+/** A service's replicas and problems, summarized by `state`. */
 export interface ServiceHealth {
   service: Service;
   replicas: Replicas;
@@ -43,65 +43,64 @@ export interface ServiceHealth {
 /** A service whose tasks may be stopped on purpose. */
 export type ServiceHold = [serviceId: string, reason: string];
 
-/** What a feature adds to `creel status`, and so to alerts. */
+/** Hooks by which a feature contributes to `creel status`, and thereby to alerts. */
 export interface StatusSource extends CauseSource {
-  /** Problems that are listed before those of the services, as these may follow from them. */
-  firstFindings?(facts: Facts, services: ServiceHealth[]): Finding[];
-  findings?(facts: Facts, services: ServiceHealth[]): Finding[];
+  /** Problems that are listed before the services' problems, which they may have caused. */
+  firstFindings?(context: Facts, services: ServiceHealth[]): Finding[];
+  findings?(context: Facts, services: ServiceHealth[]): Finding[];
   risks?(view: StoreView): Risk[];
   servicesOnHold?(view: StoreView): ServiceHold[];
-  /** For a service that is not judged by its running replicas. */
-  judge?(facts: Facts, service: Service, verdict: Verdict): Judgement | undefined;
+  /** Overrides the default assessment, for a service whose health is not measured by running replicas. */
+  judge?(context: Facts, service: Service, verdict: Verdict): Judgement | undefined;
 }
 
-/** A service's own problem, and its state with that problem. */
+/** A feature's assessment of a service: its problem, if any, and the resulting state. */
 export interface Judgement {
   finding: Finding | undefined;
   state(service: Service, replicas: Replicas, finding?: Finding): ServiceState;
 }
 
-/** Facts for a status. */
 export interface StatusFacts extends Facts {
   sources: readonly StatusSource[];
 }
 
-/** Judges one service for `creel status`. */
-export function serviceHealth(facts: StatusFacts, service: Service, holdReason?: string): ServiceHealth {
+/** Assesses one service for `creel status`. */
+export function serviceHealth(context: StatusFacts, service: Service, holdReason?: string): ServiceHealth {
   const isOnHold = holdReason !== undefined;
-  const verdict = verdictOf(facts.view, service, facts.now);
+  const verdict = verdictOf(context.view, service, context.now);
   const { replicas } = verdict;
-  const [judged] = facts.sources.flatMap((source) => source.judge?.(facts, service, verdict) ?? []);
-  const portFaults = currentPortFaults(facts.view, service);
-  const own = judged
-    ? judged.finding
-    : (unfitFinding(facts, service) ??
-      replicaFinding(facts, service, verdict) ??
-      portFinding(facts, service, portFaults));
-  if (isOnHold && own?.Kind === "replicas-missing") {
-    own.Severity = "pending";
-    own.Summary += ` while ${holdReason}`;
+  const [assessment] = context.sources.flatMap((source) => source.judge?.(context, service, verdict) ?? []);
+  const portFaults = currentPortFaults(context.view, service);
+  const mainProblem = assessment
+    ? assessment.finding
+    : (unschedulableProblem(context, service) ??
+      replicaProblem(context, service, verdict) ??
+      portProblem(context, service, portFaults));
+  if (isOnHold && mainProblem?.Kind === "replicas-missing") {
+    mainProblem.Severity = "pending";
+    mainProblem.Summary += ` while ${holdReason}`;
   }
-  const findings = [own, updateFinding(facts, service, verdict, own)].filter((each) => each !== undefined);
+  const findings = [mainProblem, updateProblem(context, service, verdict, mainProblem)].filter((each) => each !== undefined);
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
   const state =
-    !judged && sleepsSoundly(facts.view, service)
+    !assessment && sleepsSoundly(context.view, service)
       ? "asleep"
-      : (judged?.state ?? stateOf)(service, replicas, own);
+      : (assessment?.state ?? stateOf)(service, replicas, mainProblem);
   return { service, replicas, portFaults, findings, state, isOnHold };
 }
 
-function stateOf(service: Service, { running }: Replicas, own?: Finding): ServiceState {
-  if (own && own.Severity !== "pending") return own.Severity === "critical" ? "down" : "degraded";
+function stateOf(service: Service, { running }: Replicas, mainProblem?: Finding): ServiceState {
+  if (mainProblem && mainProblem.Severity !== "pending") return mainProblem.Severity === "critical" ? "down" : "degraded";
   if (isUpdating(service)) return "updating";
-  if (own) return "starting";
+  if (mainProblem) return "starting";
   return running === 0 ? "stopped" : "running";
 }
 
 const isUpdateCause = ({ code }: WhyCause) => code === "update" || code === "update-paused";
 
 /** A global service that no node can run. */
-function unfitFinding({ view, now }: Facts, service: Service): Finding | undefined {
+function unschedulableProblem({ view, now }: Facts, service: Service): Finding | undefined {
   const unfit = unfitOf(view, service);
   if (!unfit?.isFault) return undefined;
   const Subject = serviceSubject(service);
@@ -117,16 +116,18 @@ function unfitFinding({ view, now }: Facts, service: Service): Finding | undefin
   };
 }
 
-/** Whether the service's last failure was of a task that its node could not set up. `known`: for want of a history. */
+/**
+ * Whether the service's last failure was a task that its node could not set up. `known` is the fallback if there is no history.
+ */
 function isRejected(view: StoreView, { id }: Service, known: TaskRecord): boolean {
   const failed = view.recordsOfService(id).filter(hasFailed);
   const last = failed.reduce((a, b) => (b.updatedAt >= a.updatedAt ? b : a), known);
   return errorCodeOf(last) === "rejected" || (!hasFailed(last) && lacksImage(last));
 }
 
-/** Missing replicas and a crash loop are one problem, so that one turning into the other is no new alert. */
-function replicaFinding(
-  facts: Facts,
+/** Missing replicas and a crash loop share one problem id, so that switching between them raises no new alert. */
+function replicaProblem(
+  context: Facts,
   service: Service,
   { replicas: { desired, running, missing }, shortfall }: Verdict,
 ): Finding | undefined {
@@ -137,21 +138,21 @@ function replicaFinding(
     ID: `service/${service.id}`,
     Subject,
     since: shortfall.since,
-    causes: () => causeLines(whyService(facts, service), (cause) => !isUpdateCause(cause)),
+    causes: () => causeLines(whyService(context, service), (cause) => !isUpdateCause(cause)),
   };
   const Severity = running === 0 ? "critical" : "warning";
   if (shortfall.code === "failing") {
-    // between the end of a task and its replacement, `why` has nothing to say
+    // `why` has no causes between a task's exit and its replacement
     const failure = shortfall.task;
     const causes = () => {
       const lines = common.causes();
-      return lines.length > 0 ? lines : [`${taskName(facts.view, failure)}: ${endText(facts.view, failure)}`];
+      return lines.length > 0 ? lines : [`${taskName(context.view, failure)}: ${endText(context.view, failure)}`];
     };
     const failing = { ...common, causes, Severity, alertDelay: 0 } as const;
-    if (!isRejected(facts.view, service, failure))
+    if (!isRejected(context.view, service, failure))
       return { ...failing, Kind: "crash-loop", Summary: `${Subject.Name} is in a crash loop: ${count}` };
     if (missing.length === 0) return undefined;
-    const image = lackingImage(facts.view, service);
+    const image = lackingImage(context.view, service);
     return {
       ...failing,
       Kind: "replicas-missing",
@@ -171,32 +172,32 @@ function replicaFinding(
 }
 
 /** Tasks that run, but do not serve a port. */
-function portFinding(facts: Facts, service: Service, faults: PortFault[]): Finding | undefined {
-  if (faults.length === 0) return undefined;
+function portProblem(context: Facts, service: Service, failures: PortFault[]): Finding | undefined {
+  if (failures.length === 0) return undefined;
   const Subject = serviceSubject(service);
-  const running = facts.view.recordsOfService(service.id).filter(acceptsTraffic).length;
-  const isStarting = faults.every(
-    ({ task, mayBeStarting }) => mayBeStarting && facts.now - task.runningSince < START_MS,
+  const running = context.view.recordsOfService(service.id).filter(acceptsTraffic).length;
+  const isStarting = failures.every(
+    ({ task, mayBeStarting }) => mayBeStarting && context.now - task.runningSince < START_MS,
   );
-  const severity = faults.length === running ? "critical" : "warning";
+  const severity = failures.length === running ? "critical" : "warning";
   return {
     ID: `service/${service.id}`,
     Kind: "not-listening",
     Severity: isStarting ? "pending" : severity,
     Subject,
-    Summary: `${Subject.Name}: ${running - faults.length} of ${plural(running, "running task")} serving`,
-    since: minOf(faults.map(({ task }) => task.updatedAt)),
+    Summary: `${Subject.Name}: ${running - failures.length} of ${plural(running, "running task")} serving`,
+    since: minOf(failures.map(({ task }) => task.updatedAt)),
     alertDelay: ALERT_DELAY_MS,
-    causes: () => causeLines(whyService(facts, service), ({ code }) => code === "not-listening"),
+    causes: () => causeLines(whyService(context, service), ({ code }) => code === "not-listening"),
   };
 }
 
-/** A failed update is a problem until the service is updated again, and a stuck one until it goes on. `own`: that of its replicas. */
-function updateFinding(
-  facts: Facts,
+/** A failed update is a problem until the next update, and a stuck one until it resumes. `mainProblem` is the replicas' problem. */
+function updateProblem(
+  context: Facts,
   service: Service,
   { state }: Verdict,
-  own: Finding | undefined,
+  mainProblem: Finding | undefined,
 ): Finding | undefined {
   const status = service.updateStatus;
   if (!status) return undefined;
@@ -204,11 +205,11 @@ function updateFinding(
   if (!isPaused && !status.failure && !isUpdating(service)) return undefined;
   const Subject = serviceSubject(service);
   const isFailed = isPaused || Boolean(status.failure);
-  // a deployment makes room for tasks on probation, or fails by itself
+  // a supervising deployment frees capacity for tasks on probation, or reports its own failure
   const isStuck =
     state === "stuck" &&
-    (own?.Severity ?? "pending") === "pending" &&
-    !updatePlanOf(facts.view, service).isSupervised;
+    (mainProblem?.Severity ?? "pending") === "pending" &&
+    !updatePlanOf(context.view, service).isSupervised;
   const what = status.state.startsWith("rollback") && (isPaused || !isFailed) ? "rollback" : "update";
   const failure = isPaused ? "has failed and is paused" : "has failed and was rolled back";
   const progress = isStuck ? "is stuck" : "is in progress";
@@ -222,7 +223,7 @@ function updateFinding(
     alertDelay: isFailed ? 0 : ALERT_DELAY_MS,
     causes: () =>
       isFailed || isStuck
-        ? causeLines(whyService(facts, service), (cause) => isUpdateCause(cause) === isFailed)
+        ? causeLines(whyService(context, service), (cause) => isUpdateCause(cause) === isFailed)
         : [],
   };
 }

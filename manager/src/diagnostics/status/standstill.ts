@@ -1,4 +1,4 @@
-// Without a leader, or with one whose disk is full, the cluster's state stands still. What it lacks then is asked of the nodes.
+// The store cannot advance without a leader, or while the leader's disk is full. These functions then query the nodes directly.
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
@@ -20,13 +20,13 @@ import { clusterSubject } from "./nodes.ts";
 
 const TIMEOUT_MS = 3_000;
 
-/** The ids of the other managers that do not answer this one. Raft does not tell that while there is no leader. */
+/** The ids of the other managers that do not respond. Raft does not track this while there is no leader. */
 export async function silentManagers(
   view: StoreView,
   selfId: string,
   peers: NodeConnector,
 ): Promise<string[]> {
-  const silent = await Promise.all(
+  const unresponsive = await Promise.all(
     view.nodes().map(async ({ id, manager }) => {
       if (!manager || id === selfId) return [];
       using peer = peers.open<CaServer>(CaService, manager.addr, { nodeId: id }, TIMEOUT_MS);
@@ -35,35 +35,35 @@ export async function silentManagers(
         await peer.calls.getRoot({});
         return [];
       } catch {
-        // not answering is what is asked about
+        // a failed call is the probe's result
         return [id];
       }
     }),
   );
-  return silent.flat();
+  return unresponsive.flat();
 }
 
-/** Whether another manager or a worker has a leader. Then this one is cut off from it, which that leader tells. */
+/** Whether any other node has a leader. If so, only this manager is partitioned, and that leader reports it. */
 export async function othersHaveLeader(
   view: StoreView,
   selfId: string,
   peers: NodeConnector,
 ): Promise<boolean> {
-  const answers = view.nodes().map(async (node) => {
+  const responses = view.nodes().map(async (node) => {
     const { id, manager } = node;
     if (id === selfId) return false;
     if (!manager) return await hasSession(node, peers);
     using peer = peers.open<MembershipServer>(MembershipService, manager.addr, { nodeId: id }, TIMEOUT_MS);
     try {
-      // it is answered only after a read from the leader
+      // this call succeeds only after a read from the leader
       await peer.calls.standing({ raftId: manager.raftId });
       return true;
     } catch {
-      // not answering is what is asked about
+      // a failed call is the probe's result
       return false;
     }
   });
-  return (await Promise.all(answers)).includes(true);
+  return (await Promise.all(responses)).includes(true);
 }
 
 async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {
@@ -72,29 +72,29 @@ async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {
   try {
     return (await peer.calls.session({})).connected;
   } catch {
-    // it is out of reach, or of an earlier release
+    // the node is unreachable, or runs an earlier release
     return false;
   }
 }
 
-/** The problem that there is no leader, with the managers that are missing. */
-export function namingSilent(finding: Finding, view: StoreView, silent: string[]): Finding {
-  if (finding.Kind !== "no-leader" || silent.length === 0) return finding;
-  const names = silent.map((id) => nodeName(view, id)).sort();
+/** Adds the names of the unresponsive managers to a `no-leader` problem. */
+export function namingSilent(problem: Finding, view: StoreView, unresponsive: string[]): Finding {
+  if (problem.Kind !== "no-leader" || unresponsive.length === 0) return problem;
+  const names = unresponsive.map((id) => nodeName(view, id)).sort();
   const line = `${names.join(", ")} ${names.length === 1 ? "does" : "do"} not respond`;
-  const others = view.nodes().filter(({ manager, id }) => manager && !silent.includes(id));
+  const others = view.nodes().filter(({ manager, id }) => manager && !unresponsive.includes(id));
   const [self] = others;
-  // alone, it cannot tell whether they are lost or it is, if they are a majority without it
-  const doubt =
-    self && others.length === 1 && silent.length > 1
+  // if the unresponsive managers form a majority, this one may be the partitioned side
+  const partitionHint =
+    self && others.length === 1 && unresponsive.length > 1
       ? [
           `if they are running, only ${hostnameOf(self)} is cut off, and the cluster continues without it: check its network first`,
         ]
       : [];
-  return { ...finding, causes: () => [...finding.causes().toSpliced(1, 0, line), ...doubt] };
+  return { ...problem, causes: () => [...problem.causes().toSpliced(1, 0, line), ...partitionHint] };
 }
 
-/** The reports that the nodes would have made of tasks which the state has as running, and they do not. */
+/** Synthesizes failure reports for tasks that the store lists as running but whose containers are not. */
 export async function missingReports(view: StoreView, usage: ClusterUsage, now: Millis): Promise<Action[]> {
   const state = TaskState.TASK_STATE_FAILED;
   const status = TaskStatus.fromPartial({ state, timestamp: now, err: "its container is not running" });
@@ -102,9 +102,9 @@ export async function missingReports(view: StoreView, usage: ClusterUsage, now: 
     const recorded = view
       .recordsOnNode(node.id)
       .filter((task) => task.state === TaskState.TASK_STATE_RUNNING);
-    const answer = recorded.length > 0 ? await usage.ofNode(node) : undefined;
-    if (!answer || !("containers" in answer)) return [];
-    const running = new Set(answer.containers.map(({ taskId }) => taskId));
+    const response = recorded.length > 0 ? await usage.ofNode(node) : undefined;
+    if (!response || !("containers" in response)) return [];
+    const running = new Set(response.containers.map(({ taskId }) => taskId));
     const updates = recorded.filter(({ id }) => !running.has(id)).map(({ id }) => ({ taskId: id, status }));
     return [{ kind: { $case: "statusBatch", value: { nodeId: node.id, updates } } }];
   });
@@ -117,7 +117,7 @@ export function withReports(fork: Store, actions: Action[], now: Millis): StoreV
   return fork.view();
 }
 
-/** The problem that this manager has used up the room for its log, and no other leads. */
+/** The problem reported when this manager has no disk space for its log and no other manager leads. */
 export function fullLogFinding(view: StoreView, selfId: string, since: Millis): Finding {
   const name = nodeName(view, selfId);
   return {

@@ -34,7 +34,7 @@ export interface Summaries {
   tasks: Map<string, TaskSummary>;
 }
 
-/** What lists show of the cluster. */
+/** Summarizes nodes, services and tasks for list views. */
 export function summariesOf({ view, raft, services }: Health): Summaries {
   const byId = <T extends { ID: string }>(all: T[]) => new Map(all.map((each) => [each.ID, each]));
   return {
@@ -85,21 +85,21 @@ function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSum
 }
 
 function taskSummaries(view: StoreView, { replicas, portFaults, state }: ServiceHealth): TaskSummary[] {
-  const faults = new Map(portFaults.map((fault) => [fault.task, fault]));
+  const failures = new Map(portFaults.map((failure) => [failure.task, failure]));
   return replicas.tasks.map((task) => {
-    const [summary, fault] = [taskSummary(view, task), faults.get(task)];
-    if (!fault) return summary;
-    const isStarting = fault.mayBeStarting && (state === "starting" || state === "updating");
-    return { ...summary, State: isStarting ? "starting" : "unhealthy", Error: conditionText(fault) };
+    const [summary, failure] = [taskSummary(view, task), failures.get(task)];
+    if (!failure) return summary;
+    const isStarting = failure.mayBeStarting && (state === "starting" || state === "updating");
+    return { ...summary, State: isStarting ? "starting" : "unhealthy", Error: conditionText(failure) };
   });
 }
 
-/** Records never change, so most summaries are those of the last time, and compare by identity. */
-const known = new WeakMap<TaskRecord, TaskSummary>();
+/** Records are immutable, so most summaries can be reused, and compared by identity. */
+const summaryCache = new WeakMap<TaskRecord, TaskSummary>();
 
 function taskSummary(view: StoreView, task: TaskRecord): TaskSummary {
   const State = taskState(view, task);
-  const before = known.get(task);
+  const before = summaryCache.get(task);
   if (before?.State === State) return before;
   const summary = {
     ID: task.id,
@@ -111,7 +111,7 @@ function taskSummary(view: StoreView, task: TaskRecord): TaskSummary {
     Restarts: restartsBefore(task),
     ...(task.err !== "" && { Error: failureText(task.err) }),
   };
-  known.set(task, summary);
+  summaryCache.set(task, summary);
   return summary;
 }
 

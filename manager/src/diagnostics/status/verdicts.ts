@@ -7,12 +7,12 @@ import { hasMembers, isJob, isUpdating, type StoreView, stackOf } from "../../st
 import { portCauses } from "../causes/ports.ts";
 import { type Expectation, verdictOf } from "../causes/verdict.ts";
 
-/** Changes within this time are judged together. */
-const GATHER_MS = 50;
-/** Verdicts also change by the passing of time. */
+/** Changes within this time are evaluated together. */
+const BATCH_MS = 50;
+/** Verdicts also depend on time, so they are re-evaluated even without changes. */
 const TICK_MS = 200;
 
-/** Which services are judged, and for which change. With neither ids nor a stack: all. */
+/** Selects the services to evaluate (all, if there are neither ids nor a stack) and the change to wait for. */
 export interface VerdictRequest {
   serviceIds: string[];
   stack: string;
@@ -22,7 +22,7 @@ export interface VerdictRequest {
 
 export interface VerdictSources {
   view(): StoreView;
-  /** Calls `listener` when the view has changed; returns a function that ends that. */
+  /** Calls `listener` when the view has changed; returns an unsubscribe function. */
   onChange(listener: () => void): () => void;
   clock: Clock;
 }
@@ -34,20 +34,20 @@ export async function* followVerdicts(
   signal: AbortSignal,
 ): AsyncGenerator<ServiceVerdict[]> {
   let changed = new AbortController();
-  const end = onChange(() => changed.abort());
+  const unsubscribe = onChange(() => changed.abort());
   try {
     while (!signal.aborted) {
       changed = new AbortController();
       yield serviceVerdicts(view(), request, clock.now());
-      await sleep(clock, GATHER_MS, signal);
+      await sleep(clock, BATCH_MS, signal);
       await sleep(clock, TICK_MS, changed.signal);
     }
   } finally {
-    end();
+    unsubscribe();
   }
 }
 
-/** The verdicts as clients get them. */
+/** The verdicts in their API form. */
 export function serviceVerdicts(view: StoreView, request: VerdictRequest, now: Millis): ServiceVerdict[] {
   const { serviceIds, stack, change } = request;
   const services =

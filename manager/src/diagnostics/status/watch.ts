@@ -6,10 +6,10 @@ import type { LiveUsage, UsageTables } from "../usage/live-usage.ts";
 import type { ActivityLog } from "./activity.ts";
 import type { Summaries } from "./summaries.ts";
 
-/** Changes within this time make one line. */
-const GATHER_MS = 200;
-/** A line comes at least this often: problems also begin by the passing of time, and clients notice a lost connection. */
-const QUIET_MS = 4_000;
+/** Changes within this time are sent as one update. */
+const BATCH_MS = 200;
+/** Maximum interval between updates: some problems appear with time alone, and clients need to detect a lost connection. */
+const KEEPALIVE_MS = 4_000;
 
 /** The state that is watched. */
 export interface Snapshot extends Summaries {
@@ -19,31 +19,28 @@ export interface Snapshot extends Summaries {
 
 export interface WatchSources {
   snapshot(): Snapshot;
-  /** Calls `listener` when the snapshot may have changed; returns a function that ends that. */
+  /** Calls `listener` when the snapshot may have changed; returns an unsubscribe function. */
   onChange(listener: () => void): () => void;
   usage: LiveUsage;
   activity: ActivityLog;
   clock: Clock;
 }
 
-/**
- * Yields the differences to what it has yielded before, until `signal` aborts. Nothing is queued for a slow reader: it gets
- * fewer and larger lines.
- */
+/** Yields deltas until `signal` aborts. Nothing is queued for a slow reader: it gets fewer, larger deltas. */
 export async function* watch(sources: WatchSources, signal: AbortSignal): AsyncGenerator<OverviewChanges> {
   const { clock, usage, activity } = sources;
   let changed = new AbortController();
   const wake = () => changed.abort();
-  const ends = [sources.onChange(wake), usage.watch(wake)];
+  const subscriptions = [sources.onChange(wake), usage.watch(wake)];
   signal.addEventListener("abort", wake);
   let before: Snapshot | undefined;
   let usedBefore: UsageTables | undefined;
-  let told = 0;
+  let sentActivityCount = 0;
   try {
     while (!signal.aborted) {
       changed = new AbortController();
-      const [now, used, news] = [sources.snapshot(), usage.tables(), activity.after(told)];
-      told = activity.count;
+      const [now, used, newActivity] = [sources.snapshot(), usage.tables(), activity.after(sentActivityCount)];
+      sentActivityCount = activity.count;
       yield {
         Now: new Date(clock.now()).toISOString(),
         Index: now.index,
@@ -54,15 +51,15 @@ export async function* watch(sources: WatchSources, signal: AbortSignal): AsyncG
         NodeUsage: differences(usedBefore?.nodes, used.nodes),
         TaskUsage: differences(usedBefore?.tasks, used.tasks),
         Missing: ifChanged(usedBefore?.missing, used.missing),
-        Activity: news.length > 0 ? news : undefined,
+        Activity: newActivity.length > 0 ? newActivity : undefined,
       };
       [before, usedBefore] = [now, used];
-      await sleep(clock, GATHER_MS, signal);
-      await sleep(clock, QUIET_MS, changed.signal);
+      await sleep(clock, BATCH_MS, signal);
+      await sleep(clock, KEEPALIVE_MS, changed.signal);
     }
   } finally {
     signal.removeEventListener("abort", wake);
-    for (const end of ends) end();
+    for (const unsubscribe of subscriptions) unsubscribe();
   }
 }
 

@@ -4,7 +4,7 @@ import { newCause } from "../causes/format.ts";
 import type { Health } from "./health.ts";
 import { risksOf } from "./risks.ts";
 
-/** Adds what `creel status` says about the object, and its routes, to an explanation that lacks it. */
+/** Adds the problems and risks that `creel status` reports for the object and its routes, skipping duplicates. */
 export function withStatus(why: Why, { view, sources, findings }: Health): Why {
   const concerns = ({ Kind, ID }: Subject): boolean =>
     ID === why.id && (Kind === why.kind || Kind === "route");

@@ -21,7 +21,6 @@ import { NodeCalls } from "./node-calls.ts";
 
 const TIMEOUT_MS = 8_000;
 
-/** Which history is wanted. */
 export interface HistoryQuery {
   /** See HistoryRequest. */
   series: string[];
@@ -30,7 +29,7 @@ export interface HistoryQuery {
   minutes: number;
 }
 
-/** Asks the nodes for their usage. */
+/** Collects resource usage from the nodes. */
 export class ClusterUsage {
   readonly #clock: Clock;
   readonly #usage: NodeCalls<NodeUsageServer>;
@@ -47,7 +46,7 @@ export class ClusterUsage {
     return this.#usage.ask(node, (calls) => calls.current({ allContainers: false }));
   }
 
-  /** The containers of all nodes, or the tasks of some services. */
+  /** Resource usage of the given services' tasks, or of all containers if `serviceIds` is empty. */
   async stats(view: StoreView, serviceIds: string[]): Promise<ClusterStats> {
     const allContainers = serviceIds.length === 0;
     const tasks = serviceIds.flatMap((id) => view.recordsOfService(id));
@@ -76,9 +75,9 @@ export class ClusterUsage {
 
   /** The sum of the nodes' histories. */
   async history(view: StoreView, { series, nodeId, minutes }: HistoryQuery): Promise<UsageHistory> {
-    const fitting = RESOLUTIONS.find(({ step, count }) => step * count >= minutes * 60) ?? RESOLUTIONS[1];
-    const { step } = fitting;
-    const count = Math.min(Math.ceil((minutes * 60) / step), fitting.count);
+    const resolution = RESOLUTIONS.find(({ step, count }) => step * count >= minutes * 60) ?? RESOLUTIONS[1];
+    const { step } = resolution;
+    const count = Math.min(Math.ceil((minutes * 60) / step), resolution.count);
     const start = (Math.floor(this.#clock.now() / 1000 / step) - count) * step;
     const nodes = view.nodes().filter(({ id }) => nodeId === "" || id === nodeId);
     const request = { series, step, count };
@@ -90,7 +89,7 @@ export class ClusterUsage {
     return { Start: start, Step: step, Values, ...(Load && { Load }), Missing: missing };
   }
 
-  /** Each manager has the times at which it has led; at a change of leader, two may have the same step. */
+  /** Each manager has samples only for the periods in which it led. Around a leader change, two may cover the same step. */
   async #loadHistory(view: StoreView, request: HistoryRequest): Promise<UsageHistory["Load"]> {
     const [id = "", ...others] = request.series;
     const service = others.length === 0 ? view.service(id) : undefined;
@@ -122,7 +121,7 @@ function columnsOf<Name extends string>(
   ) as Record<Name, (number | null)[]>;
 }
 
-/** A container's usage, rounded so that that of an idle one stays the same. */
+/** A container's usage, rounded so that an idle container's values stay constant. */
 export function usageOf({ cpu, memory, rate }: Pick<ContainerSample, "cpu" | "memory" | "rate">): Usage {
   return { CPU: Math.round(cpu * 1e4) / 1e4, Memory: memory, ...trafficOf(rate) };
 }

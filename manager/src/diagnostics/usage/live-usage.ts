@@ -7,7 +7,7 @@ import { addUsage } from "@creel/shared/overview";
 import { hasLeft, type StoreView } from "../../state/store/mod.ts";
 import { type ClusterUsage, usageOf } from "./cluster-usage.ts";
 
-/** The time between two rounds grows with the number of tasks, and so the cost of watching stays small. */
+/** The poll interval grows with the number of tasks, to keep watching cheap. */
 const MIN_INTERVAL_MS = 2_000;
 const MAX_INTERVAL_MS = 10_000;
 const MS_PER_TASK = 10;
@@ -19,14 +19,14 @@ export interface UsageTables {
   missing: MissingNode[];
 }
 
-/** Asks the nodes again and again while anybody watches. A slow node does not delay the others. */
+/** Polls the nodes while there is at least one watcher. A slow node does not delay the others. */
 export class LiveUsage {
   readonly #usage: ClusterUsage;
   readonly #view: () => StoreView;
   readonly #clock: Clock;
   readonly #listeners = new Set<() => void>();
-  readonly #answers = new Map<string, CurrentUsage | MissingNode>();
-  readonly #asked = new Set<string>();
+  readonly #responses = new Map<string, CurrentUsage | MissingNode>();
+  readonly #inFlight = new Set<string>();
   #tables: UsageTables | undefined;
   #polling: AbortController | undefined;
 
@@ -36,7 +36,7 @@ export class LiveUsage {
     this.#clock = clock;
   }
 
-  /** Calls `listener` when there are new figures; returns a function that ends that. */
+  /** Calls `listener` when there are new samples; returns an unsubscribe function. */
   watch(listener: () => void): () => void {
     this.#listeners.add(listener);
     if (!this.#polling) {
@@ -48,27 +48,27 @@ export class LiveUsage {
       if (this.#listeners.size > 0) return;
       this.#polling?.abort();
       this.#polling = undefined;
-      this.#answers.clear();
+      this.#responses.clear();
       this.#tables = undefined;
     };
   }
 
-  /** The same object until there are new figures. */
+  /** Returns the same object until there are new samples. */
   tables(): UsageTables {
     if (this.#tables) return this.#tables;
     const tables: UsageTables = { nodes: new Map(), tasks: new Map(), missing: [] };
-    for (const [id, answer] of this.#answers) {
-      if ("Reason" in answer) {
-        tables.missing.push(answer);
+    for (const [id, response] of this.#responses) {
+      if ("Reason" in response) {
+        tables.missing.push(response);
         continue;
       }
       let sum = usageOf({ cpu: 0, memory: 0, rate: undefined });
-      for (const sample of answer.containers) {
+      for (const sample of response.containers) {
         const usage = usageOf(sample);
         tables.tasks.set(sample.taskId, usage);
         sum = addUsage(sum, usage);
       }
-      const { cpu, memory, diskUsed, diskSize } = answer;
+      const { cpu, memory, diskUsed, diskSize } = response;
       const CPU = Math.round(cpu * 1e3) / 1e3;
       tables.nodes.set(id, { ...sum, CPU, Memory: memory, DiskUsed: diskUsed, DiskSize: diskSize });
     }
@@ -80,20 +80,20 @@ export class LiveUsage {
     while (!signal.aborted) {
       const view = this.#view();
       const nodes = view.nodes().filter((node) => !hasLeft(node));
-      for (const id of this.#answers.keys())
-        if (!nodes.some((node) => node.id === id)) this.#answers.delete(id);
-      for (const node of nodes) if (!this.#asked.has(node.id)) void this.#ask(node);
+      for (const id of this.#responses.keys())
+        if (!nodes.some((node) => node.id === id)) this.#responses.delete(id);
+      for (const node of nodes) if (!this.#inFlight.has(node.id)) void this.#pollNode(node);
       const interval = view.countInState(TaskState.TASK_STATE_RUNNING) * MS_PER_TASK;
       await sleep(this.#clock, Math.min(Math.max(interval, MIN_INTERVAL_MS), MAX_INTERVAL_MS), signal);
     }
   }
 
-  async #ask(node: Node): Promise<void> {
-    this.#asked.add(node.id);
-    const answer = await this.#usage.ofNode(node);
-    this.#asked.delete(node.id);
+  async #pollNode(node: Node): Promise<void> {
+    this.#inFlight.add(node.id);
+    const response = await this.#usage.ofNode(node);
+    this.#inFlight.delete(node.id);
     if (!this.#polling) return;
-    this.#answers.set(node.id, answer);
+    this.#responses.set(node.id, response);
     this.#tables = undefined;
     for (const listener of this.#listeners) listener();
   }

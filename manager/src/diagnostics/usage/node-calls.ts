@@ -7,7 +7,7 @@ import { status } from "@grpc/grpc-js";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 import { hasLeft, isDown } from "../../state/store/mod.ts";
 
-/** What the nodes have answered, and which have not. */
+/** The nodes' responses, and the nodes that did not respond. */
 export interface Answers<T> {
   answers: { node: Node; answer: T }[];
   missing: MissingNode[];

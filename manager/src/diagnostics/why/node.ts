@@ -77,8 +77,8 @@ function availabilityCauses(view: StoreView, node: Node, live: TaskRecord[]): Wh
   return [newCause("availability", 0, text, exampleTasks(view, live))];
 }
 
-/** What has become of a task that was given up on its node. */
-function fateOf(view: StoreView, slots: SlotFinder, task: TaskRecord): string {
+/** Describes the outcome for a task that was evicted from its node. */
+function evictionOutcome(view: StoreView, slots: SlotFinder, task: TaskRecord): string {
   const service = view.service(task.serviceId);
   const successor =
     service && slots.slotOf(service, task).findLast((each) => each.createdAt > task.createdAt);
@@ -86,19 +86,19 @@ function fateOf(view: StoreView, slots: SlotFinder, task: TaskRecord): string {
   return successor.nodeId === "" ? "without a node" : "moved away";
 }
 
-/** Tasks that were given up on the node, grouped by cause, time and what has become of them. */
+/** Tasks evicted from the node, grouped by cause, time and outcome. */
 function movedTasks(view: StoreView, node: Node): WhyCause[] {
   const slots = new SlotFinder(view);
   const stopped = Iterator.from(view.records()).filter(
     (task) => task.nodeId === node.id && task.stoppedBy?.subject === node.id,
   );
-  const left = Map.groupBy(
+  const groups = Map.groupBy(
     stopped,
-    (task) => `${task.stoppedBy?.at} ${task.stoppedBy?.kind} ${fateOf(view, slots, task)}`,
+    (task) => `${task.stoppedBy?.at} ${task.stoppedBy?.kind} ${evictionOutcome(view, slots, task)}`,
   );
-  return [...left.values()].map((tasks) => {
+  return [...groups.values()].map((tasks) => {
     const cause = tasks[0].stoppedBy!;
-    const text = `${plural(tasks.length, "task")} ${fateOf(view, slots, tasks[0])}: ${stopText(view, cause)}`;
+    const text = `${plural(tasks.length, "task")} ${evictionOutcome(view, slots, tasks[0])}: ${stopText(view, cause)}`;
     return newCause("moved", cause.at, text, exampleTasks(view, tasks));
   });
 }

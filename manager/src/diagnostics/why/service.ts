@@ -27,7 +27,7 @@ import { crashLogOf, movesTasks, pastCauses, presentCauses, WhyCache } from "../
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
 
 const TASKS_NAMED = 3;
-/** Of one answer, the newest first. */
+/** Per response; the newest are kept. */
 const MAX_CAUSES = 50;
 const RUNNING = TaskState.TASK_STATE_RUNNING;
 
@@ -49,7 +49,7 @@ export function whyService({ view, now, sources }: Facts, service: Service): Why
     ...updateCauses(view, service),
     ...sources.flatMap((source) => source.serviceCauses?.(view, service) ?? []),
     ...takenPorts(view, service),
-    ...networksInClear(view, service),
+    ...unencryptedNetworks(view, service),
   );
   const unfit = unfitOf(view, service);
   if (unfit) causes.push(newCause("no-place", service.meta?.updatedAt ?? 0, unfit.text));
@@ -119,7 +119,7 @@ function emptySlots(view: StoreView, service: Service, tasks: TaskRecord[]): Why
   );
 }
 
-/** Published ports that some nodes leave to a program of their own. */
+/** Published ports that are held by another service, or by a host process on some node. */
 function takenPorts(view: StoreView, service: Service): WhyCause[] {
   const awaited = awaitedPortText(view, service);
   if (awaited !== "") return [newCause("port-taken", service.meta?.updatedAt ?? 0, awaited)];
@@ -135,7 +135,7 @@ function takenPorts(view: StoreView, service: Service): WhyCause[] {
 }
 
 /** Networks that are to be encrypted, and are not yet. */
-function networksInClear(view: StoreView, { spec }: Service): WhyCause[] {
+function unencryptedNetworks(view: StoreView, { spec }: Service): WhyCause[] {
   const networks = (spec?.task?.networks ?? []).flatMap(({ target }) => view.network(target) ?? []);
   const failure = encryptionProbeFailure(view.nodes());
   return networks.flatMap((network) =>
@@ -162,8 +162,8 @@ function summary(view: StoreView, service: Service, { replicas }: Verdict): stri
   const { desired: wanted, running, completed } = replicas;
   if (isJob(service)) return `${name}: ${plural(completed, "task")} completed, ${running} running`;
   if (sleepsSoundly(view, service)) return `${name}: asleep`;
-  const faulty = currentPortFaults(view, service).length;
-  const text = `${name}: ${running} of ${plural(wanted, "task")} running${faulty > 0 ? `, ${faulty} not serving` : ""}`;
+  const notServing = currentPortFaults(view, service).length;
+  const text = `${name}: ${running} of ${plural(wanted, "task")} running${notServing > 0 ? `, ${notServing} not serving` : ""}`;
   return view.service(service.id) ? text : `${text}; it was removed`;
 }
 

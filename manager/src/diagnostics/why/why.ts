@@ -5,10 +5,10 @@ import { whyNode } from "./node.ts";
 import { whyService } from "./service.ts";
 
 /** Explains the state of a service, task or node from what the store holds. */
-export function why(facts: Facts, kind: Why["kind"], id: string): Why {
-  const explained = explain(facts, kind, id);
+export function why(context: Facts, kind: Why["kind"], id: string): Why {
+  const explained = explain(context, kind, id);
   // any object may be waiting for a loop that fails
-  const failures = facts.view.cluster().failingLoops.map(
+  const failures = context.view.cluster().failingLoops.map(
     (failure): WhyCause => ({
       code: "loop-failed",
       at: failure.since,
@@ -21,12 +21,12 @@ export function why(facts: Facts, kind: Why["kind"], id: string): Why {
   return { ...explained, causes: [...failures, ...explained.causes] };
 }
 
-function explain(facts: Facts, kind: Why["kind"], id: string): Why {
-  const { view, now } = facts;
+function explain(context: Facts, kind: Why["kind"], id: string): Why {
+  const { view, now } = context;
   if (kind === "service") {
     const service = view.service(id);
     if (!service) throw new CreelError("no_such_service", { id });
-    return whyService(facts, service);
+    return whyService(context, service);
   }
   if (kind === "task") {
     const task = view.record(id);
@@ -35,5 +35,5 @@ function explain(facts: Facts, kind: Why["kind"], id: string): Why {
   }
   const node = view.node(id);
   if (!node) throw new CreelError("no_such_node", { id });
-  return whyNode(facts, node);
+  return whyNode(context, node);
 }
