@@ -13,7 +13,7 @@ import type { NamedLoop } from "./orchestration/loops/mod.ts";
 import type { Replica } from "./state/replica/replica.ts";
 import type { Store, StoreView } from "./state/store/mod.ts";
 
-/** The hooks by which a feature extends the core. `Dependencies` is the subset of `ManagerDependencies` that it uses. */
+/** The hooks by which a feature extends the core. `Needs` is the subset of `ManagerDependencies` that it uses. */
 export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {
   requests?: Handlers;
   /** Returns actions to append to a core request's actions, in the same log entry. */

@@ -67,7 +67,7 @@ export class Orchestrator {
     this.#running = false;
     this.#leadership?.abort();
     this.#leadership = new AbortController();
-    const failures = new Failures(this.#log, () => this.#askForRound());
+    const failures = new Failures(this.#log, () => this.#requestRound());
     const context = this.#controllerContext(this.#leadership.signal);
     this.#loops = isolateLoops(allLoops, failures);
     this.#controllers = this.#options
@@ -163,7 +163,7 @@ export class Orchestrator {
       const context = loopContext(now, this.#random);
       const { actions, wakeAt } = runLoops(this.#loops, this.#replica.view(), changes, context);
       if (wakeAt !== undefined) {
-        this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#askForRound());
+        this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#requestRound());
       }
       this.#needsBarrier = actions.length > 0;
       const results = await Promise.allSettled(
@@ -181,7 +181,7 @@ export class Orchestrator {
     }
   }
 
-  #askForRound(): void {
+  #requestRound(): void {
     const { index } = this.#replica.view();
     this.#addChanges(noChange(index, this.#clock.now()));
   }

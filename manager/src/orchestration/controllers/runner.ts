@@ -6,7 +6,9 @@ import type { ControllerContext, NamedController } from "./controller.ts";
 const MIN_RETRY_MS = 200;
 const MAX_RETRY_MS = 30_000;
 
-/** Runs one controller until the context's signal aborts. A run that throws is repeated later, and disturbs nothing else. */
+/**
+ * Runs one controller until the context's signal aborts. A failed run is retried with backoff and affects no other controller.
+ */
 export class ControllerRunner {
   readonly #named: NamedController;
   readonly #context: ControllerContext;
@@ -51,7 +53,7 @@ export class ControllerRunner {
     } catch (error) {
       if (signal.aborted) return;
       const waitMs = this.#backoff.next();
-      // the first time, another writer was just faster
+      // a first version conflict is an ordinary race, and is not reported
       const raced = isCreelError(error, "out_of_sequence") && waitMs === MIN_RETRY_MS;
       if (!raced) this.#failures.add(name, error, clock.now());
       this.#state = "backing off";

@@ -45,7 +45,7 @@ export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
   };
 }
 
-/** The previous spec as a rollback restores it: it records the image that it replaces, and a scaling rule keeps its number. */
+/** The spec that a rollback restores: the previous one, with `rolledBackFrom` set and the autoscaled replica count preserved. */
 export function restoredSpec({ spec, previousSpec }: Service): ServiceSpec | undefined {
   if (!previousSpec) return undefined;
   const image = spec?.task?.container?.image;

@@ -13,7 +13,7 @@ export function changedServices(view: StoreView, changed: ChangeSet): Set<string
   return serviceIds(view, changed, () => true);
 }
 
-/** The same without services whose tasks only made progress towards running: their slots need no action. */
+/** Like `changedServices`, but omits services whose tasks only progressed towards running: their slots need no action. */
 export function servicesToReconcile(view: StoreView, changed: ChangeSet): Set<string> {
   return serviceIds(view, changed, (change) => !isProgress(change));
 }

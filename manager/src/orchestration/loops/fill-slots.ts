@@ -16,9 +16,9 @@ import type { LoopContext } from "./loop.ts";
  * the number of replicas does not flood the store.
  */
 const MAX_WAITING = 2_000;
-/** The limits for these tasks together: the size of their specs, and the number of their mounts, networks and ports. */
-const MAX_TOGETHER = { bytes: 8 << 20, items: 10_000 };
-/** A mount whose source is a template counts so many times. */
+/** Limits across all those tasks: the total size of their specs, and their total number of mounts, networks and ports. */
+const MAX_TOTAL = { bytes: 8 << 20, items: 10_000 };
+/** A mount with a templated source counts as this many items. */
 const TEMPLATE_WEIGHT = 5;
 
 const limits = new WeakMap<ServiceSpec, number>();
@@ -31,16 +31,16 @@ export function maxWaitingTasks({ spec }: Service): number {
     const others = spec.task.networks.length + (spec.endpoint?.ports.length ?? 0);
     const items = mounts.length + (TEMPLATE_WEIGHT - 1) * templates.length + others;
     const bytes = ServiceSpec.encode(spec).finish().length;
-    const most = Math.min(MAX_WAITING, MAX_TOGETHER.bytes / bytes, MAX_TOGETHER.items / items);
-    return Math.ceil(most);
+    const limit = Math.min(MAX_WAITING, MAX_TOTAL.bytes / bytes, MAX_TOTAL.items / items);
+    return Math.ceil(limit);
   });
 }
 
-/** How many more tasks the service may get now, beside these. */
+/** How many more tasks may be created now, given the service's existing `tasks`. */
 export function roomForTasks(service: Service, tasks: TaskRecord[]): number {
-  let room = maxWaitingTasks(service);
-  for (const task of tasks) if (task.state < TaskState.TASK_STATE_RUNNING && isWanted(task)) room--;
-  return Math.max(0, room);
+  let remaining = maxWaitingTasks(service);
+  for (const task of tasks) if (task.state < TaskState.TASK_STATE_RUNNING && isWanted(task)) remaining--;
+  return Math.max(0, remaining);
 }
 
 /**

@@ -35,8 +35,8 @@ export function replacementState({ spec }: Service): TaskState {
 }
 
 /**
- * The progress of replacing a running task; undefined if the service is not replicated. Replacements of earlier attempts do not
- * count: those made before `since`, or without that time, those that were called off.
+ * The progress of replacing a running task; undefined if the service is not replicated. Ignores stopped replacements from
+ * earlier attempts: those created before `since` or, if it is omitted, those that were cancelled.
  */
 export function handoverOf(
   view: StoreView,
@@ -49,7 +49,7 @@ export function handoverOf(
   if (!service || !isReplicated(service)) return undefined;
   const replacements = finder
     .slotOf(service, task)
-    .filter((t) => isWanted(t) || (since === undefined ? !wasCalledOff(t) : t.createdAt >= since))
+    .filter((t) => isWanted(t) || (since === undefined ? !wasCancelled(t) : t.createdAt >= since))
     .filter((t) => byAge(t, task) > 0 && !(t.nodeId !== "" && isUnavailable(view.node(t.nodeId))));
   if (!isNonEmpty(replacements)) return { replacements, state: "none", until: 0 };
   const until = replacements[0].createdAt + HANDOVER_TIMEOUT;
@@ -60,7 +60,7 @@ export function handoverOf(
   return { replacements, state: failed ? "failed" : "starting", until };
 }
 
-function wasCalledOff({ madeBy, stoppedBy }: TaskRecord): boolean {
+function wasCancelled({ madeBy, stoppedBy }: TaskRecord): boolean {
   return madeBy?.kind === CauseKind.CAUSE_REBALANCE || stoppedBy?.kind === CauseKind.CAUSE_SURPLUS;
 }
 

@@ -10,7 +10,7 @@ const MIN_RETRY_MS = 200;
 const MAX_RETRY_MS = 10_000;
 const MAX_ERROR = 500;
 
-/** The loops and controllers that fail at present, in one term of leadership. */
+/** The loops and controllers that are currently failing, within one leadership term. */
 export class Failures {
   readonly #byName = new Map<string, LoopFailure>();
   readonly #log: Logger;
@@ -39,8 +39,8 @@ export class Failures {
 }
 
 /**
- * The loops of `create`, of which each fails alone: one that throws is left out of the rounds, and tried again later with
- * empty caches on the whole state. A last loop records the failures in the cluster object, so that every manager can show them.
+ * Wraps the loops so that each fails independently. A loop that throws is skipped, then retried after a backoff with empty
+ * caches on the full state. An extra final loop stores the failures in the cluster object, so that every manager can show them.
  */
 export function isolateLoops(create: () => NamedLoop[], failures: Failures): NamedLoop[] {
   const isolate = ({ name, run: first }: NamedLoop, position: number): NamedLoop => {

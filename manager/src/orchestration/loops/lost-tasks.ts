@@ -41,7 +41,7 @@ export type LostTaskVerdict =
   | "withdrawn" // gets no new connections
   | "disconnected"; // its open connections are aborted too
 
-/** What the leader knows of a node, from its session and from the pings that paths/reachability.ts records. */
+/** Classifies a node by its session state and the pings that paths/reachability.ts records. */
 export function nodeCondition(view: StoreView, nodeId: string): NodeCondition {
   const node = view.node(nodeId);
   if (node?.status?.survivors) return "returning";
@@ -60,7 +60,7 @@ export function mayStillServe(view: StoreView, nodeId: string): boolean {
   return (condition === "reachable" || condition === "untested") && !isDrained(view.node(nodeId));
 }
 
-/** What happens to the traffic of a task; undefined if it is not lost. The first rule that matches decides. */
+/** Decides how a lost task's traffic is handled; undefined if the task is not lost. The first matching rule wins. */
 export function lostTaskVerdict(
   view: StoreView,
   task: TaskRecord,
@@ -98,7 +98,7 @@ function isPromotedElsewhere(view: StoreView, task: TaskRecord): boolean {
   return isFenced(view, task) || (isLost(task) && !isReady(node) && hasDataElsewhere(view, task));
 }
 
-/** The newer tasks on other nodes that have its slot, or a newer version, which may have migrated a database. */
+/** Newer tasks on other nodes that have the lost task's slot, or a newer spec version (which may have migrated a database). */
 function successorsOf(view: StoreView, service: Service, lost: TaskRecord, finder: SlotFinder): TaskRecord[] {
   const updated =
     lost.specVersion === service.specVersion
@@ -118,7 +118,7 @@ function isSafeToUse(view: StoreView, service: Service, lost: TaskRecord): boole
   if (!wasServing || lost.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
   // a fixed MAC address is kept free for the replacement
   if (lost.spec.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS])) return false;
-  // its node's load balancer still leads to the old copy of a database there
+  // unsafe if its node's load balancer still routes to a superseded copy of a related database
   return !view.recordsOnNode(lost.nodeId).some((task) => {
     const hasState = task.spec.members || task.spec.container.mounts.length > 0;
     const other = hasState && occupiesNode(task) && view.service(task.serviceId);
@@ -143,7 +143,7 @@ export function backendTasks(view: StoreView, service: Service): TaskRecord[] {
   return preferListening(service, candidateTasks(view, service));
 }
 
-/** The tasks that presumably still run on a node that is down. Its own published ports lead to them, whatever their verdict. */
+/** Tasks that presumably still run on a down node. That node's published ports route to them regardless of their verdict. */
 export function unmanagedTasks(view: StoreView, nodeId: string): TaskRecord[] {
   if (nodeCondition(view, nodeId) !== "reachable") return [];
   return view

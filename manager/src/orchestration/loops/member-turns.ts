@@ -1,4 +1,4 @@
-// The rule for services with members: a healthy one is stopped only while all others are healthy, and only one at a time.
+// The disruption rule for services with members: healthy members stop one at a time, and only while all others are healthy.
 import { compareIds, type Millis, maxOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -19,24 +19,24 @@ import {
 } from "../../state/store/mod.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 
-/** A member has to be healthy for so long before the next one stops: a program may end soon after its start. */
+/** A member must be healthy for this long before the next one stops, since a process may crash soon after it starts. */
 export const SETTLE_MS = 3_000;
 
-/** Why a member is to stop. Those that come first have their turns first. */
+/** Reasons to stop a member, highest priority first. */
 const REASONS = ["move", "drain", "update"] as const;
 
-/** A healthy member that is to stop. */
+/** A healthy member that is queued to stop. */
 export interface Turn {
   task: TaskRecord;
   reason: (typeof REASONS)[number];
 }
 
-/** How the members of a service stand. */
+/** The health of a service's members, and the queue of pending stops. */
 export interface Roster {
   healthy: TaskRecord[];
   /** The slots without a healthy task. */
   missing: number[];
-  /** In their order. */
+  /** Pending stops, in execution order. */
   turns: Turn[];
   /** When the last member to start will have settled. */
   settledAt: Millis;
@@ -44,7 +44,7 @@ export interface Roster {
 
 const rosters = new WeakMap<StoreView, Map<string, Roster>>();
 
-/** It depends on the view alone, so all loops of a round agree on whose turn it is. */
+/** A pure function of the view, so all loops in a round agree on which member stops next. */
 export function rosterOf(view: StoreView, service: Service): Roster {
   const known = rosters.getOrInsertComputed(view, () => new Map());
   return known.getOrInsertComputed(service.id, () => readRoster(view, service));
@@ -83,7 +83,7 @@ function readRoster(view: StoreView, service: Service): Roster {
   };
 }
 
-/** All services leave drained nodes in the same order. If each began with another node, none would get empty. */
+/** All services leave drained nodes in the same order. If each began with a different node, no node would become empty. */
 function drainOrder(view: StoreView, a: TaskRecord, b: TaskRecord): number {
   const [first, second] = [view.node(a.nodeId), view.node(b.nodeId)];
   if (!isDrained(first) || !isDrained(second)) return Number(isDrained(second)) - Number(isDrained(first));
@@ -102,13 +102,13 @@ function reasonToStop(view: StoreView, service: Service, task: TaskRecord): Turn
   return !isCurrent && isUpdating(service) ? "update" : undefined;
 }
 
-/** What keeps a member running that is to stop: others that are missing, have their turn first, or have only just started. */
+/** Why a member may not stop yet: other members are missing, are ahead in the queue, or have only just started. */
 export type MemberWait =
   | { code: "missing"; slots: number[] }
   | { code: "turn"; slots: number[] }
   | { code: "settling" };
 
-/** Whoever stops a task without need asks this first. Undefined if it may stop, as may every task that is no healthy member. */
+/** Must be checked before any voluntary stop. Returns undefined if the task may stop; only healthy members ever wait. */
 export function memberWait(view: StoreView, task: TaskRecord, now: Millis): MemberWait | undefined {
   const service = view.service(task.serviceId);
   if (!service || !hasMembers(service)) return undefined;
@@ -134,14 +134,14 @@ export function missingText(service: Service, slots: number[]): string {
   return `${memberNames(service, slots)} ${slots.length === 1 ? "is" : "are"} missing`;
 }
 
-/** A member that waits to be stopped, in words. */
+/** A pending stop, with an explanation of its wait. */
 export interface ExplainedWait extends Turn {
   wait: MemberWait;
   /** "the update of db-1 waits while db-2 is missing" */
   text: string;
 }
 
-/** The waits of a service's members, without the short one for a member to settle. */
+/** Explains a service's pending stops, omitting the short wait for a member to settle. */
 export function memberWaits(view: StoreView, service: Service): ExplainedWait[] {
   return (hasMembers(service) ? rosterOf(view, service).turns : []).flatMap(({ task, reason }) => {
     const wait = memberWait(view, task, Number.POSITIVE_INFINITY);

@@ -1,4 +1,4 @@
-// The gap between two tasks of a planned replacement, during which requests and connections wait.
+// Holds requests and connections during the gap between two tasks of a planned replacement.
 import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isLive, isWanted, type StoreView } from "../../state/store/mod.ts";
@@ -7,7 +7,7 @@ import { endedByItself } from "./restart-policy.ts";
 const START_SECONDS = 10;
 const MIN_HOLD_SECONDS = 30;
 const MAX_HOLD_SECONDS = 300;
-const PLANNED: ReadonlySet<CauseKind | undefined> = new Set([
+const PLANNED_CAUSES: ReadonlySet<CauseKind | undefined> = new Set([
   CauseKind.CAUSE_UPDATE,
   CauseKind.CAUSE_ROLLBACK,
   CauseKind.CAUSE_NODE_DRAINED,
@@ -22,13 +22,13 @@ export function holdSeconds({ spec }: Service): number {
 }
 
 /**
- * Until when the clients of a service without a ready task wait for the next one. Undefined unless the last running task was stopped on
- * purpose and its replacement is on its way.
+ * The deadline for holding the clients of a service that has no ready task. Undefined unless the last running task was stopped
+ * on purpose and its replacement is starting.
  */
 export function heldUntil(view: StoreView, service: Service): Millis | undefined {
   const tasks = view.recordsOfService(service.id);
   const next = tasks.filter(
-    (task) => isLive(task) && task.runningSince === 0 && PLANNED.has(task.madeBy?.kind),
+    (task) => isLive(task) && task.runningSince === 0 && PLANNED_CAUSES.has(task.madeBy?.kind),
   );
   if (next.length === 0) return undefined;
   const hold = holdSeconds(service) * 1000;
@@ -40,7 +40,7 @@ export function heldUntil(view: StoreView, service: Service): Millis | undefined
     0,
   );
   const isPlanned = served.some(
-    (task) => task.stoppedBy?.at === at && PLANNED.has(task.stoppedBy.kind) && !endedByItself(task),
+    (task) => task.stoppedBy?.at === at && PLANNED_CAUSES.has(task.stoppedBy.kind) && !endedByItself(task),
   );
   return isPlanned ? at + hold : undefined;
 }

@@ -16,14 +16,14 @@ export const STARTUP_PERIOD = 10_000;
 const MAX_BACKOFF = 60_000;
 const MIN_BACKOFF = 1_000;
 const MAX_HISTORY = 100;
-/** A worker that exits sooner has not got to work. Laravel's notices `queue:restart` after its first pause of 3 s. */
+/** A queue worker that exits sooner never started working. Laravel's notices `queue:restart` after its first 3 s sleep. */
 const MIN_WORKER_LIFE = 2_000;
 /** The exit code of Laravel's `queue:work` when it has reached `--memory`. */
 const LARAVEL_MEMORY_EXIT = 12;
-/** Of a job with a schedule, the results and tasks of so many runs are kept. */
+/** The number of runs of a scheduled job whose results and tasks are retained. */
 export const KEPT_RUNS = 10;
 
-/** Whether a task is never replaced: a job with a schedule is tried again only as often as its policy says. */
+/** Whether tasks are never replaced: a scheduled job is retried only if its restart policy sets `maxAttempts`. */
 export function runsOnce({ spec }: Service): boolean {
   return hasSchedule(spec) && !spec?.task?.restart?.maxAttempts;
 }
@@ -38,17 +38,19 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
   const max = policy?.maxAttempts ?? 0;
   if (max === 0) return true;
   const since = policy?.window ? now - policy.window : 0;
-  const ends = slot.filter(
+  const exits = slot.filter(
     (t) =>
       t.specVersion === ended.specVersion &&
       t.group.jobIteration === ended.group.jobIteration &&
       endedByItself(t) &&
       t.updatedAt >= since,
   );
-  return Math.max(ends.length, policy?.window ? 0 : restartsBefore(ended) + 1) <= max;
+  return Math.max(exits.length, policy?.window ? 0 : restartsBefore(ended) + 1) <= max;
 }
 
-/** Whether a container that used to run has exited right after its restart. The slot must not be given up before a new one is tried. */
+/**
+ * Whether a reused container that once ran well exited right after a restart. A fresh container must be tried before giving up.
+ */
 function mayHaveStaleFiles(slot: TaskRecord[], ended: TaskRecord): boolean {
   const runs = slot.filter(({ containerId }) => containerId !== "" && containerId === ended.containerId);
   return endedWithin(ended, STARTUP_PERIOD) && runs.some((task) => !endedWithin(task, STARTUP_PERIOD));
@@ -59,7 +61,7 @@ export function restartsBefore({ madeBy }: TaskRecord): number {
   return madeBy?.kind === CauseKind.CAUSE_RESTART ? madeBy.count : 0;
 }
 
-/** Whether Creel or a shutdown of its machine has ended the task. The restart policy is only about a program's own exits. */
+/** Whether Creel or a machine shutdown stopped the task. The restart policy applies only to a process's own exits. */
 export function wasStopped(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_SHUTDOWN;
 }
@@ -69,7 +71,10 @@ export function endedByItself(task: TaskRecord): boolean {
   return hasFailed(task) || task.state === TaskState.TASK_STATE_COMPLETE;
 }
 
-/** Whether a queue worker has exited in order to be restarted, as after a number of jobs. That says nothing against its version. */
+/**
+ * Whether a queue worker exited deliberately in order to be restarted, as after a job limit. That is not a failure of its
+ * version.
+ */
 export function isRecycled({ spec }: Service, task: TaskRecord): boolean {
   if (!endedByItself(task) || endedWithin(task, MIN_WORKER_LIFE) || restartConditionOf(spec) !== "any")
     return false;

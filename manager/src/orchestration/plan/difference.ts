@@ -9,8 +9,8 @@ export function differences(before: StoreView, after: StoreView): PlannedService
   const ids = new Set([...before.services(), ...after.services()].map(({ id }) => id));
   const found: PlannedService[] = [];
   for (const id of ids) {
-    const [was, is] = [before.service(id), after.service(id)];
-    const change = !was ? "create" : !is ? "remove" : was.spec === is.spec ? "none" : "update";
+    const [previous, next] = [before.service(id), after.service(id)];
+    const change = !previous ? "create" : !next ? "remove" : previous.spec === next.spec ? "none" : "update";
     const tasks = taskDifferences(before, after, id);
     const stranded = strandedSleepers(after).get(id);
     if (stranded && (change !== "none" || !strandedSleepers(before).has(id))) {
@@ -18,7 +18,7 @@ export function differences(before: StoreView, after: StoreView): PlannedService
       tasks.push({ action: "wait", slot: 1, taskId: "", nodeId: "", fromNodeId: "", reason });
     }
     if (change === "none" && tasks.every(({ action }) => action === "keep")) continue;
-    found.push({ id, name: nameOf((is ?? was)!), change, tasks });
+    found.push({ id, name: nameOf((next ?? previous)!), change, tasks });
   }
   return found;
 }
@@ -50,9 +50,9 @@ function taskDifferences(before: StoreView, after: StoreView, serviceId: string)
   );
   const tasks: PlannedTask[] = [];
   for (const key of new Set([...tasksBefore.keys(), ...tasksAfter.keys()])) {
-    const was = tasksBefore.get(key);
-    const is = tasksAfter.get(key) ?? (was && completed.has(was.id) ? was : undefined);
-    tasks.push(compare(was, is));
+    const previous = tasksBefore.get(key);
+    const next = tasksAfter.get(key) ?? (previous && completed.has(previous.id) ? previous : undefined);
+    tasks.push(compare(previous, next));
   }
   return tasks.sort((a, b) => a.slot - b.slot);
 }
@@ -70,27 +70,27 @@ function bySlot(tasks: TaskRecord[], counts: (task: TaskRecord) => boolean): Map
   return found;
 }
 
-function compare(was: TaskRecord | undefined, is: TaskRecord | undefined): PlannedTask {
-  const [from, to] = [was?.nodeId ?? "", is?.nodeId ?? ""];
-  const waits = is !== undefined && is.state <= TaskState.TASK_STATE_PENDING && is.err !== "";
+function compare(previous: TaskRecord | undefined, next: TaskRecord | undefined): PlannedTask {
+  const [from, to] = [previous?.nodeId ?? "", next?.nodeId ?? ""];
+  const waits = next !== undefined && next.state <= TaskState.TASK_STATE_PENDING && next.err !== "";
   return {
-    action: waits ? "wait" : action(was, is, from, to),
-    slot: (is ?? was)!.slot,
-    taskId: was?.id ?? "",
+    action: waits ? "wait" : action(previous, next, from, to),
+    slot: (next ?? previous)!.slot,
+    taskId: previous?.id ?? "",
     nodeId: waits ? "" : to,
     fromNodeId: from,
-    reason: waits ? is.err : "",
+    reason: waits ? next.err : "",
   };
 }
 
 function action(
-  was: TaskRecord | undefined,
-  is: TaskRecord | undefined,
+  previous: TaskRecord | undefined,
+  next: TaskRecord | undefined,
   from: string,
   to: string,
 ): PlannedTask["action"] {
-  if (!is) return "stop";
-  if (!was || from === "") return "create";
-  if (was.id === is.id) return "keep";
+  if (!next) return "stop";
+  if (!previous || from === "") return "create";
+  if (previous.id === next.id) return "keep";
   return from === to ? "replace" : "move";
 }

@@ -22,9 +22,9 @@ const MAX_ROUNDS = 20_000;
 const SETTLE_ROUNDS = 12;
 /** Real time that one dry run may take. */
 const MAX_WORK_MS = 8_000;
-/** Simulated nodes start any number of tasks at once, and each round takes longer with them. */
+/** Limit on the tasks that a dry run starts: simulated nodes start any number at once, and each task slows later rounds. */
 const MAX_STARTED = 10_000;
-/** Other work of the manager gets a turn this often. */
+/** The dry run yields to the event loop this often. */
 const MAX_SLICE_MS = 15;
 
 /**
@@ -60,7 +60,7 @@ export class DryRun {
     return changed.refusals;
   }
 
-  /** Lets the loops do what needs no waiting. */
+  /** Runs the loops without advancing simulated time. */
   async settle(): Promise<void> {
     let rounds = 0;
     do await sleep(this.#clock, 0);
@@ -85,16 +85,16 @@ export class DryRun {
 
   /** Runs until nothing changes any more; returns false if a limit was reached first. */
   async runToEnd(): Promise<boolean> {
-    const end = this.#clock.now() + MAX_WORK_MS;
+    const deadline = this.#clock.now() + MAX_WORK_MS;
     const horizon = this.#now + HORIZON_MS;
     const started = () =>
       this.view.countInState(TaskState.TASK_STATE_RUNNING) +
       this.view.countInState(TaskState.TASK_STATE_COMPLETE);
-    const mostStarted = started() + MAX_STARTED;
+    const startedLimit = started() + MAX_STARTED;
     let sliceStart = this.#clock.now();
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const now = this.#clock.now();
-      if (now >= end || started() > mostStarted) return false;
+      if (now >= deadline || started() > startedLimit) return false;
       if (now - sliceStart >= MAX_SLICE_MS) {
         await sleep(this.#clock, 0);
         sliceStart = this.#clock.now();

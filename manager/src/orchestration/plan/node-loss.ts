@@ -11,18 +11,21 @@ import { DryRun } from "./dry-run.ts";
 /** Real time for all nodes together. */
 const MAX_WORK_MS = 5_000;
 
-/** Simulates the loss of each node that runs tasks, or may wake some, busiest first, and returns the tasks that no other node can run. */
+/**
+ * Simulates the loss of each node that runs tasks or may host a waking service, busiest first. Returns the tasks that no other
+ * node could run.
+ */
 export async function simulateNodeLosses(
   store: Store,
   environment: { clock: Clock; random: Random },
   isEnabled: boolean,
 ): Promise<Plan["withoutANode"]> {
-  const end = environment.clock.now() + MAX_WORK_MS;
+  const deadline = environment.clock.now() + MAX_WORK_MS;
   const nodes = busyNodes(store.view());
   const losses: Plan["withoutANode"]["losses"] = [];
   let checked = 0;
   for (const node of nodes) {
-    if (!isEnabled || (checked > 0 && environment.clock.now() >= end)) break;
+    if (!isEnabled || (checked > 0 && environment.clock.now() >= deadline)) break;
     const unplacedTasks = await unplacedWithout(store, node, environment);
     if (unplacedTasks.length > 0) losses.push({ nodeId: node.id, unplaced: unplacedTasks });
     checked++;
@@ -70,7 +73,7 @@ async function unplacedWithout(
   return [...found.values()];
 }
 
-/** The scheduler's own reason would say what to do about a node that is down, and this one is not. */
+/** Replaces the scheduler's reason, whose advice about a down node would mislead when the loss is only simulated. */
 function dataReason(view: StoreView, node: Node, serviceId: string): string | undefined {
   const locations = Locations.of(view);
   const name = [...locations.names()].find(

@@ -70,12 +70,12 @@ export class ChangePlan {
     const services = differences(this.#before, after);
     const changed = new Set(services.filter(({ change }) => change !== "none").map(({ id }) => id));
     const waiting = new Set(unplaced(this.#before).map((task) => task.id));
-    const untried = [...changed].flatMap((id) => missingTasksText(after, id) ?? []);
+    const truncationWarnings = [...changed].flatMap((id) => missingTasksText(after, id) ?? []);
     const fits =
-      untried.length === 0 &&
+      truncationWarnings.length === 0 &&
       !services.some(({ id }) => strandedSleepers(after).has(id)) &&
       unplaced(after).every((task) => waiting.has(task.id) && !changed.has(task.serviceId));
-    const without = await simulateNodeLosses(this.#dryRun.store, this.#environment, checksNodeLoss);
+    const nodeLosses = await simulateNodeLosses(this.#dryRun.store, this.#environment, checksNodeLoss);
     return {
       index: this.#before.index,
       at: this.#environment.clock.now(),
@@ -83,14 +83,14 @@ export class ChangePlan {
       routes: FEATURES.flatMap((feature) => feature.routeChanges?.(this.#before, after) ?? []),
       nodeNames: namesOf(this.#before),
       fits,
-      withoutANode: { ...without, fits: fits && without.fits },
+      withoutANode: { ...nodeLosses, fits: fits && nodeLosses.fits },
       complete,
-      warnings: [...this.#warnings, ...untried],
+      warnings: [...this.#warnings, ...truncationWarnings],
     };
   }
 }
 
-/** A service whose tasks do not run gets only the first ones. */
+/** Warns that the plan is incomplete if a service has reached its limit of pending tasks. */
 function missingTasksText(view: StoreView, id: string): string | undefined {
   const service = view.service(id);
   const mode = service?.spec?.mode;

@@ -4,12 +4,12 @@ import type { RequestChecks } from "../../control/proposal.ts";
 import type { Loop } from "../loops/loop.ts";
 import { isDone, type StepProgress, type Workflow } from "./workflow.ts";
 
-/** Takes each operation of a workflow as far as it gets without I/O. */
+/** A loop that advances each operation of a workflow as far as possible without I/O. */
 export function workflowLoop<Turn, Progress extends StepProgress>(
   workflow: Workflow<Turn, Progress>,
   checks: readonly RequestChecks[] = [],
 ): Loop {
-  /** Undefined while a step is the performer's. */
+  /** Returns undefined on reaching an I/O step, which the `StepExecutor` runs. */
   function advance(turn: Turn): Progress | undefined {
     let progress: Progress | undefined;
     try {

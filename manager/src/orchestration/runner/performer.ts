@@ -1,10 +1,10 @@
 import { backoff, CreelError, messageOf, sleep } from "@creel/shared";
 import type { ControllerContext } from "../controllers/controller.ts";
 
-const PAUSE_MS = { first: 100, longest: 5_000, afterError: 10_000 };
-const PAUSE_FACTOR = 1.3;
+const RETRY_MS = { first: 100, longest: 5_000, afterError: 10_000 };
+const BACKOFF_FACTOR = 1.3;
 
-/** A step that waits for I/O, and whose turn it is. */
+/** An I/O step that is ready to run. */
 export interface DueStep {
   /** Attempts with the same id never overlap. */
   id: string;
@@ -19,23 +19,23 @@ interface Run {
   isPausing: boolean;
 }
 
-/** Repeats steps while they are due, and aborts them once they are not, as after a cancellation. A slow one delays no other. */
+/** Runs I/O steps concurrently. Retries each while it is due, and aborts it once it is not, as after a cancellation. */
 export class Performer {
-  readonly #dueIn: (context: ControllerContext) => DueStep[];
+  readonly #findDueSteps: (context: ControllerContext) => DueStep[];
   readonly #runs = new Map<string, Run>();
 
-  constructor(dueIn: (context: ControllerContext) => DueStep[]) {
-    this.#dueIn = dueIn;
+  constructor(findDueSteps: (context: ControllerContext) => DueStep[]) {
+    this.#findDueSteps = findDueSteps;
   }
 
-  /** Whether an attempt is under way, even an aborted one. */
+  /** Whether an attempt is in progress, even an aborted one. */
   isBusy(id: string): boolean {
     return this.#runs.get(id)?.isPausing === false;
   }
 
   /** A controller calls this in each of its runs. */
   reconcile(context: ControllerContext): void {
-    const due = new Map(this.#dueIn(context).map((each) => [each.id, each]));
+    const due = new Map(this.#findDueSteps(context).map((each) => [each.id, each]));
     for (const [id, { step, abort }] of this.#runs)
       if (due.get(id)?.step !== step) abort.abort(new CreelError("stopped", { what: "the operation" }));
     for (const each of due.values()) if (!this.#runs.has(each.id)) void this.#repeat(context, each);
@@ -45,10 +45,10 @@ export class Performer {
     const run: Run = { step, abort: new AbortController(), isPausing: false };
     const signal = AbortSignal.any([context.signal, run.abort.signal]);
     const current = (): DueStep | undefined =>
-      this.#dueIn(context).find((each) => each.id === id && each.step === step);
+      this.#findDueSteps(context).find((each) => each.id === id && each.step === step);
     this.#runs.set(id, run);
     for (let attempt = 1; !signal.aborted; attempt++) {
-      let pause = backoff(PAUSE_MS.first, PAUSE_MS.longest, attempt, PAUSE_FACTOR);
+      let pause = backoff(RETRY_MS.first, RETRY_MS.longest, attempt, BACKOFF_FACTOR);
       run.isPausing = false;
       try {
         await current()?.attempt(signal);
@@ -59,7 +59,7 @@ export class Performer {
           { operation: id, error: messageOf(error) },
           "could not go on with an operation; trying again",
         );
-        pause = PAUSE_MS.afterError;
+        pause = RETRY_MS.afterError;
       }
       run.isPausing = true;
       context.wake();

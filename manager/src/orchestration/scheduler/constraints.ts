@@ -42,11 +42,11 @@ export function parseConstraint(text: string): Constraint | ConstraintError {
       hint: "a value is letters, digits and :-_./*()?+[]\\^$|",
     };
   }
-  const low = key.toLowerCase();
-  if (!KEYS.includes(low) && !PREFIXES.some((p) => low.startsWith(p) && low.length > p.length)) {
+  const lowerKey = key.toLowerCase();
+  if (!KEYS.includes(lowerKey) && !PREFIXES.some((p) => lowerKey.startsWith(p) && lowerKey.length > p.length)) {
     return { message: `key '${key}' is unknown`, position: 0, hint: keysHint() };
   }
-  if (low === "node.ip" && parseIp(value) === undefined && !parseCidr(value)) {
+  if (lowerKey === "node.ip" && parseIp(value) === undefined && !parseCidr(value)) {
     return {
       message: `value '${value}' is not an IP address`,
       position: operator.index + 2,
@@ -58,14 +58,14 @@ export function parseConstraint(text: string): Constraint | ConstraintError {
 
 /** Whether the node satisfies the constraint. */
 export function meets(node: Node, { key, equal, value }: Constraint): boolean {
-  const low = key.toLowerCase();
-  if (low === "node.ip") {
+  const lowerKey = key.toLowerCase();
+  if (lowerKey === "node.ip") {
     const ip = parseIp(node.status?.addr ?? "");
     const range = parseCidr(value.includes("/") ? value : `${value}/32`);
     return ip !== undefined && range !== undefined && contains(range, ip) === equal;
   }
-  const found = attributeOf(node, key, low);
-  const wanted = low === "node.platform.arch" ? architectureOf(value) : value;
+  const found = attributeOf(node, key, lowerKey);
+  const wanted = lowerKey === "node.platform.arch" ? architectureOf(value) : value;
   return (found?.toLowerCase() === wanted.toLowerCase()) === equal;
 }
 
@@ -80,8 +80,8 @@ export function labelOf(node: Node, descriptor: string): string | undefined {
   return undefined;
 }
 
-function attributeOf(node: Node, key: string, low: string): string | undefined {
-  switch (low) {
+function attributeOf(node: Node, key: string, lowerKey: string): string | undefined {
+  switch (lowerKey) {
     case "node.id":
       return node.id;
     case "node.hostname":

@@ -3,8 +3,8 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ResourceAmount } from "./requirements.ts";
 
 /**
- * What a reservation of devices means on one node: with the node's kind for any GPU, all of its devices for `all`, and the
- * names under which it counts them. It is unchanged if the node has no such devices.
+ * Resolves a device reservation for one node: "any GPU" becomes the node's GPU kind, `all` becomes all of its devices, and
+ * aliases become canonical names. Returns the amount unchanged if the node has no such devices.
  */
 export function amountOn({ description }: Node, amount: ResourceAmount): ResourceAmount {
   const { named = {}, devices } = description?.resources ?? {};

@@ -38,7 +38,7 @@ import { commonNodes, type DataNodes } from "./requirements.ts";
 /** Decides which nodes a task may run on because of its host directories, during one round of the scheduler. */
 export class DirectoryPlacement {
   readonly #view: StoreView;
-  /** With the tasks that were assigned in this round. */
+  /** The node of each user of a path, including this round's assignments. */
   readonly #users = new Map<StackPath, Record<string, string>>();
 
   constructor(view: StoreView) {
@@ -59,7 +59,7 @@ export class DirectoryPlacement {
     return commonNodes([recorded, restoredNodes(view, task)]) ?? dataDiskNode(view, service, task);
   }
 
-  /** Without a task: the nodes for a new one. */
+  /** The nodes allowed by the stack's recorded paths. If `task` is omitted, the nodes for a new task. */
   recordedByStack(service: Service, task?: TaskRecord): DataNodes | undefined {
     return commonNodes(
       nodePathsOf(this.#view, service, task?.spec).map((path) => {
@@ -69,7 +69,7 @@ export class DirectoryPlacement {
     );
   }
 
-  /** The task has its data on this node from now on. */
+  /** Records that the task's data is on this node. */
   claim(service: Service, task: TaskRecord, nodeId: string): void {
     if (policyOf(service.spec).data.isCache) return;
     for (const path of nodePathsOf(this.#view, service, task.spec))
@@ -87,7 +87,7 @@ export class DirectoryPlacement {
     const users = this.#usersOf(service, path);
     const own = task && users[pathUser(service, task)];
     if (own) return [own];
-    // further replicas may have the folder of another node
+    // replicas of the same service may use the directory on different nodes
     const mode = service.spec?.mode;
     const isSibling = (user: string) =>
       mode?.$case === "replicated" && mode.value.replicas > 1 && user.startsWith(`${service.spec?.name}.`);
@@ -128,7 +128,9 @@ function restoredNodes(view: StoreView, task: TaskRecord): DataNodes | undefined
   return commonNodes(limits);
 }
 
-/** The same path on another node would be an empty mount point. */
+/**
+ * Pins a single replica to the node whose data disk it last wrote to. On another node, the path would be an empty mount point.
+ */
 function dataDiskNode(view: StoreView, { id, spec }: Service, task: TaskRecord): DataNodes | undefined {
   if (spec.mode?.$case !== "replicated" || spec.mode.value.replicas !== 1) return undefined;
   return commonNodes(

@@ -54,7 +54,7 @@ export function explain(requirements: Requirements, infos: readonly NodeInfo[], 
     fitting: fitting.map(nameOf),
     avoided: fitting.filter((info) => info.manyFailures(requirements.serviceId, now) > 0).map(nameOf),
     refused: rejections(requirements, infos).map(([filter, refused]) =>
-      refusal(filter, requirements, refused),
+      toRejection(filter, requirements, refused),
     ),
   };
 }
@@ -65,7 +65,7 @@ export function noSuitableNode(requirements: Requirements, infos: readonly NodeI
   if (all.length === 0) return "no suitable node";
   const summary = `no suitable node (${all.map(([filter, refused]) => filter.short(refused.length)).join("; ")})`;
   if (requirements.data) return `${summary}: ${requirements.data.text}`;
-  // like the place of its data, the platform of its image is not in what the user wrote
+  // spell out the image's platform: like the data's location, it is not visible in the user's spec
   const [platform] = all.find(([{ name }]) => name === "platform") ?? [];
   return platform ? `${summary}: it ${platform.detail(requirements)}` : summary;
 }
@@ -80,7 +80,7 @@ function rejections(requirements: Requirements, infos: readonly NodeInfo[]): [Fi
   return [...found].sort(([f, a], [g, b]) => b.length - a.length || filters.indexOf(f) - filters.indexOf(g));
 }
 
-function refusal(filter: Filter, requirements: Requirements, infos: NodeInfo[]): Rejection {
+function toRejection(filter: Filter, requirements: Requirements, infos: NodeInfo[]): Rejection {
   const shortages = filter.name === "resources" ? shortagesOf(requirements, infos) : [];
   return {
     filter: filter.name,

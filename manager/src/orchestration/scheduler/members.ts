@@ -1,11 +1,11 @@
-// Members have a volume each: the copies of one name on different nodes.
+// Volume placement for members. Each member has its own instance of a named volume, on a different node.
 import { minOf } from "@creel/shared";
 import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { createdOn, newCopy } from "../../state/locations/mod.ts";
 import { acceptsTasks, occupiesNode, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
 import { fitsSpec } from "./filters.ts";
 
-/** The slot whose data a copy is. Replicas may have shared it before they became members: then it is the first one's. */
+/** The slot that owns a volume instance. If replicas shared it before they became members, the lowest slot owns it. */
 export function ownerOf({ users }: VolumeCopy, { spec }: Service): number | undefined {
   const prefix = `${spec.name}.`;
   const slots = Object.keys(users)
@@ -16,8 +16,8 @@ export function ownerOf({ users }: VolumeCopy, { spec }: Service): number | unde
 }
 
 /**
- * Where a member without a copy of its own may start. `data`: volumes of that name which no member has, as after a restore. Without
- * such, `nodes`: those without another member's.
+ * Where a member without its own volume instance may start. `data` lists unowned instances, as after a restore, and is
+ * preferred. `nodes` is the fallback: nodes without another member's instance.
  */
 export function placesForNewMember(
   view: StoreView,
@@ -29,14 +29,14 @@ export function placesForNewMember(
   const unrecorded = nodes.filter(
     (node) => createdOn(node, name) !== undefined && acceptsTasks(node) && fitsSpec(task.spec, node),
   );
-  // one that is not settled belongs to a task that has only just got its node
+  // an unsettled instance belongs to a task that was only just assigned
   const unowned = copies.filter((copy) => copy.settled && ownerOf(copy, service) === undefined);
   const isFree = ({ nodeId }: VolumeCopy) =>
     !view.recordsOnNode(nodeId).some((other) => other.serviceId === service.id && isOtherMember(other, task));
-  const coming = copies
+  const withUnsettledCopy = copies
     .filter((copy) => !copy.settled && isFree(copy))
     .flatMap(({ nodeId }) => view.node(nodeId) ?? []);
-  return { data: [...unowned, ...unrecorded.map(newCopy)].filter(isFree), nodes: [...nodes, ...coming] };
+  return { data: [...unowned, ...unrecorded.map(newCopy)].filter(isFree), nodes: [...nodes, ...withUnsettledCopy] };
 }
 
 const isOtherMember = (other: TaskRecord, task: TaskRecord): boolean =>

@@ -26,19 +26,19 @@ export function planMoves(view: StoreView, max: number, now: Millis): Move[] {
   return plan(new MovePlanner(view, now, () => true), [spreadsBetter, isEmptier], max);
 }
 
-/** Likewise, but only to spread each of these services better. */
+/** Like `planMoves`, but only improves the spread of the given services. */
 export function planSpreading(view: StoreView, serviceIds: Set<string>, max: number, now: Millis): Move[] {
   if (serviceIds.size === 0) return [];
   return plan(new MovePlanner(view, now, (id) => serviceIds.has(id)), [spreadsBetter], max);
 }
 
-function plan(planner: MovePlanner, goals: Better[], max: number): Move[] {
+function plan(planner: MovePlanner, goals: MoveCriterion[], max: number): Move[] {
   const moves: Move[] = [];
-  for (const better of goals) {
+  for (const isImprovement of goals) {
     for (let before = -1; before < moves.length && moves.length < max; ) {
       before = moves.length;
       for (const info of planner.fullestFirst()) {
-        if (moves.length < max) append(moves, planner.movesFrom(info, max - moves.length, better));
+        if (moves.length < max) append(moves, planner.movesFrom(info, max - moves.length, isImprovement));
       }
     }
   }
@@ -68,7 +68,7 @@ class MovePlanner {
   }
 
   /** Moves at most one task of each service, so that the next pass takes the new distribution into account. */
-  movesFrom(info: NodeInfo, max: number, better: Better): Move[] {
+  movesFrom(info: NodeInfo, max: number, isImprovement: MoveCriterion): Move[] {
     const moves: Move[] = [];
     const tried = new Set<string>();
     for (const task of this.view.recordsOnNode(info.node.id)) {
@@ -76,14 +76,14 @@ class MovePlanner {
       if (!this.concerns(task.serviceId)) continue;
       if (tried.has(task.serviceId) || this.moved.has(task.id) || !isMovable(this.view, task)) continue;
       tried.add(task.serviceId);
-      const to = this.move(task, info, better);
+      const to = this.move(task, info, isImprovement);
       if (to) moves.push({ taskId: task.id, fromNodeId: info.node.id, toNodeId: to.node.id });
     }
     return moves;
   }
 
   /** Moves the task in `usage` if that improves the distribution. */
-  private move(task: TaskRecord, from: NodeInfo, better: Better): NodeInfo | undefined {
+  private move(task: TaskRecord, from: NodeInfo, isImprovement: MoveCriterion): NodeInfo | undefined {
     this.attempts++;
     const { usage } = this;
     const requirements = requirementsOf(this.view, task.group);
@@ -98,7 +98,7 @@ class MovePlanner {
         usage.reserve(info, requirements, task.id);
       },
     ).next();
-    if (to && to !== from && better(pool, usage, requirements.serviceId, from, to)) {
+    if (to && to !== from && isImprovement(pool, usage, requirements.serviceId, from, to)) {
       this.moved.add(task.id);
       return to;
     }
@@ -118,23 +118,23 @@ function isMovable(view: StoreView, task: TaskRecord): boolean {
 }
 
 /** Whether the task, already counted on `to`, is better placed there than on `from`. */
-type Better = (pool: Pool, usage: Usage, serviceId: string, from: NodeInfo, to: NodeInfo) => boolean;
+type MoveCriterion = (pool: Pool, usage: Usage, serviceId: string, from: NodeInfo, to: NodeInfo) => boolean;
 
-const spreadsBetter: Better = (pool, usage, serviceId, from, to) => {
+const spreadsBetter: MoveCriterion = (pool, usage, serviceId, from, to) => {
   const { inTo, inFrom } = countTasks(pool, usage, serviceId, from, to);
   return inTo < inFrom;
 };
 
 /** The service stays as evenly spread, also over nodes, and the node has fewer tasks. */
-const isEmptier: Better = (pool, usage, serviceId, from, to) => {
+const isEmptier: MoveCriterion = (pool, usage, serviceId, from, to) => {
   const { inTo, inFrom } = countTasks(pool, usage, serviceId, from, to);
   const asFew = to.tasksOf(serviceId) <= from.tasksOf(serviceId) + 1;
   return inTo <= inFrom && asFew && to.tasks < from.tasks + 1;
 };
 
 /**
- * Counts the tasks of the service in the outermost branches in which the nodes differ: with the task in `inTo`, and
- * with the task in `inFrom`.
+ * Compares the outermost branches that separate the two nodes. `inTo` counts the service's tasks in the destination branch
+ * after the move, `inFrom` those in the source branch before it.
  */
 function countTasks(pool: Pool, usage: Usage, serviceId: string, from: NodeInfo, to: NodeInfo) {
   const [toBranches, fromBranches] = [branchesOf(pool, to), branchesOf(pool, from)];

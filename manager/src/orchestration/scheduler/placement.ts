@@ -53,7 +53,7 @@ export function explainTask(view: StoreView, task: Task, now: Millis): Explanati
   return explain({ ...requirements, data: record && new VolumePlacement(view).nodesFor(record) }, infos, now);
 }
 
-/** Whether the task's node is still one that has its data, and no move or restore holds its volumes. */
+/** Whether the task's node still has its data, and no move or restore has locked its volumes. */
 export function suitsData(view: StoreView, task: TaskRecord): boolean {
   return new VolumePlacement(view).nodesFor(task)?.ids.has(task.nodeId) ?? true;
 }

@@ -15,7 +15,7 @@ export interface Candidate {
   tasks: number;
 }
 
-/** Each preference is a level of the tree, and of the calls that walk it. Later ones are ignored. */
+/** Limit on spread preferences, each of which adds a tree level and a level of recursion. Further ones are ignored. */
 const MAX_SPREAD = 256;
 
 /** Nodes with the same values of all spread labels, grouped into levels by their number of tasks. */

@@ -11,7 +11,7 @@ export interface ResourceAmount {
   resource: string;
   count: number;
   generic: boolean;
-  /** Generic resources that have to be among them. */
+  /** Specific named resources that must be included. */
   names?: string[] | undefined;
 }
 
@@ -25,13 +25,13 @@ export interface Reservation {
   hostPorts: string[];
 }
 
-/** The nodes that have a task's data, and the words for the user. */
+/** The nodes that have a task's data, with an explanation for the user. */
 export interface DataNodes {
   ids: ReadonlySet<string>;
   text: string;
 }
 
-/** The nodes that are in all of these; undefined if there are no conditions. */
+/** Intersects the node sets; undefined if none is given. */
 export function commonNodes(all: (DataNodes | undefined)[]): DataNodes | undefined {
   const given = all.filter((each) => each !== undefined);
   const [first] = given;
@@ -51,7 +51,7 @@ export interface Requirements extends Reservation {
   constraints: Constraint[] | undefined;
   /** Plugins that the node's engine needs, such as `Volume/nfs`, `Log/local` or `Network/overlay`. */
   plugins: string[];
-  /** What older releases would not run as it is meant. */
+  /** Features of the spec that older releases would not run correctly. */
   features: Feature[];
   /** Whether the node has already been given a task of this service with the same spec. */
   hasRunOn(nodeId: string): boolean;
@@ -60,7 +60,7 @@ export interface Requirements extends Reservation {
   /** Whether one of its networks has IPv6, including the ingress network. */
   ipv6: boolean;
   maxReplicas: number;
-  /** Any disk will do for its mounts. */
+  /** The mounts hold only cached data, so the disk filter does not apply. */
   isCache: boolean;
   /** The only suitable nodes for one task, because of its volumes. */
   data?: DataNodes | undefined;

@@ -85,7 +85,7 @@ function mayFreeResources(changed: ChangeSet): boolean {
   if (changesOf(BACKUP_RECORDS, changed).some(({ before }) => before?.home)) return true;
   const holds = (operation: Operation | undefined) => operation !== undefined && isHolding(operation);
   if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
-  // the label of volumes that are only caches may have been added
+  // volumes may have been relabelled as caches, which lifts their placement restriction
   for (const { before, after } of changed.services.values())
     if (
       before &&
@@ -107,8 +107,7 @@ interface AssignmentBatch {
   complete: boolean;
 }
 
-/** What one round of the scheduler works with. */
-interface Round {
+interface RoundContext {
   view: StoreView;
   usage: Usage;
   volumes: VolumePlacement;
@@ -116,7 +115,7 @@ interface Round {
   now: Millis;
 }
 
-function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: number): AssignmentBatch {
+function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limit: number): AssignmentBatch {
   const requirements = requirementsOf(round.view, group);
   // Either all tasks of a group have a preset node (global services), or none has. The same holds for volumes.
   const first = oldest(tasks);
@@ -136,7 +135,7 @@ function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: numb
 }
 
 function assignFreely(
-  round: Round,
+  round: RoundContext,
   requirements: Requirements,
   tasks: PendingTasks,
   limit: number,
@@ -154,20 +153,20 @@ function assignFreely(
 
 /** Assigns the successor of a task that has exited to the node with its container, if that node still suits it. */
 function assignToContainer(
-  { view, usage, now, containerSource }: Round,
+  { view, usage, now, containerSource }: RoundContext,
   requirements: Requirements,
   task: TaskRecord,
 ): TaskAssignment[] {
   const source = task.madeBy?.kind === CauseKind.CAUSE_RESTART ? containerSource(view, task) : undefined;
   const restarts = source && source.id === task.madeBy?.subject && !couldNotStart(source);
-  const nodeId = restarts ? source.nodeId : nodeInDocker(view, task);
+  const nodeId = restarts ? source.nodeId : originalDockerNode(view, task);
   if (!nodeId || usage.node(nodeId)?.manyFailures(task.serviceId, now)) return [];
   const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
   return typeof result === "string" ? [] : [result];
 }
 
 /** The first task of a migrated replica gets the files of Docker's container, on that container's node. */
-function nodeInDocker(view: StoreView, { serviceId, slot, madeBy }: TaskRecord): string | undefined {
+function originalDockerNode(view: StoreView, { serviceId, slot, madeBy }: TaskRecord): string | undefined {
   const service = view.service(serviceId);
   const origin = view.of(DOCKER_ORIGINS).get(stackOf(service) ?? "");
   if (!origin || origin.returned || service?.previousSpec || madeBy?.kind !== CauseKind.CAUSE_MODE)
@@ -188,13 +187,13 @@ function assignEach(
     if (assignments.length >= limit) return { assignments, complete: false };
     const result = place(task);
     if (typeof result !== "string") assignments.push(result);
-    else if (task.err !== result) assignments.push(refusal(task, result));
+    else if (task.err !== result) assignments.push(failedAssignment(task, result));
   }
   return { assignments, complete: true };
 }
 
 function assignToBestNodes(
-  { view, usage, now }: Round,
+  { view, usage, now }: RoundContext,
   requirements: Requirements,
   tasks: PendingTasks,
   limit: number,
@@ -218,7 +217,7 @@ function assignToBestNodes(
   for (const task of [...tasks.values()].slice(placements.length)) {
     if (task.err === err) continue;
     if (assignments.length >= limit) return { assignments, complete: false };
-    assignments.push(refusal(task, err));
+    assignments.push(failedAssignment(task, err));
   }
   return { assignments, complete: true };
 }
@@ -228,7 +227,7 @@ function assignToBestNodes(
  * another service mounts it too.
  */
 function assignToVolumes(
-  { view, usage, volumes, now }: Round,
+  { view, usage, volumes, now }: RoundContext,
   requirements: Requirements,
   tasks: PendingTasks,
   limit: number,
@@ -238,7 +237,7 @@ function assignToVolumes(
     const needs = { ...requirements, data: besideNeighbours(view, task, volumes.nodesFor(task)) };
     const migrated = assignToPresetNode(usage, needs, {
       id: task.id,
-      nodeId: nodeInDocker(view, task) ?? "",
+      nodeId: originalDockerNode(view, task) ?? "",
     });
     const { placements, err } =
       typeof migrated === "string"
@@ -254,7 +253,7 @@ function assignToVolumes(
   return batch;
 }
 
-function refusal(task: TaskRecord, err: string): TaskAssignment {
+function failedAssignment(task: TaskRecord, err: string): TaskAssignment {
   return { taskId: task.id, nodeId: "", err, genericResources: [] };
 }
 

@@ -7,23 +7,23 @@ import { NodeInfo } from "./node-info.ts";
 import { requirementsOf } from "./requirements.ts";
 import { VolumePlacement } from "./volumes.ts";
 
-/** Free resources and ports are left out: they may be free when the service wakes. */
-const LASTING = filters.filter(({ name, stable }) => stable || name === "volume" || name === "disk");
+/** Excludes the resource and port filters, whose results may differ by the time the service wakes. */
+const PERSISTENT_FILTERS = filters.filter(({ name, stable }) => stable || name === "volume" || name === "disk");
 
-/** A sleeping service for which no node is left. */
+/** A sleeping service that no node could run. */
 export interface Stranded {
   service: Service;
-  /** As its task would give it. */
+  /** The scheduling error that its task would get. */
   reason: string;
   /** The nodes with its data. */
   nodeIds: string[];
 }
 
-const known = new WeakMap<StoreView, Map<string, Stranded>>();
+const cache = new WeakMap<StoreView, Map<string, Stranded>>();
 
-/** The sleeping services whose first task no node could run, by their ids. They have no task that would show it. */
+/** Finds sleeping services that no node could run, by service id. They have no pending task that would reveal this. */
 export function strandedSleepers(view: StoreView): Map<string, Stranded> {
-  return known.getOrInsertComputed(view, () => {
+  return cache.getOrInsertComputed(view, () => {
     const stranded = new Map<string, Stranded>();
     if (!hasSleepers(view)) return stranded;
     const infos = view.nodes().map((node) => new NodeInfo(node));
@@ -31,7 +31,7 @@ export function strandedSleepers(view: StoreView): Map<string, Stranded> {
     for (const service of view.services().filter((each) => isAsleep(view, each))) {
       const task = nextTask(service);
       const requirements = { ...requirementsOf(view, task.group), data: volumes.nodesFor(task) };
-      if (infos.some((info) => LASTING.every((filter) => filter.passes(requirements, info)))) continue;
+      if (infos.some((info) => PERSISTENT_FILTERS.every((filter) => filter.passes(requirements, info)))) continue;
       const nodeIds = [...(requirements.data?.ids ?? [])];
       stranded.set(service.id, { service, reason: noSuitableNode(requirements, infos), nodeIds });
     }

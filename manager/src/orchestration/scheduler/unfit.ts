@@ -6,25 +6,30 @@ import { constraintsOf } from "./requirements.ts";
 
 /** Why a global service or job has no task on any node. */
 export interface Unfit {
-  /** It is meant for nodes that cannot run it. Otherwise it waits for a node that meets its constraints, which is no fault. */
+  /**
+   * True if nodes match its constraints but not its platforms. Waiting for a node that matches the constraints is not an error.
+   */
   isFault: boolean;
   text: string;
 }
 
-/** Undefined if a node fits, also one that is down or drained, and for replicas: their tasks tell that themselves. */
+/**
+ * Returns undefined if any node fits, even a down or drained one, and for replicated services, whose pending tasks carry the
+ * error.
+ */
 export function unfitOf(view: StoreView, service: Service): Unfit | undefined {
   if (!isPerNode(service)) return undefined;
   const { task } = service.spec;
   const constraints = constraintsOf(task) ?? [];
-  const meant = view.nodes().filter((node) => !hasLeft(node) && constraints.every((c) => meets(node, c)));
-  if (meant.length === 0) {
+  const matching = view.nodes().filter((node) => !hasLeft(node) && constraints.every((c) => meets(node, c)));
+  if (matching.length === 0) {
     const text = `no node meets ${task.placement?.constraints.join(" and ")}`;
     return constraints.length > 0 ? { isFault: false, text } : undefined;
   }
   const needed = platformsOf(task);
   // a node that has not connected yet may turn out to fit
-  const present = meant.flatMap(({ description }) => description?.platform ?? []);
-  if (present.length < meant.length || present.some((each) => fitsPlatform(needed, each))) return undefined;
+  const present = matching.flatMap(({ description }) => description?.platform ?? []);
+  if (present.length < matching.length || present.some((each) => fitsPlatform(needed, each))) return undefined;
   const text = `no node fits: it needs ${platformsText(needed)}, and its nodes are ${platformsText(present)}`;
   return { isFault: true, text };
 }

@@ -1,7 +1,7 @@
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFinished, parseIp, type StoreView } from "../../../state/store/mod.ts";
 
-/** Who has an address of a network, in words; undefined if nobody. The auxiliary host `except` does not count. */
+/** Describes the owner of an address on a network; undefined if it is free. Ignores the auxiliary host `except`. */
 export function addressOwner(
   view: StoreView,
   networkId: string,

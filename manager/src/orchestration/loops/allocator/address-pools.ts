@@ -16,18 +16,18 @@ interface AddressPool {
   last: number;
 }
 
-/** Of the addresses that a network can give out. */
+/** Counts of a network's allocatable addresses. */
 interface Usage {
   used: number;
   total: number;
 }
 
-/** Early enough for an update that starts new tasks first, and for released addresses to rest. */
+/** The threshold leaves headroom for start-first updates, and avoids immediate reuse of released addresses. */
 export function isNearlyFull({ used, total }: Usage): boolean {
   return total > 0 && used >= 0.8 * total;
 }
 
-/** The number of addresses that a network can give out. */
+/** The number of allocatable addresses in a network. */
 export function sizeOf(network: Network): number {
   return countOf(spansOf(network));
 }
@@ -40,9 +40,9 @@ export class AddressPools {
 
   /** Updates the pools to the view. Addresses taken since the last call stay used only if the view contains them. */
   sync(view: StoreView, changed: ChangeSet): void {
-    const follows = !changed.full && changed.from === this.index;
+    const isIncremental = !changed.full && changed.from === this.index;
     this.index = view.index;
-    if (!follows) {
+    if (!isIncremental) {
       this.rebuild(view);
       return;
     }
@@ -115,11 +115,11 @@ export class AddressPools {
     for (const { virtualIps } of view.services()) {
       for (const vip of virtualIps) this.mark(vip.networkId, vip.address, true);
     }
-    let youngest = 0;
+    let newestCreatedAt = 0;
     for (const task of view.records()) {
       this.ofTask(task, true);
-      if (task.createdAt < youngest) continue;
-      youngest = task.createdAt;
+      if (task.createdAt < newestCreatedAt) continue;
+      newestCreatedAt = task.createdAt;
       task.taskNetworks.forEach(({ networkId }, n) => {
         this.poolOf(networkId).last = task.addressAt(n);
       });
@@ -170,13 +170,13 @@ interface Span {
   count: number;
 }
 
-/** The addresses of the network's subnets, or of the part `ipRange` of them, that a host can have. */
+/** The host addresses in the network's subnets, restricted to `ipRange` if it is set. */
 function spansOf(network: Network, ipRange = network.spec?.ipRange ?? ""): Span[] {
   if (network.subnet === "") return [];
   return rangesOf(network).flatMap((all) => {
     if (all.size > 30) return [];
     const range = parseCidr(ipRange) ?? all;
-    // the first and the last address of the subnet are those of the network and of broadcasts
+    // exclude the network and broadcast addresses
     const skipped = Number(range.base === all.base);
     const count = 2 ** (32 - range.size) - skipped - Number(lastOf(range) === lastOf(all));
     return [{ first: (range.base + skipped) | 0, count }];
@@ -187,7 +187,7 @@ function countOf(spans: Span[]): number {
   return spans.reduce((sum, { count }) => sum + count, 0);
 }
 
-/** -1 for an address of no span. */
+/** The address's index across all spans; -1 if none contains it. */
 function positionOf(spans: Span[], address: number): number {
   let before = 0;
   for (const { first, count } of spans) {

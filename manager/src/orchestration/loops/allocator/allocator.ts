@@ -42,16 +42,16 @@ export function allocator(): Loop {
   const pool = new AddressPools();
   return (view, changed) => {
     pool.sync(view, changed);
-    return { actions: new Round(view, pool).run(changed) };
+    return { actions: new AllocationRound(view, pool).run(changed) };
   };
 }
 
 /** One round of allocation; each step sees what the previous ones have allocated. */
-class Round {
+class AllocationRound {
   private readonly view: StoreView;
   private readonly pool: AddressPools;
   private readonly ports: PortPool;
-  /** Those that have a subnet, with what this round has given them. */
+  /** Networks that have a subnet, including this round's allocations. */
   private readonly networks = new Map<string, Network>();
   /** The networks that were nearly full in this round, with the second subnet if one was found. */
   private readonly grown = new Map<string, AllocateNetwork | undefined>();
@@ -168,16 +168,16 @@ class Round {
     return { kind: { $case: "allocateService", value: { serviceId: service.id, virtualIps, ports } } };
   }
 
-  /** The address that the service asks for on the network, if that is free, or is kept for it as an auxiliary one. */
+  /** The address that the service requests on the network, if it is free or reserved for the service as an auxiliary address. */
   private requested({ spec }: Service, networkId: string): string | undefined {
     const network = this.networks.get(networkId);
     if (!network) return undefined;
-    const kept = network.spec?.auxAddresses[spec.name];
+    const reserved = network.spec?.auxAddresses[spec.name];
     const addresses = factsIn(spec.labels).addresses.map((address) => toAllocate(network, address));
     const isUnused = (address: string) =>
       addressOwner(this.view, networkId, address, spec.name) === undefined;
     return addresses.find((address) =>
-      address === kept ? isUnused(address) : this.pool.claim(network, address),
+      address === reserved ? isUnused(address) : this.pool.claim(network, address),
     );
   }
 

@@ -21,15 +21,15 @@ function isAllocated(network: Network): boolean {
 }
 
 /**
- * Networks that are in clear although their option or the cluster's setting asks for encryption, once every node can encrypt. The
- * decision is final: a node that joins later and cannot encrypt gets no tasks on these networks.
+ * Enables encryption on networks whose option or cluster setting requests it, once every node supports it. This is
+ * irreversible: a node that joins later and cannot encrypt gets no tasks on these networks.
  */
 export function encryptNetworks(view: StoreView): AllocateNetwork[] {
   const isWanted = (network: Network) =>
     view.cluster().spec?.encryptTraffic || isEncryptionRequested(network);
-  const inClear = view.networks().filter((n) => isAllocated(n) && !n.encrypted && isWanted(n));
-  if (inClear.length === 0 || !view.nodes().every(canEncrypt)) return [];
-  return inClear.map(({ id, vni, subnet, gateway }) => ({
+  const unencrypted = view.networks().filter((n) => isAllocated(n) && !n.encrypted && isWanted(n));
+  if (unencrypted.length === 0 || !view.nodes().every(canEncrypt)) return [];
+  return unencrypted.map(({ id, vni, subnet, gateway }) => ({
     networkId: id,
     vni,
     subnet,
@@ -51,7 +51,7 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
   const priority = (n: Network) => (n.spec?.ingress ? 0 : 1);
   waiting.sort((a, b) => priority(a) - priority(b) || (a.meta?.version ?? 0) - (b.meta?.version ?? 0));
 
-  // Once the ingress network is encrypted, a new node that cannot encrypt does not keep others in clear.
+  // Once the ingress network is encrypted, new networks are too, even if a new node cannot encrypt.
   const encrypted =
     view.cluster().spec?.encryptTraffic === true &&
     (view.ingressNetwork()?.encrypted || view.nodes().every(canEncrypt));
@@ -74,12 +74,12 @@ export function mayGrow({ subnet, secondSubnet, spec }: Network): boolean {
   return subnet !== "" && !secondSubnet && !spec?.subnet;
 }
 
-/** A second subnet for one of `networks`, if there is room for it. */
+/** Finds a second subnet for `network` that overlaps none of `networks`; undefined if no address space is left. */
 export function secondSubnetFor(network: Network, networks: Network[], view: StoreView): string | undefined {
   const countOf = (subnet = ""): number => Number(parseRange(subnet)?.count ?? Number.POSITIVE_INFINITY);
-  // each address comes with one of IPv6
-  const room = countOf(network.spec?.subnet6) - countOf(network.subnet);
-  const range = freeSecondSubnet(view, networks.flatMap(rangesOf), room);
+  // each IPv4 address needs a matching IPv6 address
+  const ipv6Capacity = countOf(network.spec?.subnet6) - countOf(network.subnet);
+  const range = freeSecondSubnet(view, networks.flatMap(rangesOf), ipv6Capacity);
   return range && formatCidr(range);
 }
 

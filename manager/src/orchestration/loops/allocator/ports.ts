@@ -46,8 +46,8 @@ export class PortPool {
   }
 
   /**
-   * The default for a port: an existing one stays as it is. A new one serves IPv6, unless the service has ports from an earlier
-   * release, whose firewall rules may cover only IPv4. So no update or rollback opens those.
+   * Whether a port serves IPv6 by default. An existing port keeps its setting. A new port does, unless the service has ports
+   * from an earlier release: their firewall rules may cover only IPv4, so no update or rollback may expose them on IPv6.
    */
   private servesIpv6({ ports }: Service, port: PortConfig): boolean | undefined {
     const existing = ports.find(

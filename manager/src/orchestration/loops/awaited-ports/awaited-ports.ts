@@ -3,7 +3,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { findPortClash, type StoreView, withRequestedPorts } from "../../../state/store/mod.ts";
 import type { Loop } from "../loop.ts";
 
-/** Publishes the ports that services await from others of their stack, once those have released them. */
+/** Publishes a service's deferred ports once the other services of its stack have released them. */
 export const awaitedPorts: Loop = (view) => ({
   actions: view.services().flatMap((service) => publish(view, service) ?? []),
 });

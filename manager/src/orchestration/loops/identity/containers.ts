@@ -1,4 +1,4 @@
-// Which container a task restarts. The table is in docs/reference/service-policy.md.
+// Decides whether a task reuses its predecessor's container. The rules are in docs/reference/service-policy.md.
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deployedServices } from "@creel/shared/kinds/deployment";
 import { contextIn } from "@creel/shared/policy";
@@ -15,7 +15,10 @@ import { endedByItself, endedWithin } from "../restart-policy.ts";
 import { SlotFinder } from "../slots.ts";
 import { identityOf } from "./policy.ts";
 
-/** After so many failed restarts in a row, a file in the container may be the cause, such as a stale pid file. */
+/**
+ * After this many consecutive failed restarts the container is replaced, since a file in it (a stale pid file) may be the
+ * cause.
+ */
 const MAX_FAILED_RESTARTS = 2;
 /** Some servers load their whole application before they read their pid file. */
 const RESTART_PERIOD = 60_000;
@@ -41,9 +44,12 @@ export function containerSource(view: StoreView, task: TaskRecord): TaskRecord |
   return failures.length < MAX_FAILED_RESTARTS ? last : undefined;
 }
 
-/** The last tasks of the container that a slot has used last, oldest first. They decide whether it is restarted, so the history keeps them. */
+/**
+ * The latest tasks that ran in the slot's most recent container, oldest first. They decide whether it is reused, so the reaper
+ * retains them.
+ */
 export function lastRuns(slot: TaskRecord[]): TaskRecord[] {
-  // not by age: a task outlives the younger ones of a failed update
+  // ordered by stop time, since an old task outlives the newer tasks of a failed update
   const stoppedAt = (task: TaskRecord): number => task.stoppedBy?.at ?? Number.MAX_SAFE_INTEGER;
   const newest = slot
     .filter(({ containerId }) => containerId !== "")
@@ -60,7 +66,7 @@ function hasFailedToStart(task: TaskRecord): boolean {
   return endedByItself(task) && endedWithin(task, RESTART_PERIOD) && !wasKilled;
 }
 
-/** Whether a service in its `depends_on` was not up yet, as after a reboot. That explains a failure better than its files do. */
+/** Whether a `depends_on` service was not up yet, as after a reboot. That is a likelier cause of a failure than stale files. */
 function lackedDependency(view: StoreView, service: Service, task: TaskRecord): boolean {
   const { dependsOn = [] } = contextIn(deployedServices(view, stackOf(service)), service.spec.name) ?? {};
   return dependsOn.some(({ service: name, optional }) => {

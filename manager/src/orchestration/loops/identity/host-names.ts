@@ -1,4 +1,5 @@
-// The host names of replicas with data. Servers such as RabbitMQ and MongoDB store theirs, and need it to find their data again.
+// Stable host names for stateful replicas. Servers such as RabbitMQ and MongoDB store their host name, and need it to find
+// their data.
 
 import { KEPT_HOST_NAMES, nodesWithout } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -17,7 +18,7 @@ import { identityOf } from "./policy.ts";
 /** The host name of a container whose spec has none. */
 export const defaultHostname = (containerId: string): string => containerId.slice(0, 12);
 
-/** The spec that a task runs with. The name is not in the stored spec, where adding it would restart the service. */
+/** The task's spec with its stable host name. Adding the name to the stored spec would restart the service. */
 export function specWithHostname(
   view: StoreView,
   { serviceId, slot, nodeId, spec }: Pick<Task, "serviceId" | "slot" | "nodeId" | "spec">,
@@ -29,7 +30,10 @@ export function specWithHostname(
   return { ...spec, container: { ...spec.container, hostname } };
 }
 
-/** Records the names that a service's replicas have when it begins to keep them. These outlive the service, as its backups do. */
+/**
+ * Records the replicas' current host names when a service first needs stable ones. Like backups, these names outlive the
+ * service.
+ */
 export const hostNames: Loop = (view, changed) => {
   const records = view.of(HOST_NAMES);
   const services =

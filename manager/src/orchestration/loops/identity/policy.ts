@@ -5,7 +5,10 @@ import { type StoreView, stackOf } from "../../../state/store/mod.ts";
 
 const deployedStacks = new WeakMap<StoreView, Set<string>>();
 
-/** Whether `creel up` has deployed its stack. So a service keeps its identity while a profile or another file leaves it out. */
+/**
+ * Whether `creel up` has deployed the service's stack. Decided per stack, so that a service keeps its identity while a profile
+ * or another compose file omits it.
+ */
 export function isComposeService(view: StoreView, service: Service | undefined): boolean {
   const stack = stackOf(service);
   const list = (): Set<string> =>
@@ -18,7 +21,7 @@ export function isComposeService(view: StoreView, service: Service | undefined):
   return !!stack && deployedStacks.getOrInsertComputed(view, list).has(stack);
 }
 
-/** What the service's replicas keep from one task to the next. */
+/** Whether the service's replicas keep their container and host name across tasks. */
 export function identityOf(view: StoreView, service: Service): Identity {
   const context = isComposeService(view, service) ? { awaitedAs: [], looksOneOff: false } : undefined;
   return policyOf(service.spec, context).identity;

@@ -21,7 +21,7 @@ export function isActive(task: TaskRecord): boolean {
   return isWanted(task) && task.state !== TaskState.TASK_STATE_COMPLETE;
 }
 
-/** Whether the task's container may still run on a node that the managers can ask. */
+/** Whether the task's container may still be running on a node that is not down. */
 export function isUnderWay(view: StoreView, task: TaskRecord): boolean {
   return occupiesNode(task) && !isDown(view.node(task.nodeId));
 }
@@ -63,19 +63,21 @@ export function emptySlots(
     ([slot, tasks]) => Number(slot) < totalCompletions && tasks.some(isActive),
   );
   const empty: number[] = [];
-  const room = Math.min(
+  const limit = Math.min(
     maxConcurrent - active.length,
     roomForTasks(
       job,
       active.flatMap(([, tasks]) => tasks),
     ),
   );
-  for (let slot = 0; slot < totalCompletions && empty.length < room; slot++)
+  for (let slot = 0; slot < totalCompletions && empty.length < limit; slot++)
     if (isEmpty(slot)) empty.push(slot);
   return empty;
 }
 
-/** How the current run has ended: with the last task of a slot that has not completed, if there is one. Undefined while it goes on. */
+/**
+ * The result of the current run; undefined while it is in progress. `failed` is the last task of a slot that did not complete.
+ */
 export function endOfRun(
   view: StoreView,
   job: Service,
@@ -95,7 +97,7 @@ export function endOfRun(
  */
 function isBusyOrDone(job: Service, tasks: TaskRecord[], now: Millis): boolean {
   if (tasks.some((t) => isActive(t) || t.state === TaskState.TASK_STATE_COMPLETE)) return true;
-  // a task that a node has got may have done its work, whatever the managers have heard of it
+  // an assigned task may have done its work, even if its node never reported that
   if (runsOnce(job)) return tasks.some((t) => t.state >= TaskState.TASK_STATE_ASSIGNED);
   const last = tasks.at(-1);
   return last !== undefined && endedByItself(last) && !mayRestart(job, tasks, last, now);

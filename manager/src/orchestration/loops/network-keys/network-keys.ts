@@ -22,7 +22,7 @@ export const networkKeys: Loop = (view, changed, context) => {
   return { actions: [{ kind: { $case: "putCluster", value } }] };
 };
 
-/** Not before a network is encrypted: managers of a release without encryption would not store the key. */
+/** True only once a network can be encrypted: managers of a release without encryption would not store the key. */
 function needsKey(view: StoreView): boolean {
   const requested = view.networks().filter(isEncryptionRequested);
   return requested.some(({ encrypted }) => encrypted || view.nodes().every(canEncrypt));
@@ -45,11 +45,11 @@ function rotated(keys: NetworkKey[], view: StoreView, { now, newSecret }: LoopCo
 }
 
 function stillUsed(keys: NetworkKey[], view: StoreView): NetworkKey[] {
-  const isAway = (id: string): boolean => {
+  const isOffline = (id: string): boolean => {
     const node = view.node(id);
     return node !== undefined && !isReady(node);
   };
   return keys
-    .map((key) => ({ ...key, nodeIds: key.nodeIds.filter(isAway) }))
+    .map((key) => ({ ...key, nodeIds: key.nodeIds.filter(isOffline) }))
     .filter(({ nodeIds }, index) => nodeIds.length > 0 || index === keys.length - 1);
 }

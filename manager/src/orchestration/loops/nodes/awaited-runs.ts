@@ -10,8 +10,8 @@ const NODE_TIMEOUT_MS = 10 * 60_000;
 const BEFORE_NEXT_RUN_MS = 1_000;
 
 /**
- * Until when a task on a node that is down stays wanted. That is only for a scheduled run that nothing would replace: giving it up
- * ends the run as failed, although it may be doing its work.
+ * How long to keep a task on a down node before stopping it; 0 for no wait. Applies only to a scheduled run that would not be
+ * retried: abandoning it fails the run, although it may still be working.
  */
 export function awaitedUntil(view: StoreView, node: Node, task: TaskRecord): Millis {
   const job = view.service(task.serviceId);

@@ -133,7 +133,7 @@ function orphan(view: StoreView, node: Node, now: Millis): Action[] {
   }));
 }
 
-/** Stops the tasks of a node; a running replica once its replacement runs on another node. */
+/** Evicts tasks from a node. A running replica stops only once its replacement on another node is ready or has failed. */
 function moveTasks(
   view: StoreView,
   finder: SlotFinder,

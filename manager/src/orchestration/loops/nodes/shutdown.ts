@@ -1,4 +1,4 @@
-// What happens to the tasks of a node that has announced its shutdown.
+// Handling of the tasks on a node that has announced its shutdown.
 
 import type { Millis } from "@creel/shared";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";

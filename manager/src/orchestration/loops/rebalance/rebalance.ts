@@ -22,7 +22,7 @@ import { updateSettings } from "../updater/settings.ts";
 export const rebalance: Loop = (view, _, context) => {
   const current = view.cluster().rebalance;
   if (!current) return { actions: [] };
-  const round = new Round(view, context);
+  const round = new RebalanceRound(view, context);
   const remaining = current.moves.filter((move) => round.advance(move));
   const actions = round.actions();
   if (remaining.length < current.moves.length) {
@@ -32,7 +32,7 @@ export const rebalance: Loop = (view, _, context) => {
   return round.wakeAt === undefined ? { actions } : { actions, wakeAt: round.wakeAt };
 };
 
-class Round {
+class RebalanceRound {
   wakeAt: Millis | undefined;
   private readonly view: StoreView;
   private readonly context: LoopContext;

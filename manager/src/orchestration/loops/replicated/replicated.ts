@@ -20,12 +20,12 @@ import { slotsOf } from "../slots.ts";
 
 /** Keeps as many slots filled as the service has replicas. */
 export function replicated(): Loop {
-  /** The services whose empty slots wait for other tasks to run. */
-  const heldBack = new Set<string>();
+  /** Services that still have empty slots because they reached their limit of pending tasks. */
+  const throttled = new Set<string>();
   return (view, changed, context) => {
     const ids = servicesToReconcile(view, changed);
-    const progressed = heldBack.size > 0 ? changedServices(view, changed) : new Set<string>();
-    for (const id of heldBack) {
+    const progressed = throttled.size > 0 ? changedServices(view, changed) : new Set<string>();
+    for (const id of throttled) {
       const service = progressed.has(id) && view.service(id);
       if (service && roomForTasks(service, view.recordsOfService(id)) >= maxWaitingTasks(service) / 2)
         ids.add(id);
@@ -33,14 +33,14 @@ export function replicated(): Loop {
     const actions: Action[] = [];
     for (const id of ids) {
       const service = view.service(id);
-      heldBack.delete(id);
-      if (service && isReplicated(service)) append(actions, reconcile(view, service, context, heldBack));
+      throttled.delete(id);
+      if (service && isReplicated(service)) append(actions, reconcile(view, service, context, throttled));
     }
     return { actions };
   };
 }
 
-function reconcile(view: StoreView, service: Service, context: LoopContext, heldBack: Set<string>): Action[] {
+function reconcile(view: StoreView, service: Service, context: LoopContext, throttled: Set<string>): Action[] {
   if (isAsleep(view, service)) return stopForSleep(view, service);
   const replicas = wantedReplicas(view, service);
   const filled = new Map<number, TaskRecord[]>();
@@ -56,10 +56,10 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
       empty,
       Math.min(replicas - filled.size, roomForTasks(service, view.recordsOfService(service.id))),
     );
-    if (filled.size + slots.length < replicas) heldBack.add(service.id);
+    if (filled.size + slots.length < replicas) throttled.add(service.id);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
   }
-  // members are known to each other by their numbers, so the last ones go
+  // members address each other by slot number, so remove the highest slots
   const pick = hasMembers(service) ? lastSlots : pickSurplus;
   const surplus = filled.size > replicas ? pick(filled, filled.size - replicas, service) : [];
   const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
@@ -99,7 +99,7 @@ function isFilled(service: Service, slot: TaskRecord[], now: Millis): boolean {
   );
 }
 
-/** The slots whose tasks were lost with their nodes, which may come back; then the lowest free numbers. */
+/** Picks the slots to fill: first those whose tasks were lost with a node that may return, then the lowest free numbers. */
 function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]>, count: number): number[] {
   const isLost = (task: TaskRecord | undefined) =>
     task?.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
@@ -118,12 +118,12 @@ function lastSlots(filled: Map<number, TaskRecord[]>, count: number): number[] {
  * Slots to remove: first those that do not run or serve, then those on the nodes with most tasks of the service, newest first.
  */
 function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: Service): number[] {
-  const dead = new Set(
+  const notServing = new Set(
     portFaults(service, [...filled.values()].flat().filter(isRunning)).map(({ task }) => task),
   );
   const perNode = new Map<string, number>();
   const ranked = [...filled]
-    .map(([slot, tasks]) => ({ slot, running: tasks.find((task) => isRunning(task) && !dead.has(task)) }))
+    .map(([slot, tasks]) => ({ slot, running: tasks.find((task) => isRunning(task) && !notServing.has(task)) }))
     .sort((a, b) => a.slot - b.slot)
     .map(({ slot, running }) => {
       const rank = running ? (perNode.get(running.nodeId) ?? 0) + 1 : 0;
@@ -134,7 +134,10 @@ function pickSurplus(filled: Map<number, TaskRecord[]>, count: number, service: 
   return ranked.slice(0, count).map(({ slot }) => slot);
 }
 
-/** Redundant running tasks of a slot, left when a drain is cancelled after the replacement has started. Those of other versions are the updater's. */
+/**
+ * Redundant running tasks of a slot, left when a drain is cancelled after the replacement has started. The updater handles
+ * tasks that differ in version.
+ */
 function duplicates(view: StoreView, filled: Map<number, TaskRecord[]>): string[] {
   const ids: string[] = [];
   for (const tasks of filled.values()) {

@@ -36,10 +36,10 @@ export const restart: Loop = (view, changed, context) => {
   const finder = new SlotFinder(view);
   const actions = endedTasks(view, changed).flatMap((task) => replace(view, finder, task, context));
   const waiting = waitingTasks(view, finder, context.now);
-  const overtaken = new Set(waiting.ready.flatMap((task) => overtakenBy(view, finder, task)));
-  const starting = waiting.ready.map(({ id }) => id).filter((id) => !overtaken.has(id));
+  const superseded = new Set(waiting.ready.flatMap((task) => supersededBy(view, finder, task)));
+  const starting = waiting.ready.map(({ id }) => id).filter((id) => !superseded.has(id));
   actions.push(
-    ...setDesiredState([...overtaken], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
+    ...setDesiredState([...superseded], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
     ...setDesiredState(starting, TaskState.TASK_STATE_RUNNING),
     ...setDesiredState(waiting.surplus, TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_SURPLUS)),
   );
@@ -108,25 +108,25 @@ function waitingTasks(view: StoreView, finder: SlotFinder, now: Millis) {
 }
 
 /**
- * The ids of the tasks that a task has not waited for, as they have no node that could run them. Unless versions may overlap,
- * they must not start later: a node lets tasks that are both wanted share a volume.
+ * The ids of earlier live tasks that `task` did not wait for, because they have no node that could run them. Unless versions
+ * may overlap, they must never start: a node lets two wanted tasks share a volume.
  */
-function overtakenBy(view: StoreView, finder: SlotFinder, task: TaskRecord): string[] {
+function supersededBy(view: StoreView, finder: SlotFinder, task: TaskRecord): string[] {
   const service = view.service(task.serviceId)!;
   if (isFinished(task) || updateSettings(service, updatePlanOf(view, service)).startFirst) return [];
-  return aheadOf(finder, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
+  return predecessorsOf(finder, service, task).flatMap((other) => (isLive(other) ? [other.id] : []));
 }
 
-/** The tasks that have their turn before a waiting one. Age is not enough: creation times tie while the leader's clock is behind. */
-function aheadOf(finder: SlotFinder, service: Service, task: TaskRecord): TaskRecord[] {
+/**
+ * The tasks that precede a waiting task in its slot. Age is not enough: creation times tie while the leader's clock is behind.
+ */
+function predecessorsOf(finder: SlotFinder, service: Service, task: TaskRecord): TaskRecord[] {
   return finder
     .slotOf(service, task)
     .filter((other) => byAge(other, task) < 0 || other.desiredState > TaskState.TASK_STATE_READY);
 }
 
-/**
- * Whether the previous task of the slot stays: a rollback has kept it after its replacement failed, or its node suits it again.
- */
+/** Whether a waiting task is unnecessary because its predecessor stays: a rollback kept it, or its node is suitable again. */
 function isSurplus(view: StoreView, finder: SlotFinder, task: TaskRecord): boolean {
   const service = view.service(task.serviceId);
   if (!service || !MAY_BE_SURPLUS.has(task.madeBy?.kind)) return false;
@@ -136,7 +136,7 @@ function isSurplus(view: StoreView, finder: SlotFinder, task: TaskRecord): boole
     other.specVersion === task.specVersion &&
     !isUnavailable(view.node(other.nodeId)) &&
     fitsSpec(other.spec, view.node(other.nodeId)!);
-  return aheadOf(finder, service, task).some(isActive);
+  return predecessorsOf(finder, service, task).some(isActive);
 }
 
 /** When a waiting task may start; infinite while another task of its slot has to run instead. */
@@ -146,7 +146,7 @@ export function startTimeOf(view: StoreView, finder: SlotFinder, task: TaskRecor
   let at = task.createdAt + restartDelay(service, task);
   if (isFinished(task)) return at;
   const { startFirst } = updateSettings(service, updatePlanOf(view, service));
-  for (const other of aheadOf(finder, service, task)) {
+  for (const other of predecessorsOf(finder, service, task)) {
     if (isLive(other) && [task.specVersion, service.specVersion].includes(other.specVersion))
       return Number.POSITIVE_INFINITY;
     if (isFinished(other) || other.state < TaskState.TASK_STATE_ASSIGNED || isDown(view.node(other.nodeId)))

@@ -17,24 +17,24 @@ import { backendTasks } from "../lost-tasks.ts";
 import { byAge, SlotFinder } from "../slots.ts";
 
 /**
- * Lets the tasks of a node that was down go on, unless another node has got their slots. The dispatcher sends the node no
- * assignments until this loop has decided, so its agent never hears that they were to stop.
+ * Resumes the surviving tasks of a node that reconnects after being down, unless another node has taken over their slots. The
+ * dispatcher withholds the node's assignments until this loop has decided, so its agent never sees the stop.
  */
 export const returns: Loop = (view, changed, { now }) => {
   const finder = new SlotFinder(view);
   const actions: Action[] = [];
-  let isEarly = false;
+  let isDeferred = false;
   for (const node of view.nodes()) {
     const ids = node.status?.survivors?.taskIds;
     if (!ids) continue;
-    // other loops fill the slots of tasks that have just been stopped in this very round
+    // wait a round: other loops are about to fill the slots of tasks that were just stopped
     if (changed.full || ids.some((id) => changed.tasks.has(id))) {
-      isEarly = true;
+      isDeferred = true;
       continue;
     }
     const resumed = ids.flatMap((id) => {
       const task = view.record(id);
-      const replacements = task && mayGoOn(view, node, task) && waitingReplacements(view, finder, task);
+      const replacements = task && mayResume(view, node, task) && waitingReplacements(view, finder, task);
       return replacements ? [{ id, replacements }] : [];
     });
     const value = {
@@ -45,11 +45,11 @@ export const returns: Loop = (view, changed, { now }) => {
     };
     actions.push({ kind: { $case: "resumeTasks", value } });
   }
-  return isEarly ? { actions, wakeAt: now + 1 } : { actions };
+  return isDeferred ? { actions, wakeAt: now + 1 } : { actions };
 };
 
 /** Whether the loss of the node was the only reason to stop the task, and there has been no other since. */
-function mayGoOn(view: StoreView, node: Node, task: TaskRecord): boolean {
+function mayResume(view: StoreView, node: Node, task: TaskRecord): boolean {
   const service = view.service(task.serviceId);
   if (!service || isFinished(task) || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return false;
   if (task.stoppedBy?.kind !== CauseKind.CAUSE_NODE_DOWN || isDrained(node)) return false;
@@ -57,7 +57,7 @@ function mayGoOn(view: StoreView, node: Node, task: TaskRecord): boolean {
   return isCurrent && fitsSpec(task.spec, node) && suitsData(view, task);
 }
 
-/** The replacements to stop if the task resumes; undefined if the slot is not the task's to take back. */
+/** The replacements to stop if the task resumes; undefined if the task cannot reclaim its slot. */
 function waitingReplacements(
   view: StoreView,
   finder: SlotFinder,
@@ -65,14 +65,14 @@ function waitingReplacements(
 ): TaskRecord[] | undefined {
   const service = view.service(task.serviceId);
   if (!service) return undefined;
-  const rivals = finder
+  const competitors = finder
     .slotOf(service, task)
     .filter((other) => other !== task && (isWanted(other) || byAge(other, task) > 0));
-  const assigned = rivals.filter(({ state }) => state >= TaskState.TASK_STATE_ASSIGNED);
+  const assigned = competitors.filter(({ state }) => state >= TaskState.TASK_STATE_ASSIGNED);
   if (assigned.some(({ nodeId }) => nodeId === task.nodeId)) return undefined;
   // stopping a task that gets the traffic would leave a gap until its replacement is ready
   if (assigned.length > 0 && !backendTasks(view, service).includes(task)) return undefined;
-  const waiting = rivals.filter(isWanted);
+  const waiting = competitors.filter(isWanted);
   // a numbered slot without a wanted task is not needed any more, or may get one in this round
   return waiting.length > 0 || isPerNode(service) ? waiting : undefined;
 }

@@ -18,38 +18,38 @@ import { replacementState } from "../handover.ts";
 import type { Loop } from "../loop.ts";
 
 const DEFAULT_SPREAD_AFTER_MS = 5 * 60_000;
-/** Of one attempt. */
+/** Per attempt. */
 const MAX_MOVES = 1_000;
-const DISPLACING: ReadonlySet<CauseKind | undefined> = new Set([
+const DISPLACING_CAUSES: ReadonlySet<CauseKind | undefined> = new Set([
   CauseKind.CAUSE_NODE_DOWN,
   CauseKind.CAUSE_NODE_DRAINED,
 ]);
 
 /**
- * Starts a rebalance of the services that the absence of a node has gathered on the others, once the nodes are steady. A service may
- * be busy then, or its moves may fail: so it looks again, each time twice as late.
+ * Rebalances services whose replicas were displaced by a node outage or drain, once the nodes have been stable for a while.
+ * Retries with exponential backoff, since a service may be busy or its moves may fail.
  */
 export function spread(): Loop {
   let steadySince: Millis = 0;
   let attempts = 0;
   return (view, changed, { now }) => {
-    if (isUnsteady(changed)) [steadySince, attempts] = [now, 0];
+    if (hasNodeChurn(changed)) [steadySince, attempts] = [now, 0];
     const { spec, rebalance } = view.cluster();
     const after = spec?.spreadAfter ?? DEFAULT_SPREAD_AFTER_MS;
     if (!spec || after === 0) return { actions: [] };
     const dueAt = () => steadySince + backoff(after, Number.POSITIVE_INFINITY, attempts + 1);
     if (now < dueAt()) return { actions: [], wakeAt: dueAt() };
-    // the end of either is a change, which brings another round
-    if (rebalance || hasNodeHalfThere(view)) return { actions: [] };
+    // no timer is needed: the end of either condition changes the store
+    if (rebalance || hasPartiallyReachableNode(view)) return { actions: [] };
     while (dueAt() <= now) attempts++;
-    const gathered = view.services().filter((service) => isGathered(view, service));
-    const moves = planSpreading(view, new Set(gathered.map(({ id }) => id)), MAX_MOVES, now);
+    const displaced = view.services().filter((service) => needsSpreading(view, service));
+    const moves = planSpreading(view, new Set(displaced.map(({ id }) => id)), MAX_MOVES, now);
     const start = { $case: "setRebalance", value: { rebalance: { moves, startedAt: now } } } as const;
     return { actions: moves.length > 0 ? [{ kind: start }] : [], wakeAt: dueAt() };
   };
 }
 
-function isUnsteady(changed: ChangeSet): boolean {
+function hasNodeChurn(changed: ChangeSet): boolean {
   const differs = ({ before, after }: Change<Node>) =>
     before?.status?.state !== after?.status?.state ||
     before?.spec?.availability !== after?.spec?.availability;
@@ -60,18 +60,18 @@ function isUnsteady(changed: ChangeSet): boolean {
   );
 }
 
-function hasNodeHalfThere(view: StoreView): boolean {
+function hasPartiallyReachableNode(view: StoreView): boolean {
   return view
     .of(NODE_TROUBLES)
     .list()
     .some(({ id, confirmed }) => confirmed && isReady(view.node(id)));
 }
 
-/** Whether all replicas run, some have had to leave a node since the last update, and each can move without a gap. */
-function isGathered(view: StoreView, service: Service): boolean {
+/** Whether all replicas run, some were displaced since the last update, and each can move without downtime. */
+function needsSpreading(view: StoreView, service: Service): boolean {
   if (!isReplicated(service) || replacementState(service) !== TaskState.TASK_STATE_RUNNING) return false;
   const { task, endpoint } = service.spec ?? {};
-  // clients know a port of the host by its node
+  // clients reach a host port at a specific node
   if (task?.hostNetwork || endpoint?.ports.some(({ publishMode }) => publishMode === "host")) return false;
   if (sharesNamespaces(view, service) || currentDeployment(view, stackOf(service))) return false;
   const tasks = view.recordsOfService(service.id);
@@ -80,12 +80,12 @@ function isGathered(view: StoreView, service: Service): boolean {
     wanted.length > 1 &&
     wanted.every(({ state, err }) => state === TaskState.TASK_STATE_RUNNING && err === "") &&
     tasks.some(
-      ({ specVersion, madeBy }) => specVersion === service.specVersion && DISPLACING.has(madeBy?.kind),
+      ({ specVersion, madeBy }) => specVersion === service.specVersion && DISPLACING_CAUSES.has(madeBy?.kind),
     )
   );
 }
 
-/** Tasks that share namespaces end together. */
+/** Tasks that share namespaces stop together. */
 function sharesNamespaces(view: StoreView, service: Service): boolean {
   const joins = ({ spec }: Service) => joinedServices(spec?.task?.container);
   const name = service.spec?.name ?? "";

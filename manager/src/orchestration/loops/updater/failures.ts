@@ -1,4 +1,3 @@
-// What makes an update fail.
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { readyTasks } from "../../../state/feature-state/mod.ts";
@@ -6,10 +5,10 @@ import { hasMembers, isLive, type StoreView, type TaskRecord } from "../../../st
 import { newCause, setDesiredState } from "../actions.ts";
 import { updateSettings } from "./settings.ts";
 
-/** The task for which an update fails. */
+/** The task failure that fails an update. */
 export interface Failure {
   task: Pick<TaskRecord, "id" | "err">;
-  /** What is wrong, to follow the task's name; absent if it has ended. */
+  /** A description to append to the task's name; absent if the task exited. */
   text?: string | undefined;
   /** Why it does not serve a port, if that is the failure. */
   obstacle?: string;
@@ -29,9 +28,11 @@ export function exceedsFailureRatio(service: Service, failedSlots: number, slots
   return failedSlots / slots > updateSettings(service).maxFailureRatio;
 }
 
-/** Stops new tasks, provided that old ones are ready: all, or only those that are not cleared. */
+/**
+ * Stops new tasks, provided that old ones are ready. `which` selects all new tasks, or only those not yet cleared for traffic.
+ */
 export function withdraw(view: StoreView, service: Service, which: "all" | "withheld"): Action[] {
-  // they would be missing together; the rollback takes them in turns
+  // members must not stop together; the rollback replaces them one at a time
   if (hasMembers(service)) return [];
   const { old, withheld } = readyTasks(view, service);
   if (old.length === 0) return [];

@@ -28,9 +28,9 @@ import {
 } from "../../../state/store/mod.ts";
 import { updateSettings } from "./settings.ts";
 
-const OPENING_MS = { outage: 10_000, elsewhere: 45_000, slow: 5 * 60_000 };
+const PORT_TIMEOUT_MS = { outage: 10_000, elsewhere: 45_000, slow: 5 * 60_000 };
 /** A start may take this many times as long as the old version's. */
-const OLD_STARTS = 3;
+const START_TIME_FACTOR = 3;
 
 /** A port for which an update waits. */
 export interface AwaitedPort {
@@ -42,7 +42,7 @@ export interface AwaitedPort {
   until: Millis;
 }
 
-/** What keeps started tasks of the current version from replacing old ones, the earliest deadline first. */
+/** The ports that new tasks must serve before they replace old ones, earliest deadline first. */
 export function awaitedPorts(view: StoreView, service: Service): AwaitedPort[] {
   const { updateStatus: status, specVersion } = service;
   const tasks = view.recordsOfService(service.id);
@@ -55,17 +55,17 @@ export function awaitedPorts(view: StoreView, service: Service): AwaitedPort[] {
   return tasks
     .filter((task) => isNew(task) && isLive(task))
     .flatMap((task): AwaitedPort[] => {
-      const faults = isGuarded
-        ? portRegressions(service, old, task).filter((fault) => !isStandby(fault, old, running))
+      const regressions = isGuarded
+        ? portRegressions(service, old, task).filter((regression) => !isStandby(regression, old, running))
         : [];
-      if (faults.length === 0) return unanswered(service, task, old.length > 0 && running.length === 0);
-      return faults.map((fault) => {
-        const isDown = !running.some((each) => mayServePort(each, isNew(each) ? fault.port : fault.oldPort));
+      if (regressions.length === 0) return unresponsivePorts(service, task, old.length > 0 && running.length === 0);
+      return regressions.map((regression) => {
+        const isDown = !running.some((each) => mayServePort(each, isNew(each) ? regression.port : regression.oldPort));
         return {
           task,
-          obstacle: `it ${conditionText(fault)}`,
+          obstacle: `it ${conditionText(regression)}`,
           isDown,
-          until: deadlineOf(service, fault, old, isDown),
+          until: deadlineOf(service, regression, old, isDown),
         };
       });
     })
@@ -81,7 +81,10 @@ export function mustRestore(view: StoreView, service: Service): boolean {
   );
 }
 
-/** Whether a task with no old version to compare listens elsewhere. A port that its image exposes may yet be opened. */
+/**
+ * Whether a task that has no old version to compare with listens on the wrong port or address. A port that its image exposes
+ * may still be opened.
+ */
 export function listensElsewhere(service: Service, task: TaskRecord): boolean {
   return portFaults(service, [task]).some(
     ({ port, mayBeStarting }) =>
@@ -90,7 +93,10 @@ export function listensElsewhere(service: Service, task: TaskRecord): boolean {
   );
 }
 
-/** By `--force`, by a deployment that has skipped or passed its probation, or by the failure action `continue`. */
+/**
+ * Whether the guard is bypassed: by `--force`, by a deployment that skipped or passed its probation, or by the failure action
+ * `continue`.
+ */
 function isForced(view: StoreView, service: Service): boolean {
   const { spec, previousSpec = spec, updateStatus } = service;
   if (updateSettings(service).failureAction === "continue") return true;
@@ -99,37 +105,37 @@ function isForced(view: StoreView, service: Service): boolean {
   return !updateStatus?.restart && spec.task.forceUpdate > previousSpec.task.forceUpdate;
 }
 
-/** Of some services only the active replica listens. The old version shows that. */
+/** Detects an active/standby service, where only the active replica listens, from the behavior of the old version. */
 function isStandby({ port, mayBeStarting }: PortFault, old: TaskRecord[], running: TaskRecord[]): boolean {
   const before = new Set(old.map((task) => portCondition(task, port)));
   const isServed = running.some((task) => portCondition(task, port) === "serving");
   return mayBeStarting && isServed && before.has("serving") && before.has("closed");
 }
 
-/** A task that does not respond on its route, where listeners cannot be compared or do not explain it. */
-function unanswered(service: Service, task: TaskRecord, isDown: boolean): AwaitedPort[] {
+/** Covers a task that does not respond on its route, when its listeners cannot be compared or show no regression. */
+function unresponsivePorts(service: Service, task: TaskRecord, isDown: boolean): AwaitedPort[] {
   if (errorCodeOf(task) !== "unreachable") return [];
-  const limit = extended(service, OPENING_MS[isMisdirected(task) ? "elsewhere" : "slow"]);
+  const limit = extendTimeout(service, PORT_TIMEOUT_MS[isMisdirected(task) ? "elsewhere" : "slow"]);
   return [{ task, obstacle: task.err, isDown, until: task.updatedAt + limit }];
 }
 
-function deadlineOf(service: Service, fault: PortRegression, old: TaskRecord[], isDown: boolean): Millis {
-  const { task, port, oldPort, mayBeStarting } = fault;
-  // the times count from when the health check passed
+function deadlineOf(service: Service, regression: PortRegression, old: TaskRecord[], isDown: boolean): Millis {
+  const { task, port, oldPort, mayBeStarting } = regression;
+  // these durations start when the health check passes, so they are comparable only with the same check
   const seconds = old
     .filter(({ spec }) => isDeepStrictEqual(spec.container.healthcheck, task.spec.container.healthcheck))
     .flatMap((each) => secondsToOpen(each, oldPort) ?? []);
-  const allowance = OLD_STARTS * maxOf(seconds, 0) * 1000;
-  const limit = OPENING_MS[isDown && seconds.length > 0 ? "outage" : "elsewhere"];
-  const settled = task.updatedAt + extended(service, limit + allowance);
+  const allowance = START_TIME_FACTOR * maxOf(seconds, 0) * 1000;
+  const limit = PORT_TIMEOUT_MS[isDown && seconds.length > 0 ? "outage" : "elsewhere"];
+  const settled = task.updatedAt + extendTimeout(service, limit + allowance);
   if (portCondition(task, port) === "stopped") return settled;
   const latest =
-    (task.runningSince || task.updatedAt) + extended(service, Math.max(OPENING_MS.slow, allowance));
+    (task.runningSince || task.updatedAt) + extendTimeout(service, Math.max(PORT_TIMEOUT_MS.slow, allowance));
   return mayBeStarting ? latest : Math.min(settled, latest);
 }
 
-/** Adds what the user has said about the time that a start takes. */
-function extended(service: Service, limit: Millis): Millis {
+/** Extends a timeout by the health check's start period, and to at least the update's `monitor` period. */
+function extendTimeout(service: Service, limit: Millis): Millis {
   const startPeriod = (service.spec.task.container.healthcheck?.startPeriodNanos ?? 0) / 1e6;
   return Math.max(limit + startPeriod, updateSettings(service).monitor);
 }

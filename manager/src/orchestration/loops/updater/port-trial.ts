@@ -1,4 +1,5 @@
-// Pointing a route or published port elsewhere replaces no task, so the update is judged by the tasks that it keeps.
+// Changing the target port of a route or published port replaces no task. A port trial checks that the existing tasks serve the
+// new port.
 
 import type { Millis } from "@creel/shared";
 import {
@@ -28,17 +29,17 @@ export function withPortTrial(
   status: UpdateStatus | undefined,
 ): UpdateStatus | undefined {
   const tasks = view.recordsOfService(service.id).filter((task) => acceptsTraffic(task) && task.listeners);
-  // what has not passed is tried again by any further update
-  const open = service.updateStatus?.portTrial?.ports ?? [];
+  // ports that have not passed carry over to the next update
+  const pending = service.updateStatus?.portTrial?.ports ?? [];
   const known = routePorts(service.spec);
-  const ports = routePorts(next).filter((port) => open.includes(port) || !known.includes(port));
+  const ports = routePorts(next).filter((port) => pending.includes(port) || !known.includes(port));
   // unlike a route, a published port may be unused, so it only has to work if it did
   for (const { from, to } of next.update?.failureAction === "continue"
     ? []
     : targetChanges(service.spec, next)) {
     if (from === undefined) continue;
     const hasMoved = from !== to && tasks.some((task) => portCondition(task, from) === "serving");
-    if (hasMoved || open.includes(from)) ports.push(to);
+    if (hasMoved || pending.includes(from)) ports.push(to);
   }
   if (ports.length === 0 || tasks.length === 0) return status;
   return {
@@ -51,7 +52,7 @@ export function withPortTrial(
 const routePorts = (spec: ServiceSpec): number[] =>
   policyOf(spec).routes.flatMap(({ redirect, port }) => (redirect === "" ? port : []));
 
-/** A port of the trial that none of the kept tasks serves. */
+/** Returns a failure if no existing task serves one of the trial's ports. */
 export function failureOfTrial(view: StoreView, service: Service): Failure | undefined {
   const { portTrial, startedAt = 0 } = service.updateStatus ?? {};
   if (!portTrial) return undefined;
@@ -72,7 +73,7 @@ export function failureOfTrial(view: StoreView, service: Service): Failure | und
   return { ...portFailure(task, `it ${conditionText({ task, port })}`), isKept: true, mustRestore };
 }
 
-/** For an update that is over, or goes back: nothing is left to try. */
+/** Clears the trial's pending ports, for an update that has completed or is rolling back. */
 export function withoutOpenPorts(status: UpdateStatus): UpdateStatus {
   return status.portTrial ? { ...status, portTrial: { ...status.portTrial, ports: [] } } : status;
 }

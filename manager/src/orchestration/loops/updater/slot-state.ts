@@ -14,7 +14,7 @@ import type { SlotKey } from "../slots.ts";
 import type { AwaitedPort } from "./port-guard.ts";
 import type { UpdateSettings } from "./settings.ts";
 
-/** The update goes on with other slots after a new task has had no suitable node for so long. */
+/** The update moves on to other slots after a new task has been unschedulable for this long. */
 const UNPLACED_TIMEOUT = 5_000;
 
 /** The progress of the update in one slot. */
@@ -24,19 +24,19 @@ export interface SlotState {
   old: TaskRecord[];
   /** The wanted task of the current spec version. */
   replacement: TaskRecord | undefined;
-  /** Whether that runs, and has passed the comparison with the old version if there is one. */
+  /** Whether the replacement is running, serves its ports and, in a supervised update, is cleared for traffic. */
   isReplaced: boolean;
-  /** A port that it has yet to serve. */
+  /** A port that the replacement does not serve yet. */
   awaited: AwaitedPort | undefined;
-  /** The first task created since the start of the update that ended without being stopped; a recycled worker comes last. */
+  /** The first task created during the update that exited on its own; a recycled worker only if there is no other. */
   ended: TaskRecord | undefined;
   /** Until when the update waits for a new task that no node can run; infinite unless that is the case. */
   unplacedUntil: Millis;
-  /** The same for one that cannot be reached. A supervisor has its own timeout. */
+  /** The corresponding deadline for an unreachable task. Infinite in a supervised update, which has its own timeout. */
   unreachableUntil: Millis;
 }
 
-/** What the slots of an update have in common. */
+/** State shared by all slots of an update. */
 export interface Update {
   service: Service;
   since: Millis;
@@ -56,7 +56,7 @@ export function readSlot(
   if (!tasks.some(isWanted)) return undefined;
   const current = tasks.filter((t) => t.specVersion === service.specVersion);
   const replacement = current.findLast((t) => isWanted(t));
-  const ends = current.filter((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since);
+  const exited = current.filter((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since);
   const awaited = replacement && awaitedPorts.get(replacement)?.[0];
   return {
     key,
@@ -65,7 +65,7 @@ export function readSlot(
     isReplaced:
       replacement?.state === TaskState.TASK_STATE_RUNNING && (cleared?.has(replacement) ?? true) && !awaited,
     awaited,
-    ended: ends.find((t) => !isRecycled(service, t)) ?? ends[0],
+    ended: exited.find((t) => !isRecycled(service, t)) ?? exited[0],
     unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
     unreachableUntil: awaited && !cleared ? awaited.until : Number.POSITIVE_INFINITY,
   };
@@ -117,8 +117,8 @@ export function hasFailedUpdate({ ended }: SlotState, monitor: Millis): boolean 
 }
 
 /**
- * Whether the old tasks can be stopped: when the new task's image is pulled (stop-first) or when it runs (start-first).
- * With stop-first they also stop if no node has room for the new task beside them.
+ * Whether the old tasks can be stopped: when the new task's image is pulled (stop-first) or when it runs (start-first). With
+ * stop-first they also stop if no node has capacity for the new task while they run.
  */
 export function mayStopOld(slot: SlotState, { startFirst, keepsOld }: UpdateSettings): boolean {
   const replacement = slot.replacement;

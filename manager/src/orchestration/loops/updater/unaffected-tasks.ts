@@ -45,7 +45,7 @@ function canKeepNode(view: StoreView, service: Service, task: TaskRecord): boole
 
 function isSame({ spec, ports }: TaskGroup, requested: ServiceSpec): boolean {
   return (
-    isDeepStrictEqual(whatRuns(spec), whatRuns(requested.task)) &&
+    isDeepStrictEqual(normalizeSpec(spec), normalizeSpec(requested.task)) &&
     isDeepStrictEqual(taskPorts(ports), taskPorts(requested.endpoint?.ports ?? []))
   );
 }
@@ -57,8 +57,11 @@ function withCredentialsOf(requested: ServiceSpec, { container }: TaskSpec): Ser
   return { ...requested, task: { ...task, container: { ...task.container, registryAuth } } };
 }
 
-/** The order of mounts has no effect, and docker's client changes it with any update. */
-function whatRuns({ container, ...spec }: TaskSpec): TaskSpec {
+/**
+ * Normalizes a spec for comparison. Placement is ignored, as is the order of mounts, which docker's client changes on any
+ * update.
+ */
+function normalizeSpec({ container, ...spec }: TaskSpec): TaskSpec {
   const mounts = container?.mounts.toSorted((a, b) => (a.target < b.target ? -1 : 1)) ?? [];
   return { ...spec, placement: undefined, container: container && { ...container, mounts } };
 }

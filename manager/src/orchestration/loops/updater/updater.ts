@@ -39,7 +39,7 @@ import {
 } from "./slot-state.ts";
 import { findUnaffectedTasks } from "./unaffected-tasks.ts";
 
-const VISIBLE_MS = { least: 2_000, usual: 4_500 };
+const MIN_ROLLBACK_MS = { least: 2_000, usual: 4_500 };
 
 /** Replaces tasks of older spec versions, a few slots at a time. Pauses or rolls back if new tasks fail. */
 export const updater: Loop = (view, changed, context) => {
@@ -55,15 +55,18 @@ export const updater: Loop = (view, changed, context) => {
     const result = advance(view, service, context);
     append(
       actions,
-      result.actions.map((action) => guarded(view, service, action)),
+      result.actions.map((action) => withVersionGuard(view, service, action)),
     );
     wakeAt = Math.min(wakeAt, result.wakeAt ?? wakeAt);
   }
   return wakeAt === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt };
 };
 
-/** A new spec may be committed before this round. It must inherit neither the status nor the tasks of the one that the round has seen. */
-function guarded(view: StoreView, { meta }: Service, action: Action): Action {
+/**
+ * Makes the action conditional on the service's version. A new spec may be committed before this round's actions, and must not
+ * inherit the previous spec's status or tasks.
+ */
+function withVersionGuard(view: StoreView, { meta }: Service, action: Action): Action {
   const { kind } = action;
   if (kind?.$case !== "setUpdateStatus" && kind?.$case !== "adoptTasks") return action;
   if (nodesWithout(GUARDED_UPDATES, view.nodes()).length === 0) kind.value.ifVersion = meta?.version;
@@ -83,7 +86,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const cleared = plan.isSupervised ? new Set(readyTasks(view, service, plan).fresh) : undefined;
   const awaited = Map.groupBy(updating ? awaitedPorts(view, service) : [], ({ task }) => task);
   const update = { service, since, settings, cleared, awaitedPorts: awaited };
-  // A paused node keeps its task of a global service: it would get no other.
+  // A paused node keeps its task of a global service, since it could not get a replacement.
   const mustWait = (slot: SlotState) =>
     typeof slot.key === "string" && isPaused(view.node(slot.key)) && needsUpdate(slot);
   const slots = [...slotsOf(view, service)]
@@ -110,7 +113,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   }
   if (plan.isHeld) return { actions: [] };
   const isMonitored = settings.failureAction !== "continue" && !plan.isSupervised;
-  // a port trial fails also with `continue`: no further task could do better
+  // a port trial fails even with `continue`, since no later task could pass it
   const failure =
     failureOfTrial(view, service) ??
     (isMonitored ? failureOfSlots(view, service, settings, slots, context.now) : undefined);
@@ -121,7 +124,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
       service,
       settings,
       slots,
-      deadFirst(service, slots.filter(needsUpdate)),
+      notServingFirst(service, slots.filter(needsUpdate)),
       context,
     );
   return plan.staysOpen
@@ -130,14 +133,14 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
 }
 
 /** The slots whose tasks still serve are replaced last. */
-function deadFirst(service: Service, slots: SlotState[]): SlotState[] {
-  const dead = new Set(
+function notServingFirst(service: Service, slots: SlotState[]): SlotState[] {
+  const notServing = new Set(
     portFaults(
       service,
       slots.flatMap(({ old }) => old),
     ).map(({ task }) => task),
   );
-  const rank = ({ old }: SlotState): number => (old.some((task) => dead.has(task)) ? 0 : 1);
+  const rank = ({ old }: SlotState): number => (old.some((task) => notServing.has(task)) ? 0 : 1);
   return slots.toSorted((a, b) => rank(a) - rank(b));
 }
 
@@ -182,7 +185,7 @@ function updateSlots(
   const free = Math.max(0, settings.parallelism - busy.length);
   const isDelayed =
     hasMembers(service) && slots.some((s) => s.old.length === 0 && busyUntil(s, settings.delay) > now);
-  // the task that follows a drain or a move has the new spec too
+  // a member that is being drained or moved gets the new spec with its replacement
   const isLeaving = (member: TaskRecord) =>
     hasMembers(service) &&
     rosterOf(view, service).turns.some(({ task, reason }) => task === member && reason !== "update");
@@ -214,14 +217,14 @@ function updateSlots(
 function finish(
   view: StoreView,
   service: Service,
-  watch: Millis,
+  monitor: Millis,
   slots: SlotState[],
   now: Millis,
 ): LoopResult {
   const failed = view.record(service.updateStatus?.taskId ?? "");
   const until = maxOf(
-    slots.map((s) => busyUntil(s, watch)),
-    failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + visibleFor(service) : 0,
+    slots.map((s) => busyUntil(s, monitor)),
+    failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + minRollbackDuration(service) : 0,
   );
   const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
   if (until > now) return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
@@ -239,11 +242,11 @@ function finish(
 }
 
 /**
- * How long a rollback after a failure lasts at least: Docker's client tells of it only if it sees it under way. The client ends after
- * the update's `monitor`, or 5 s, and by then the rollback should be over.
+ * The minimum duration of a rollback after a failure: Docker's client reports it only if it sees it in progress. The client
+ * exits after the update's `monitor` period, or 5 s, and the rollback should be complete by then.
  */
-function visibleFor({ spec }: Service): Millis {
-  const { least, usual } = VISIBLE_MS;
+function minRollbackDuration({ spec }: Service): Millis {
+  const { least, usual } = MIN_ROLLBACK_MS;
   return Math.max(least, Math.min(spec?.update?.monitor || usual, usual));
 }
 
