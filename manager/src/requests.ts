@@ -49,7 +49,7 @@ export interface ControlOptions {
   logger: Logger;
 }
 
-/** Carries out users' requests: on the leader itself, on other managers by forwarding them to the leader. */
+/** Executes users' requests on the leader. Other managers forward them to the leader. */
 export class Control {
   readonly #options: ControlOptions;
   /**
@@ -74,7 +74,7 @@ export class Control {
     return {
       do: unaryMethod(
         () => replica.leaderAddr(),
-        (request) => this.#carryOut(request),
+        (request) => this.#execute(request),
       ),
     };
   }
@@ -82,17 +82,17 @@ export class Control {
   /** Carries out a request of this manager's user. When it resolves, this manager's own view contains the change. */
   async do(request: ControlRequest): Promise<ControlReply> {
     const { replica, clock } = this.#options;
-    const end = elapsed(clock) + LEADER_WAIT_MS;
+    const deadline = elapsed(clock) + LEADER_WAIT_MS;
     for (;;) {
       try {
-        if (replica.leading) return await this.#carryOut(request);
+        if (replica.leading) return await this.#execute(request);
         const reply = await this.#forward(request);
         await replica.waitApplied(reply.index);
         return reply;
       } catch (error) {
         // Neither error leaves a change behind, so the request can be repeated.
         const noLeader = isCreelError(error, "no_leader") || leaderOf(error) !== undefined;
-        if (!noLeader || elapsed(clock) >= end)
+        if (!noLeader || elapsed(clock) >= deadline)
           throw noLeader ? new CreelError("no_leader", {}, { cause: error }) : error;
         await sleep(clock, LEADER_RETRY_MS);
       }
@@ -103,14 +103,14 @@ export class Control {
     const { replica, peers, clock } = this.#options;
     const leader = replica.leaderAddr();
     if (leader === "" || replica.status().role === "leader") throw new CreelError("no_leader");
-    // an older leader would drop what it does not know, and store any object
-    checkKnown(request, { view: replica.view(), clock });
+    // check here too: an older leader would drop unknown fields, and store objects without validating them
+    checkSupported(request, { view: replica.view(), clock });
     const role = NodeRole.NODE_ROLE_MANAGER;
     using peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
     return await peer.calls.do(request);
   }
 
-  #carryOut(request: ControlRequest): Promise<ControlReply> {
+  #execute(request: ControlRequest): Promise<ControlReply> {
     const retries =
       handlerOf(request)?.retries ??
       ["updateNode", "updateService", "restartService"].includes(request.kind?.$case ?? "");
@@ -162,7 +162,7 @@ export class Control {
 /** Checks a request against the current state and returns the actions that carry it out. */
 export function proposalFor(request: ControlRequest, given: Omit<RequestContext, "checks">): Proposal {
   const context = { ...given, checks: FEATURES };
-  checkKnown(request, context);
+  checkSupported(request, context);
   const handler = handlerOf(request);
   if (handler) return handler.propose(request.kind?.value, context);
   const proposal = coreProposalFor(request, context);
@@ -176,8 +176,8 @@ function handlerOf({ kind }: ControlRequest): Handler<unknown> | undefined {
   return kind && FEATURES.find(({ requests }) => requests?.[kind.$case])?.requests?.[kind.$case];
 }
 
-/** Refuses a request that some nodes do not know, and objects that their feature does not accept. */
-function checkKnown(request: ControlRequest, { view, clock }: Pick<RequestContext, "view" | "clock">): void {
+/** Rejects a request that some nodes do not support, and object writes that fail their feature's validation. */
+function checkSupported(request: ControlRequest, { view, clock }: Pick<RequestContext, "view" | "clock">): void {
   checkOldNodes(request, view);
   const needs = handlerOf(request)?.needs;
   if (needs) requireFeatures([needs], view.nodes());

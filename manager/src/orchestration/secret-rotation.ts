@@ -15,7 +15,9 @@ import { isFinished, isJob, type StoreView, stackOf } from "../state/store/mod.t
 import { rollBack } from "./loops/actions.ts";
 import type { Loop } from "./loops/loop.ts";
 
-/** A staged value reaches the remaining services when no service of its stack has changed for so long: the client is gone. */
+/**
+ * If no service of the stack changes for this long, the client is assumed gone and the staged value is rolled out to the rest.
+ */
 const STAGED_PAUSE_MS = 15_000;
 const MAX_STAGED_MS = 600_000;
 
@@ -42,7 +44,7 @@ export const secretRotation: Loop = (view, _changed, { now }) => {
   return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
 };
 
-/** Until when the services of the stack are left to take a staged value with their own updates. */
+/** The deadline for the stack's services to pick up a staged value with their own updates. */
 function stagedUntil(
   view: StoreView,
   kind: SecretOrConfigKind,
@@ -90,7 +92,10 @@ function advance(
   return [setRevision(object, rotation.to, { ...rotation, state: "completed", completedAt: now })];
 }
 
-/** Undoes the rotation if it has failed for one of these services. What has changed together with the value goes back with it. */
+/**
+ * Undoes the rotation if it failed for one of these services. Spec changes deployed together with the value are rolled back
+ * too.
+ */
 function undoIfFailed(
   view: StoreView,
   kind: SecretOrConfigKind,
@@ -133,7 +138,7 @@ function failureOf(
   rotation: Rotation,
   now: Millis,
 ): string | undefined {
-  // one that is stuck for a reason of its own, such as a lack of room, says nothing about the value
+  // a service that is stuck for an unrelated reason, such as a lack of capacity, does not fail the rotation
   const { state, cause } = verdictOn(view, service, rotation, now);
   if (state !== "paused" && state !== "rolled-back")
     return revisions.some((revision) => revision !== rotation.to)
@@ -160,11 +165,11 @@ function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret)
     }
   }
   const unused = object.revisions.map(({ number }) => number).filter((number) => !used.has(number));
-  return unused.length === 0 ? [] : [forget(kind, object, unused)];
+  return unused.length === 0 ? [] : [deleteRevisions(kind, object, unused)];
 }
 
 /** Deletes revisions; the services keep those that they are pinned to. */
-function forget(kind: SecretOrConfigKind, object: Secret, numbers: number[]): Action {
+function deleteRevisions(kind: SecretOrConfigKind, object: Secret, numbers: number[]): Action {
   const revisions = object.revisions.filter(({ number }) => !numbers.includes(number));
   return kind.put({ ...object, revisions }, object.meta?.version ?? 0);
 }

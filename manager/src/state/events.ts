@@ -21,7 +21,7 @@ import {
 
 /** A change of an object, as users see it in `docker events`. */
 export interface ClusterEvent {
-  /** The same on all managers, and different for each event of a cluster: the log's index, and a number. */
+  /** A cluster-wide unique id, identical on all managers: `LOG_INDEX.POSITION`. */
   sequence: string;
   timeNanos: number;
   type: "node" | "service" | "network" | "secret" | "config" | "task";

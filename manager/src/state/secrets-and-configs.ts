@@ -50,7 +50,7 @@ export const CONFIGS: SecretOrConfigKind = {
 
 export const SECRETS_AND_CONFIGS: readonly SecretOrConfigKind[] = [SECRETS, CONFIGS];
 
-/** Whether the specs differ at most in what the cluster chooses: revisions of secrets and configs, awaited ports, scaled replicas. */
+/** Compares specs, ignoring the fields that the cluster sets: secret and config revisions, awaited ports, autoscaled replicas. */
 export function isSameServiceSpec(a: ServiceSpec | undefined, b: ServiceSpec | undefined): boolean {
   return isDeepStrictEqual(asRequested(a), asRequested(b));
 }

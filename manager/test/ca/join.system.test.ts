@@ -137,7 +137,7 @@ describe("joining a cluster", () => {
     }
   });
 
-  it("answers a client after the certificate with which it connected has expired and is renewed", async () => {
+  it("keeps serving a connected client whose certificate has expired and been renewed", async () => {
     const renewed = await cluster.join("manager");
     const { key, csr } = await newCertificateRequest();
     const expiry = Date.now() + 10_000;

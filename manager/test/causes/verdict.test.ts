@@ -47,13 +47,13 @@ class Web extends Cluster {
     });
   }
 
-  /** What a client that waits gets. */
+  /** The verdict that a waiting client receives. */
   line() {
     const change = { since: this.since, timeoutMs: 0, isRollback: false };
     return serviceVerdicts(this.view, { serviceIds: ["web"], stack: "", change }, this.now)[0]!;
   }
 
-  /** A new task, whose node says nothing more but this. */
+  /** A new task whose node reports only this status. */
   reported(status: Partial<TaskStatus>): TaskRecord {
     this.deploy("web:1", 1);
     this.settle();
@@ -90,7 +90,7 @@ describe("the error of a task", () => {
 });
 
 describe("the verdict on a service", () => {
-  it("is converged once all tasks have stayed, and surplus ones have stopped", () => {
+  it("is converged once all tasks are stable and surplus tasks have stopped", () => {
     const web = new Web();
     web.deploy("web:1", 3);
     const seen = new Set([web.judged()]);
@@ -149,7 +149,7 @@ describe("the verdict on a service", () => {
     assert.equal(web.line().State, "converged");
   });
 
-  it("waits for a task that cannot be reached until its time is up, and says what it listens on", () => {
+  it("waits for an unreachable task until the timeout, and reports what it listens on", () => {
     const web = new Web();
     web.reported({
       state: STARTING,
@@ -165,7 +165,7 @@ describe("the verdict on a service", () => {
     assert.match(web.status().Problems[0]!.Causes[0]!, /it listens on port 81/);
   });
 
-  it("is stuck when no node suits a task, or tasks keep failing; failures are no progress", () => {
+  it("is stuck when no node suits a task or tasks keep failing; failures do not count as progress", () => {
     const [big, broken] = [new Web(), new Web()];
     big.deploy("web:1", 1, { task: { reservations: { memoryBytes: 2 ** 50 } } });
     big.run(4_000);
@@ -199,7 +199,7 @@ describe("the verdict on a service", () => {
     }
   });
 
-  it("looks only at the tasks that a change concerns", () => {
+  it("considers only the tasks that a change affects", () => {
     const web = new Web();
     web.deploy("web:1", 2);
     web.run(5_000);

@@ -74,7 +74,7 @@ describe("an acknowledged change", () => {
     assert.ok(view.serviceByName("kept"));
   });
 
-  it("leaves the log after a few large entries, and survives that [long]", async () => {
+  it("survives the log compaction that a few large entries trigger [long]", async () => {
     cluster = await TestCluster.start(1);
     const node = await cluster.leader();
     const value = stackValue("shop", randomBytes(1 << 20));

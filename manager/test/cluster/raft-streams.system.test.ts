@@ -33,7 +33,7 @@ describe("an open stream of Raft messages", () => {
     return seen;
   }
 
-  it("ends when its sender is no longer a manager, and no other does", async () => {
+  it("closes when its sender is no longer a manager, while other streams stay open", async () => {
     const leader = await cluster.leader();
     const [leaving, staying] = cluster.followers();
     const [kept, ended] = [stream(staying!, leader), stream(leaving!, leader)];

@@ -45,7 +45,7 @@ describe("one manager", () => {
     assert.equal(peers[0]!.vtep, "192.0.2.2");
   });
 
-  it("lets the plans of many deployments at once wait for their turn", async () => {
+  it("queues the plans of many concurrent deployments", async () => {
     const { manager } = cluster.nodes[0]!;
     const create = (i: number) =>
       manager.plan(async ({ control }) => {

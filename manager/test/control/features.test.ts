@@ -28,7 +28,7 @@ const withoutHttp2 = aServiceSpec("site", 1, {
   labels: { "creel.http.hosts": "a.example", "creel.http.http2": "false" },
 });
 
-describe("a cluster of several releases", () => {
+describe("a mixed-release cluster", () => {
   let sim: Sim;
   beforeEach(() => {
     sim = new Sim();
@@ -101,7 +101,7 @@ describe("a cluster of several releases", () => {
       assert.deepEqual(problems(), []);
     });
 
-    it(`accepts only changes of nodes beside a manager of ${release}`, () => {
+    it(`accepts only node changes while a manager runs ${release}`, () => {
       add("a", "this", "manager");
       add("b", release, "manager");
       assert.throws(() => ask(pause), TOO_OLD);

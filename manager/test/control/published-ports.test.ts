@@ -90,7 +90,7 @@ describe("published ports of two services created at the same time", () => {
     });
   }
 
-  it("are refused if a program of a node listens there, unless the service has them already", () => {
+  it("are rejected if a host process listens on them, unless the service has them already", () => {
     const node = aNode("n2");
     const listen = (port: number, address = "") => {
       const listeners = [{ port, protocol: "tcp", address, program: "sshd" }];
@@ -119,7 +119,7 @@ describe("published ports of two services created at the same time", () => {
 });
 
 describe("published ports of services of one stack", () => {
-  it("can be exchanged by one update after the other", () => {
+  it("can be swapped by consecutive updates", () => {
     const sim = new Sim();
     sim.apply(putNetwork(aNetwork("w0", "ingress", true)));
     const spec = (name: string, port: number) =>

@@ -30,7 +30,7 @@ describe("the leader's checks of written objects", () => {
     USERS.put(UserDirectory.fromPartial({ id: "users", users: all }));
   const receiver = (id: string, url: string): ObjectWrite =>
     ALERT_RECEIVERS.put(AlertReceiver.fromPartial({ id, url, format: "json" }));
-  /** Of the volumes data and wal. */
+  /** Covers the volumes `data` and `wal`. */
   let moving: Operation;
   const move = (id: string, more: Partial<Operation> = {}): Operation => ({ ...moving, id, ...more });
   const config = (more: Partial<BackupConfig>): ObjectWrite =>
@@ -58,7 +58,7 @@ describe("the leader's checks of written objects", () => {
     moving = moveOf(sim.view, "data", {}, sim.now);
   });
 
-  it("refuse what is not valid, whichever manager has sent it", () => {
+  it("reject invalid objects, whichever manager sent them", () => {
     request(receiver("ops", "https://ops.example/"), OPERATIONS.put(move("1"), ABSENT));
     const refused: [ObjectWrite, RegExp][] = [
       [DEPLOYMENTS.put(Deployment.fromPartial({ id: "shop/1" })), /no request may write/],
@@ -107,7 +107,7 @@ describe("the leader's checks of written objects", () => {
     assert.equal(sim.view.of(ALERT_RECEIVERS).size, 1);
   });
 
-  it("refuse operations that do not fit the volumes as they are", () => {
+  it("reject operations that do not match the volumes' current state", () => {
     const { fromNodeId, toNodeId, volumes } = moving;
     const operation = (more: Parameters<typeof Operation.fromPartial>[0]): ObjectWrite =>
       OPERATIONS.put(Operation.fromPartial({ ...move("1"), ...more }));
@@ -152,7 +152,7 @@ describe("the leader's checks of written objects", () => {
     }
   });
 
-  it("pass what was stored before", () => {
+  it("accept previously stored values", () => {
     const old = { name: "no name", role: "viewer" };
     const settings = { ...httpSettings(sim.view), acmeEmail: "nobody" };
     sim.apply(write([users(old), HTTP_SETTINGS.put(settings)]));

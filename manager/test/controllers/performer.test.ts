@@ -24,7 +24,7 @@ function start() {
 
 const settle = (): Promise<unknown> => new Promise(setImmediate);
 
-describe("the performer of steps", () => {
+describe("the step executor", () => {
   it("aborts a step that is no longer due, and begins the next only when it has stopped", async () => {
     const { state, attempts, performer, context } = start();
     state.step = "clean up";
@@ -43,7 +43,7 @@ describe("the performer of steps", () => {
     );
   });
 
-  it("repeats a failed step after a pause, in which it is not busy", async () => {
+  it("retries a failed step after a delay, during which it is not busy", async () => {
     const { attempts, timers, performer } = start();
     attempts[0]?.reject(new Error("no connection"));
     await settle();

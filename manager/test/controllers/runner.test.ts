@@ -33,7 +33,7 @@ function start(run: Controller["run"]) {
 }
 
 describe("a controller", () => {
-  it("runs at the start, for its changes and at its time, until leadership ends", async () => {
+  it("runs at startup, on relevant changes and at its requested time, until leadership ends", async () => {
     const { runs, change, pass, leadership } = start(async ({ clock }) => clock.now() + 1000);
     await pass(500);
     change(false);
@@ -59,7 +59,7 @@ describe("a controller", () => {
     assert.equal(runs.length, 2);
   });
 
-  it("that throws is listed, and tried less and less often until it works", async () => {
+  it("that throws is reported, and retried with backoff until it succeeds", async () => {
     let broken = true;
     const { runs, failures, change, pass } = start(async () => {
       if (broken) throw new Error("a bug");

@@ -48,7 +48,7 @@ describe("dispatcher/draining", () => {
     );
   const replacement = { ...task, id: "new", desiredState: TaskState.TASK_STATE_RUNNING } as TaskRecord;
 
-  it("a replaced task waits for a node without a session until that is down", () => {
+  it("a replaced task waits for a disconnected node until that node is marked down", () => {
     const draining = new DrainingTasks(new HandClock(), () => {});
     draining.add([task], viewOf([task, replacement]), endpoints, 2);
     assert.deepEqual(release(draining, [node(7), node(0, false)]), []);

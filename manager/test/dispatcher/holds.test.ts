@@ -5,7 +5,7 @@ import { isLive } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 
-/** One running task, and what has happened to new connections since. */
+/** One running task, and a history of how new connections were handled. */
 class Served extends Sim {
   readonly endpoints = new Endpoints();
   readonly seen: string[] = [];
@@ -38,7 +38,7 @@ class Served extends Sim {
 
 describe("new connections to a service without a ready task", () => {
   for (const history of [5, 0])
-    it(`wait through a stop-first update, with a task history of ${history}`, () => {
+    it(`are held during a stop-first update, with a task history of ${history}`, () => {
       const sim = new Served(history);
       sim.deploy("web:2");
       sim.run(20_000);
@@ -46,7 +46,7 @@ describe("new connections to a service without a ready task", () => {
       assert.equal(sim.endpoints.nextHoldEnd, undefined);
     });
 
-  it("wait through a drain", () => {
+  it("are held during a drain", () => {
     const sim = new Served();
     sim.availability(sim.live("web")[0]!.nodeId, Availability.AVAILABILITY_DRAIN);
     sim.run(20_000);

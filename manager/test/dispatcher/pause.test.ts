@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { pauseAfter } from "../../src/dispatcher/pause.ts";
 
-/** The messages that a node gets in a minute with so many changes of an endpoint table each second, and the longest wait. */
+/** The messages per minute that a node receives at a given rate of endpoint table changes, and the longest delay. */
 function inAMinute(nodes: number, rate: number) {
   let [messages, longest, sent] = [0, 0, 0];
   for (let now = 0; now < 60_000; messages++) {
@@ -14,7 +14,7 @@ function inAMinute(nodes: number, rate: number) {
 }
 
 describe("the dispatcher's pause", () => {
-  it("holds nothing up in a small cluster", () => {
+  it("adds no noticeable delay in a small cluster", () => {
     assert.deepEqual(inAMinute(10, 50), { messages: 3_000, longest: 3 });
   });
 
@@ -22,7 +22,7 @@ describe("the dispatcher's pause", () => {
     assert.deepEqual(inAMinute(50, 2), { messages: 120, longest: 160 });
   });
 
-  it("leaves each of fifty busy nodes about two messages a second, however many changes there are", () => {
+  it("limits each of fifty busy nodes to about two messages a second, at any rate of changes", () => {
     for (const rate of [20, 200, 2_000]) {
       const { messages, longest } = inAMinute(50, rate);
       assert.ok(messages <= 125 && longest <= 500, `${rate}/s: ${messages} messages, ${longest} ms`);

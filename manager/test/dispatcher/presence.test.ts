@@ -40,7 +40,7 @@ describe("dispatcher/presence", () => {
     assert.equal(sim.view.node("a")?.status?.survivors, undefined);
   });
 
-  it("makes a node ready that has timed out and come back while its first arrival was being written", async () => {
+  it("marks a node ready that timed out and reconnected while its first registration was being written", async () => {
     const { sim, clock, disk, presence } = leading();
     const first = presence.arrived("a", "10.0.0.1", Hello.create());
     clock.advance(3_000);

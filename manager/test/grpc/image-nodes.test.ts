@@ -8,7 +8,7 @@ import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 const IMAGE = `app:1@sha256:${"1".repeat(64)}`;
 
 describe("the nodes that may have an image", () => {
-  /** `answers`: what a node says when it is asked for the image, if not that it lacks it. */
+  /** `answers` overrides a node's response; by default it lacks the image. */
   function setUp(count: number, answers: Record<string, "has it" | "fails"> = {}) {
     const sim = new Sim();
     sim.nodes(...Array.from({ length: count }, (_, i) => `n${i}`));
@@ -32,7 +32,7 @@ describe("the nodes that may have an image", () => {
   }
   const running = (image: string) => aServiceSpec("web", 2, { task: aTaskSpec({ container: { image } }) });
 
-  it("are all that are up; those that run it have it", async () => {
+  it("are all ready nodes; those that run the image are marked as having it", async () => {
     const { sim, asked, list, those } = setUp(10);
     sim.service("web", running(IMAGE));
     sim.run(10_000);
@@ -53,14 +53,14 @@ describe("the nodes that may have an image", () => {
     assert.deepEqual(await those(true), []);
   });
 
-  it("are asked once for all that want it", async () => {
+  it("are queried once for all requesters", async () => {
     const { asked, those } = setUp(50, { n31: "has it" });
     for (const found of await Promise.all(Array.from({ length: 49 }, () => those(true))))
       assert.deepEqual(found, ["n31"]);
     assert.equal(asked.length, 50);
   });
 
-  it("include one that does not answer", async () => {
+  it("include a node that does not respond", async () => {
     const { those } = setUp(50, { n7: "fails" });
     assert.deepEqual(await those(undefined), ["n7"]);
     assert.equal((await those(false)).length, 49);

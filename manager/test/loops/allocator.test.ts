@@ -103,7 +103,7 @@ describe("allocator", () => {
     assert.deepEqual(stuck(), ["network gone not found"]);
   });
 
-  it("gives a network whose subnet it has chosen a second one, and moves no task", () => {
+  it("adds a second subnet to an automatically allocated network without moving tasks", () => {
     const sim = new Sim();
     sim.nodes("n1");
     sim.apply(putNetwork(aNetwork("w1", "net")));
@@ -153,7 +153,7 @@ describe("allocator", () => {
     assert.deepEqual(new Set(sim.live("a").map(({ nodeId }) => nodeId)), new Set(["n1"]));
   });
 
-  it("encrypts an earlier release's network once every node can, for good", () => {
+  it("permanently encrypts an earlier release's network once every node supports it", () => {
     const sim = new Sim();
     const old = aNode("n2");
     const { tunnelKey, ...description } = old.description!;

@@ -17,7 +17,7 @@ function deployed(...services: ReturnType<typeof service>[]): Cluster {
   return cluster;
 }
 
-/** Ends the service's task, and tells whether the next one runs in the same container. */
+/** Ends the service's task, and returns whether the next one runs in the same container. */
 function crash(cluster: Cluster, key: string, exitCode = 1): "same" | "new" {
   const { id, containerId } = cluster.running(key)[0]!;
   cluster.fail(id, exitCode);
@@ -111,7 +111,7 @@ describe("the container of a replica", () => {
     for (let i = 0; i < 4; i++) assert.equal(crash(cluster, "web", 137), "same");
   });
 
-  it("stays while it fails for lack of its database", () => {
+  it("is kept while it fails because its database is not up", () => {
     const cluster = deployed(db(), service("web", "web:1", { after: { db: "started" } }));
     cluster.broken.set("db:1", TaskState.TASK_STATE_STARTING);
     cluster.fail(cluster.running("db")[0]!.id);
@@ -163,7 +163,7 @@ describe("the host name of a replica", () => {
     assert.notEqual(names[0], names[1]);
   });
 
-  it("stays what it was before an upgrade, which restarts nothing, and outlives the service", () => {
+  it("is preserved by an upgrade without a restart, and outlives the service", () => {
     const cluster = new Cluster();
     const manager = aNode("m", { manager: ManagerInfo.fromPartial({}) });
     manager.spec.role = NodeRole.NODE_ROLE_MANAGER;
@@ -183,7 +183,7 @@ describe("the host name of a replica", () => {
     assert.equal(hostname(cluster), containerId.slice(0, 12));
   });
 
-  it("leaves no record if it follows from the service's name", () => {
+  it("leaves no record if it is derived from the service's name", () => {
     const cluster = deployed(db());
     cluster.request("removeService", cluster.running("db")[0]!.serviceId);
     cluster.run(10_000);

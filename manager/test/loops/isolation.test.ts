@@ -29,7 +29,7 @@ describe("a loop that throws", () => {
     return { sim, bug };
   }
 
-  it("does not stop the others, and is tried less and less often", () => {
+  it("does not stop the other loops, and is retried with backoff", () => {
     const { sim, bug } = withBugIn("reaper");
     sim.fail(sim.live("web")[0]!.id);
     sim.run(20_000);
@@ -37,7 +37,7 @@ describe("a loop that throws", () => {
     assert.ok(bug.calls > 5 && bug.calls < 20, `${bug.calls} calls`);
   });
 
-  it("is named by why, and catches up when it works again", () => {
+  it("is reported by creel why, and catches up when it recovers", () => {
     const { sim, bug } = withBugIn("scheduler");
     const [cause] = why({ view: sim.view, now: sim.now, sources: FEATURES }, "service", "web").causes;
     assert.equal(cause?.code, "loop-failed");

@@ -42,7 +42,7 @@ describe("a service with 150,000 replicas", () => {
     );
   });
 
-  it("gets the others as these run", () => {
+  it("gets its remaining tasks as the first ones start", () => {
     const sim = new Sim();
     sim.nodes("a");
     sim.service("large", aServiceSpec("large", 7_000));

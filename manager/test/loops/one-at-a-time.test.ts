@@ -35,7 +35,7 @@ class Database extends Sim {
   }
 }
 
-describe("a service that stops first has one task at a time", () => {
+describe("a stop-first service runs one task at a time", () => {
   it("when it is updated while its task waits for a node", () => {
     const sim = new Database();
     sim.deploy("v1", { constraints: ["node.labels.disk==ssd"] });
@@ -64,7 +64,7 @@ describe("a service that stops first has one task at a time", () => {
     }
   });
 
-  it(`whatever happens (CREEL_TEST_SEED=${seed})`, () => {
+  it(`under random events (CREEL_TEST_SEED=${seed})`, () => {
     for (let run = 0; run < (process.env.CREEL_TEST_LONG ? 200 : 10); run++) {
       const sim = new Database(seed + run);
       const pick = <T>(...from: T[]) => from[Math.floor(sim.random.next() * from.length)]!;

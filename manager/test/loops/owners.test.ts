@@ -13,7 +13,7 @@ import { aNetwork, aSecret, aServiceSpec, aTaskSpec, putNetwork, putSecret } fro
 
 const MINUTE = 60_000;
 
-describe("the records of owners", () => {
+describe("ownership records", () => {
   let sim: Sim;
   beforeEach(() => {
     sim = new Sim();
@@ -64,7 +64,7 @@ describe("the records of owners", () => {
         .map(({ id, stack, presumed }) => [id, `${stack}${presumed ? "?" : ""}`]),
     );
 
-  it("are written for all that an earlier release has left, as it was judged without them", () => {
+  it("are backfilled for an earlier release's objects, preserving the inferred owners", () => {
     service("shop", "shop_web", {
       image: "shop_web:1",
       declared: ["shop_eu_cache"],
@@ -102,7 +102,7 @@ describe("the records of owners", () => {
     assert.deepEqual(sim.refusals, []);
   });
 
-  it("come with grants for the volumes with a driver that deployers of an earlier release use, once all nodes say which those are", () => {
+  it("include grants for driver volumes that an earlier release's deployers use, once all nodes report them", () => {
     const mounting = (stack: string, name: string, ...mounts: object[]) => {
       const container = {
         image: "base",
@@ -141,7 +141,7 @@ describe("the records of owners", () => {
     assert.deepEqual(sim.refusals, []);
   });
 
-  it("keep stacks that differ only in case off one network, and from deployers", () => {
+  it("deny stacks whose names differ only in case a shared network and access by deployers", () => {
     for (const name of ["shared", "own"]) sim.apply(putNetwork(aNetwork(name, name)));
     const on = (stack: string, target: string) =>
       aServiceSpec(`${stack}_db`, 0, {
@@ -164,7 +164,7 @@ describe("the records of owners", () => {
     checkNewStacks(sim.view, { name: "new", stacks: ["shop", "pr-7", "Blog"] });
   });
 
-  it("tell other stacks who has taken a free name of an image, until an admin takes it away", () => {
+  it("show other stacks who claimed a free image name, until an admin revokes the claim", () => {
     deployers("redis");
     const record = (name: string) =>
       OWNERSHIPS.put({ id: `image/${name}`, meta: undefined, stack: "redis", presumed: false });
@@ -186,7 +186,7 @@ describe("the records of owners", () => {
     assert.deepEqual(warnings("blog", "redis:7"), []);
   });
 
-  it("keep a volume for its stack while that is down, and go with the volume", () => {
+  it("reserve a volume for its stack while the stack is down, and are deleted with the volume", () => {
     deployers("shop");
     service("shop_eu", "shop_eu_db", { declared: ["shop_eu_data"] });
     remove("shop_eu_db");
@@ -197,7 +197,7 @@ describe("the records of owners", () => {
     assert.deepEqual(records(), {});
   });
 
-  it("keep a later stack with a longer name from a deployer's volume, but give it a secret that was made for it", () => {
+  it("deny a deployer's volume to a later stack with a longer name, but grant it a secret created for it", () => {
     deployers("shop");
     service("shop", "shop_web", { declared: ["shop_eu_data"] });
     sim.apply(putSecret(aSecret("key", "shop_eu_key")));
@@ -211,7 +211,7 @@ describe("the records of owners", () => {
     assert.deepEqual(records(), { "volume/shop_eu_data": "shop", "secret/key": "shop_eu?" });
   });
 
-  it("give a deployer no image for running it, and no container name that another stack has had", () => {
+  it("grant a deployer neither an image that it merely runs nor another stack's former container name", () => {
     deployers("nginx");
     service("blog", "blog_vpn", { containerName: "vpn" });
     byDeployer("nginx_web");
@@ -222,7 +222,7 @@ describe("the records of owners", () => {
     assert.deepEqual(records(), { "container-name/vpn": "wiki" });
   });
 
-  it("keep the limits of a service until it is made, and while it exists", () => {
+  it("retain a service's limits until it is created, and while it exists", () => {
     deployers("shop");
     const limited = () =>
       sim.view

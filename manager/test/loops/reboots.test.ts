@@ -18,7 +18,7 @@ function reboot(sim: Sim): void {
   assert.equal(sim.live("db").length, 1, "it is back without the restart delay");
 }
 
-describe("a task that has ended with its machine", () => {
+describe("a task stopped by its machine's shutdown", () => {
   for (const mode of MODES)
     it(`neither uses up nor resets max_attempts in the mode ${mode.$case}`, () => {
       const sim = new Sim();

@@ -46,7 +46,7 @@ function goesOn(sim: Sim, meanwhile: (sim: Sim) => void = () => sim.run(60_000))
   return before.every(({ id }) => sim.live("app").some((task) => task.id === id));
 }
 
-describe("a task whose node is back", () => {
+describe("a task whose node reconnects", () => {
   const pinned = aTaskSpec({ placement: { constraints: ["node.id==n1"] } });
   const job = { $case: "replicatedJob", value: { maxConcurrent: 1, totalCompletions: 1 } } as const;
   const kept: [string, ServiceSpec][] = [
@@ -55,14 +55,14 @@ describe("a task whose node is back", () => {
     ["is of a global service", aServiceSpec("app", 1, { mode: { $case: "global", value: {} } })],
     ["is of a job that suits no other node", aServiceSpec("app", 1, { task: pinned, mode: job })],
   ];
-  for (const [what, spec] of kept) it(`goes on if it ${what}`, () => assert.ok(goesOn(cluster(spec))));
+  for (const [what, spec] of kept) it(`keeps running if it ${what}`, () => assert.ok(goesOn(cluster(spec))));
 
-  it("goes on if the node is back before the loops have replaced it", () => {
+  it("keeps running if the node reconnects before the loops have replaced it", () => {
     assert.ok(goesOn(cluster(database()), () => {}));
     assert.ok(goesOn(cluster(database()), (sim) => sim.settle()));
   });
 
-  it("goes on in a slot behind a gap in the numbers", () => {
+  it("keeps running in a slot that follows a gap in the slot numbers", () => {
     const spec = (replicas: number) =>
       aServiceSpec("app", replicas, { task: aTaskSpec({ placement: { maxReplicas: 1 } }) });
     const sim = cluster(spec(2));

@@ -53,7 +53,7 @@ describe("jobs with a schedule", () => {
     assert.ok(tasks(sim).length <= 11);
   });
 
-  it("repeat no run that the lost cluster may have made after its backup", () => {
+  it("do not repeat runs that the lost cluster may have made after its backup", () => {
     const sim = cluster(spec("0 * * * *", {}, endless()));
     sim.run(HOUR, 5_000);
     sim.now += HOUR;
@@ -68,7 +68,7 @@ describe("jobs with a schedule", () => {
   const request = (sim: Sim) =>
     ({ view: sim.view, clock: { now: () => sim.now } }) as Parameters<typeof runJob>[1];
 
-  it("do not run when they lose their schedule, but by a command or a later change", () => {
+  it("do not run when their schedule is removed, only on a command or a later change", () => {
     const label = { "creel.schedule": "0 3 * * *" };
     const plain = { ...spec(""), labels: {} };
     const inContainer = { ...plain, task: aTaskSpec({ container: { image: "whoami:1", labels: label } }) };
@@ -88,7 +88,7 @@ describe("jobs with a schedule", () => {
     }
   });
 
-  it("do not run while they are paused, and make up for nothing", () => {
+  it("do not run while paused, and do not catch up afterwards", () => {
     const sim = cluster(spec("*/5 * * * *"));
     sim.apply(...pauseJob({ id: "job", paused: true }, request(sim)).actions);
     sim.service("job", spec("*/10 * * * *"));
@@ -110,7 +110,7 @@ describe("jobs with a schedule", () => {
     );
   });
 
-  it("run once on the days on which summer time begins and ends", () => {
+  it("run once on the days when daylight saving time begins and ends", () => {
     const times = (from: string) => {
       const sim = cluster(spec("30 2 * * *", { timezone: "Europe/Berlin" }), from);
       sim.run(48 * HOUR, 10 * MINUTE);
@@ -120,7 +120,7 @@ describe("jobs with a schedule", () => {
     assert.deepEqual(times("2027-10-30T12:00Z"), ["10-31T00:30", "11-01T01:30"]);
   });
 
-  it("run each time once, although actions are lost with their leaders", () => {
+  it("run exactly once per scheduled time, although leader changes lose actions", () => {
     const sim = cluster(spec("* * * * *"), undefined, Number(process.env.CREEL_TEST_SEED));
     const started = new Map<string, number>();
     sim.onApply = () => {
@@ -132,7 +132,7 @@ describe("jobs with a schedule", () => {
     assert.equal(new Set(started.values()).size, 100);
   });
 
-  it("skip a time while the previous run goes on, which a change of the job does not end", () => {
+  it("skip a run while the previous one is active, even if the job is updated", () => {
     const sim = cluster(spec("* * * * *", {}, endless()));
     sim.run(2 * MINUTE);
     sim.service("job", spec("* * * * *", {}, endless({ forceUpdate: 1 })));
@@ -157,7 +157,7 @@ describe("jobs with a schedule", () => {
     assert.deepEqual([results(sim), tasks(sim).map(occupiesNode)], [["timed out"], [false]]);
   });
 
-  it("make up for missed times with one run, unless the deadline has passed", () => {
+  it("catch up on missed times with one run, unless the deadline has passed", () => {
     for (const [away, expected] of [
       [90 * MINUTE, ["succeeded"]],
       [150 * MINUTE, ["missed"]],
@@ -171,7 +171,7 @@ describe("jobs with a schedule", () => {
     }
   });
 
-  it("try a failed task again only as often as the restart policy says, in each run", () => {
+  it("retry a failed task in each run only as often as the restart policy allows", () => {
     for (const maxAttempts of [0, 2]) {
       const sim = cluster(spec("*/10 * * * *", {}, endless({ restart: { maxAttempts } })));
       sim.broken.set("endless:1", 512);
@@ -211,7 +211,7 @@ describe("jobs with a schedule", () => {
     assert.deepEqual(results(sim), ["succeeded", "succeeded"]);
   });
 
-  it("are refused with wrong labels", () => {
+  it("are rejected if their labels are invalid", () => {
     const rows: [ServiceSpec, RegExp][] = [
       [spec("0 0 31 4 *"), /never matches a date/],
       [spec("every night"), /write minute, hour/],

@@ -228,7 +228,7 @@ describe("a new value", () => {
     return { sim, pairs: () => [...pairs].sort() };
   }
 
-  it("of a deployment reaches a service together with its new image, and goes back with it", () => {
+  it("of a deployment reaches a service together with its new image, and is rolled back with it", () => {
     const { sim, pairs } = staged();
     update(sim, "a", "a:2");
     sim.run(60_000);

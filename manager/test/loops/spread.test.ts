@@ -29,8 +29,8 @@ function after(sim: Sim, ms: number): Record<string, number> {
   return sim.perNode("web");
 }
 
-describe("replicas that a reboot has gathered", () => {
-  it("spread again without a gap, once the nodes have been steady for five minutes", () => {
+describe("replicas displaced by a reboot", () => {
+  it("spread again without downtime once the nodes have been stable for five minutes", () => {
     const sim = gathered();
     assert.deepEqual(after(sim, 4 * MINUTE), { n1: 4 });
     reboot(sim, "n2");
@@ -67,7 +67,7 @@ describe("replicas that a reboot has gathered", () => {
     assert.deepEqual(after(sim, 15 * MINUTE), { n1: 2, n2: 2 });
   });
 
-  it("are the only ones that move: a new node gets nothing by itself", () => {
+  it("are the only ones that move: a new node triggers no rebalance", () => {
     const sim = new Sim();
     sim.cluster();
     sim.nodes("n1");

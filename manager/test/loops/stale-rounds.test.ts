@@ -4,7 +4,7 @@ import { updater } from "../../src/orchestration/loops/updater/updater.ts";
 import type { ChangeSet } from "../../src/state/store/mod.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 
-describe("a round of the updater that a new spec overtakes", () => {
+describe("an updater round that races with a new spec", () => {
   for (const [rounds, kind] of [
     [0, "adoptTasks"],
     [1, "setUpdateStatus"],

@@ -26,12 +26,12 @@ function roleOf(nodeId: string, method: string, leader: number, voters = [1, 2])
 }
 
 describe("the role of a caller", () => {
-  it("is that of a removed node only on the leader", () => {
+  it("is reported as removed only by the leader", () => {
     assert.equal(roleOf("other", ControlService.do.path, 1), undefined);
     assert.throws(() => roleOf("other", ControlService.do.path, 2), { code: "no_leader" });
   });
 
-  it("is that of its certificate for the log of a manager that is catching up, and for nothing else", () => {
+  it("is taken from its certificate only for Raft messages to a manager that is catching up", () => {
     const { path } = RaftService.exchange;
     for (const id of ["known", "other"]) {
       assert.equal(roleOf(id, path, 0), MANAGER);

@@ -45,7 +45,7 @@ describe("a service that has written to a data disk", () => {
     report("n1");
   });
 
-  it("returns to it after a stay on another node", () => {
+  it("returns to it after running on another node", () => {
     recordBackup("n1");
     recordBackup("n2");
     assert.deepEqual(nodes(), ["n1"]);

@@ -89,7 +89,7 @@ describe("the record of a volume", () => {
     }
   });
 
-  it("holds if the node has too many volumes to report this one", () => {
+  it("is kept if the node has too many volumes to report this one", () => {
     const { sim, home } = withDatabase();
     sim.service("db", withVolume(0));
     sim.run(5_000);
@@ -103,7 +103,7 @@ describe("the record of a volume", () => {
     assert.match(errors(sim)[0]!, new RegExp(`is on host-${home}$`));
   });
 
-  it("ends when the user removes the volume after its service", () => {
+  it("is deleted when the user removes the volume after its service", () => {
     const { sim, home } = withDatabase();
     removeDatabase(sim);
     sim.setVolumes(home, []);
@@ -111,7 +111,7 @@ describe("the record of a volume", () => {
     assert.deepEqual(sim.view.volumes(), []);
   });
 
-  it("keeps a task waiting whose volume is gone or is another one, until the user adopts it", () => {
+  it("keeps a task pending if its volume is missing or was recreated, until the user adopts it", () => {
     const { sim, home } = withDatabase();
     sim.service("db", withVolume(0));
     sim.run(5_000);

@@ -84,12 +84,12 @@ describe("alerts", () => {
     assert.deepEqual([clock.waiting, cluster.view.of(ALERTS).size], [0, 0]);
   });
 
-  it("are one message for a lost node with fifty services, and one when it is back, also with other leaders", async () => {
+  it("send one message when a node with fifty services is lost and one when it returns, across leader changes", async () => {
     add("ops");
     const task = aTaskSpec({ placement: { constraints: ["node.id==m3"] } });
     for (let i = 0; i < 50; i++) cluster.service(`s${i}`, aServiceSpec(`s${i}`, 1, { task }));
     await pass(20);
-    // Raft misses a manager before its node is down
+    // Raft loses contact with a manager before its node is marked down
     cluster.dead.add("m3");
     newLeader();
     await pass(15);
@@ -110,7 +110,7 @@ describe("alerts", () => {
     assert.equal(cluster.view.of(ALERT_MESSAGES).size, 0);
   });
 
-  it("are few for something that flaps", async () => {
+  it("are damped for a flapping problem", async () => {
     add("ops");
     for (let i = 0; i < 30; i++) {
       cluster.kill("w");
@@ -125,7 +125,7 @@ describe("alerts", () => {
     );
   });
 
-  it("leave out a replica that is soon back", async () => {
+  it("ignore a replica that recovers quickly", async () => {
     add("ops");
     cluster.service("web", aServiceSpec("web", 2));
     await pass(20);
@@ -134,7 +134,7 @@ describe("alerts", () => {
     assert.deepEqual(sent, []);
   });
 
-  it("wait in their order for a receiver that refuses, across leaders", async () => {
+  it("stay queued in order while a receiver fails, across leader changes", async () => {
     add("ops");
     refusal = "it responded with status 500";
     cluster.kill("w");
@@ -150,7 +150,7 @@ describe("alerts", () => {
     assert.equal(cluster.view.of(ALERT_RECEIVERS).get("ops")!.error, "");
   });
 
-  it("are queued up to a limit, and the next message says how many are missing", async () => {
+  it("are queued up to a limit, and the next message says how many were dropped", async () => {
     add("ops");
     refusal = "no answer";
     for (let i = 0; i < 103; i++) {
@@ -164,7 +164,7 @@ describe("alerts", () => {
     assert.match(sent[0]!.Text, /host-n3 is down[\s\S]*\(3 earlier messages could not be delivered\)$/);
   });
 
-  it("give up a message that the receiver refuses for good, and go on with the next", async () => {
+  it("drop a message that the receiver rejects permanently, and continue with the next", async () => {
     add("ops");
     [refusal, refusalKind] = ["it responded with status 400", { isPermanent: true }];
     cluster.kill("w");
@@ -183,7 +183,7 @@ describe("alerts", () => {
     );
   });
 
-  it("wait for as long as the receiver asks", async () => {
+  it("honor the receiver's requested retry delay", async () => {
     add("ops");
     [refusal, refusalKind] = ["it responded with status 429", { retryAfterMs: 300_000 }];
     cluster.kill("w");
@@ -194,7 +194,7 @@ describe("alerts", () => {
     assert.ok(attempts[1]! - attempts[0]! >= 300_000);
   });
 
-  it("call the cluster by its name, and say what status says about a service that waits for its data", async () => {
+  it("name the cluster, and match creel status for a service that waits for its data", async () => {
     add("ops");
     const stored = cluster.view.cluster();
     const spec = { ...stored.spec!, name: "default", labels: { "creel.cluster": "prod" } };
@@ -212,7 +212,7 @@ describe("alerts", () => {
     assert.match(sent[0]!.Text, /affected: db: 0 of 1 task running\n[\s\S]*node rm --force/);
   });
 
-  it("begin only after a silence", async () => {
+  it("fire only after a silence expires", async () => {
     add("ops");
     cluster.apply(
       write([ALERT_SILENCES.put({ id: "host-m2", meta: undefined, until: cluster.now + 100_000 })]),
@@ -233,7 +233,7 @@ describe("alerts", () => {
     assert.equal(heartbeats, 3);
   });
 
-  it("tell of a lost quorum by one of the managers that are left, but not of an election", async () => {
+  it("report a lost quorum from one surviving manager, but not an election", async () => {
     add("ops");
     term.abort();
     const peers = {
@@ -265,7 +265,7 @@ describe("alerts", () => {
     assert.match(sent[0]!.Text, /host-m1 does not respond/);
   });
 
-  it("come from a manager that reaches no other only if no worker has a leader, and then doubt its network", async () => {
+  it("come from an isolated manager only if no worker has a leader, and suggest checking its network", async () => {
     add("ops");
     term.abort();
     const worker = cluster.view.node("w");
@@ -289,7 +289,7 @@ describe("alerts", () => {
     assert.match(sent[0]?.Text ?? "", /host-m1, host-m2 do not respond[\s\S]*only host-m3 is cut off/);
   });
 
-  it("keep users' text as text, within the limits of each form", () => {
+  it("treat user input as plain text, within each format's limits", () => {
     const causes = ["<!channel> @everyone [a](b) ü\r\nx", "語".repeat(5000)];
     const begun = [AlertProblem.fromPartial({ summary: "wéb\r\nX: y", severity: "critical", causes })];
     const message = alertMessage(cluster.view, { id: "1", time: 0, begun, ended: [] });
@@ -309,8 +309,8 @@ describe("alerts", () => {
   });
 });
 
-describe("a call of a webhook", () => {
-  it("says why it has failed, without the URL's secrets", async () => {
+describe("a webhook call", () => {
+  it("reports why it failed, without the URL's secrets", async () => {
     const server = createServer(({ url, headers, socket }, response) => {
       if (url === "/closes") socket.destroy();
       else if (url === "/endless") response.writeHead(200).write("x");

@@ -10,7 +10,7 @@ import { Cluster } from "./support.ts";
 
 const DAY_MS = 86_400_000;
 
-describe("what cannot renew itself", () => {
+describe("expiry warnings", () => {
   let cluster: Cluster;
   beforeEach(() => {
     cluster = new Cluster();
@@ -21,7 +21,7 @@ describe("what cannot renew itself", () => {
     return Problems.map(({ Summary, Causes }) => [Summary, ...Causes].join("; ")).join("\n");
   };
 
-  it("is announced: a user's access, unless it was meant to be short", () => {
+  it("cover a user's access, unless it is deliberately short-lived", () => {
     const user = (name: string, days: number) => ({
       name,
       createdAt: cluster.now,
@@ -34,7 +34,7 @@ describe("what cannot renew itself", () => {
     assert.match(problemsAfter(366), /has expired/);
   });
 
-  it("is announced: the root certificate", async () => {
+  it("cover the root certificate", async () => {
     const { certificate } = await newRoot("c", cluster.now, systemRandom);
     const rootCa = RootCa.fromPartial({ certificate: Buffer.from(certificate) });
     cluster.apply({

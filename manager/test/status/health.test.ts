@@ -37,7 +37,7 @@ describe("the cluster's health", () => {
     assert.equal(summariesOf(cluster.health()).tasks.size, 7);
   });
 
-  it("gives a new task its time to start while it waits for a volume, and then says why it waits", () => {
+  it("gives a new task a startup grace period while it waits for a volume, then reports the cause", () => {
     cluster.service("web", aServiceSpec("web", 1));
     cluster.settle();
     const task = cluster.view.recordsOfService("web")[0]!;
@@ -57,7 +57,7 @@ describe("the cluster's health", () => {
     assert.match(cluster.status().Problems[0]!.Causes.join(), /volume media, which worker\.1 uses/);
   });
 
-  it("counts a new task's time to start from the exit of its slow predecessor", () => {
+  it("starts a new task's grace period when its slow predecessor exits", () => {
     const spec = (image: string) =>
       aServiceSpec("worker", 1, { task: aTaskSpec({ container: { image, stopGracePeriod: 900_000 } }) });
     cluster.service("worker", spec("worker:1"));
@@ -264,7 +264,7 @@ describe("the cluster's health", () => {
     assert.deepEqual(cluster.problems(), [`critical ${summary} expired on 2023-12-09`]);
   });
 
-  it("traces services back to a lost manager, and warns of the quorum", () => {
+  it("attributes service problems to a lost manager, and warns about the quorum", () => {
     const placement = { constraints: ["node.id==m3"] };
     cluster.service("db", aServiceSpec("db", 1, { task: aTaskSpec({ placement }) }));
     cluster.run(10_000);

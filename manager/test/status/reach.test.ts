@@ -15,7 +15,7 @@ const paths = (kind: SymptomKind, froms: string[], tos: string[]): Fault[] =>
   froms.flatMap((peerId) => tos.map((nodeId) => ({ kind, nodeId, peerId })));
 const OVERLAY_OF_W = paths(SymptomKind.SYMPTOM_OVERLAY, MANAGERS, ["w"]);
 
-describe("nodes that are half there", () => {
+describe("partially reachable nodes", () => {
   let cluster: Cluster;
   let history: FaultHistory;
   beforeEach(() => {
@@ -23,7 +23,7 @@ describe("nodes that are half there", () => {
     history = new FaultHistory();
   });
 
-  /** Rounds of five seconds that all find these faults. */
+  /** Five-second probe rounds that all find these failures. */
   function rounds(count: number, faults: Fault[] = [], cutOff: Fault[] = []): void {
     for (let round = 0; round < count; round++) {
       const troubles = history.judge(cluster.view, faults, cutOff, cluster.now, "m1");
@@ -43,7 +43,7 @@ describe("nodes that are half there", () => {
     ...more,
   });
 
-  /** Rounds in which m2 and w try the path between them. A node's data-path address is its id. */
+  /** Rounds in which m2 and w probe each other. A node's data-path address is its id. */
   function replies(ofM2: Reply, ofW: Reply): void {
     const node = (id: string) => ({ ...(cluster.view.node(id) ?? assert.fail(id)), dataPathAddr: id });
     const reports = [
@@ -54,13 +54,13 @@ describe("nodes that are half there", () => {
     rounds(7, pathFaults(cluster.view, survey, "m1"), cutOffNodes(cluster.view, survey));
   }
 
-  it("are not those that could not connect to two others during their restarts", () => {
+  it("exclude a node that could not connect to two others while they restarted", () => {
     for (const restarting of ["m2", "m3"])
       rounds(3, paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["m1"], [restarting]));
     assert.deepEqual(causes(), []);
   });
 
-  it("are short of CPU, and not behind a closed port, if they accept connections but do not respond", () => {
+  it("are diagnosed as short of CPU, not firewalled, if they accept connections but do not respond", () => {
     const reports = [
       reportOf(cluster.view.node("m1")!, [cluster.view.node("w")!], TryPathsReply.fromPartial({})),
     ];
@@ -77,7 +77,7 @@ describe("nodes that are half there", () => {
     assert.match(causes().join(), /2377\/tcp.*one more manager fails/);
   });
 
-  it("come with all the ports to open, and a command that admits only the other nodes", () => {
+  it("are reported with the ports to open, and a command that admits only the other nodes", () => {
     for (const raftId of [4, 5]) {
       const manager = { raftId, addr: `10.1.0.${raftId}:3377` };
       cluster.apply(putNode(aNode(`m${raftId}`, { manager, dataPathAddr: `10.2.0.${raftId}` })));
@@ -92,7 +92,7 @@ describe("nodes that are half there", () => {
     );
   });
 
-  it("are not those whose firewalls drop pings, unless load balancing avoids them for it", () => {
+  it("exclude nodes whose firewalls drop pings, unless load balancing avoids them as a result", () => {
     const heard = { isHeard: true };
     replies({ overlay: [path("w", 0, heard)] }, { overlay: [path("m2", 0, heard)] });
     assert.deepEqual(causes(), []);
@@ -103,14 +103,14 @@ describe("nodes that are half there", () => {
     assert.match(causes().join(), /^containers on [^,]*open 4789\/udp[^,]*,allow TCP/);
   });
 
-  it("are those that share an encrypted network which passes nothing", () => {
+  it("include nodes that share an encrypted network which passes no traffic", () => {
     replies({ encrypted: [path("w", 0)] }, {});
     assert.deepEqual(causes(), [], "w has no reason to answer");
     replies({ encrypted: [path("w", 0)] }, { encrypted: [path("m2", 0)] });
     assert.match(causes().join(), /on encrypted networks: open 4790\/udp/);
   });
 
-  it("say so if their engine hangs, and not that their network is at fault", () => {
+  it("report a hung engine rather than a network failure", () => {
     cluster.kill("w");
     replies({}, { engineError: "timeout" });
     assert.match(causes().join(), /creeld runs on host-w, but its creel-engine is not responding/);
@@ -134,7 +134,7 @@ describe("nodes that are half there", () => {
     );
   });
 
-  it("are a problem after 20 s, until 30 s after the last fault, also for a new leader", () => {
+  it("are a problem after 20 s, until 30 s after the last failure, across leader changes", () => {
     rounds(4, OVERLAY_OF_W);
     assert.deepEqual(cluster.problems(), []);
     rounds(1, OVERLAY_OF_W);
@@ -147,7 +147,7 @@ describe("nodes that are half there", () => {
     assert.deepEqual(cluster.problems(), []);
   });
 
-  it("are not those that are being lost, whatever stray fault came before", () => {
+  it("exclude nodes that are going down, despite an earlier isolated failure", () => {
     const unconnected = paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["m1", "m2"], ["w"]);
     rounds(1, OVERLAY_OF_W);
     rounds(3);
@@ -165,14 +165,14 @@ describe("nodes that are half there", () => {
     assert.match(causes().join(), /open 2377\/tcp/);
   });
 
-  it("are judged afresh after their trouble has ended", () => {
+  it("are evaluated from scratch after they recover", () => {
     rounds(6, OVERLAY_OF_W);
     rounds(6);
     rounds(2, OVERLAY_OF_W);
     assert.deepEqual(cluster.problems(), []);
   });
 
-  it("are not those that have had another address for a while", () => {
+  it("exclude nodes that temporarily had another address", () => {
     const { status, description } = cluster.view.node("w") ?? {};
     const lostAddress = { address: "10.9.0.1", since: cluster.now, uplink: "", uplinkAddress: "" };
     cluster.setNode("w", status, description && { ...description, lostAddress });
@@ -182,14 +182,14 @@ describe("nodes that are half there", () => {
     assert.deepEqual(cluster.problems(), []);
   });
 
-  it("are found at the end that all broken paths have in common", () => {
+  it("are identified as the common endpoint of all failed connections", () => {
     rounds(5, paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["w"], ["m2", "m3"]));
     assert.deepEqual(causes(), [
       "host-w cannot connect to host-m2, host-m3: allow 2377/tcp outbound on host-w, and inbound from it on those nodes",
     ]);
   });
 
-  it("include a node whose role does not change, and a node that goes down again and again", () => {
+  it("include a node whose role change is stuck, and a flapping node", () => {
     rounds(5, [{ kind: SymptomKind.SYMPTOM_RAFT, nodeId: "m2" }]);
     assert.match(causes().join(), /^host-m2 was demoted, but is still a manager: the other managers/);
     for (let time = 0; time < 3; time++) {
@@ -202,7 +202,7 @@ describe("nodes that are half there", () => {
     assert.deepEqual(causes(), []);
   });
 
-  it("are not those that were down, and are back", () => {
+  it("exclude nodes that were down and have returned", () => {
     rounds(3, OVERLAY_OF_W);
     cluster.kill("w");
     rounds(5, OVERLAY_OF_W);
@@ -211,7 +211,7 @@ describe("nodes that are half there", () => {
     assert.deepEqual(cluster.problems(), []);
   });
 
-  it("are the cause of what begins to fail on the networks of their tasks, and of nothing else", () => {
+  it("are the cause only of new failures on their tasks' networks", () => {
     cluster.apply(putNetwork(aNetwork("net", "net")));
     const service = (name: string, node: string, networks: { target: string }[]) => {
       const placement = { constraints: [`node.id==${node}`] };

@@ -34,7 +34,7 @@ describe("the cluster's risks", () => {
     assert.match(risks().join(), /^near-memory-limit: jvm stays near its memory limit of 64MiB;/);
   });
 
-  it("include nodes with one host name", () => {
+  it("include nodes that share a host name", () => {
     const twin = aNode("twin");
     cluster.apply(putNode({ ...twin, description: aNode("w").description }));
     assert.match(risks().join(), /^shared-hostname: 2 nodes have the host name host-w,/);

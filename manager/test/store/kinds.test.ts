@@ -20,7 +20,7 @@ describe("stored kinds", () => {
     return store.apply(Entry.decode(Entry.encode({ time: index, actions: [write(writes)] }).finish()), index);
   };
 
-  it("keep their objects apart, with versions, changes and unchanging views", () => {
+  it("store their objects separately, with versions, change sets and immutable views", () => {
     apply(APPLES.put(object("a", 1)), PEARS.put(object("a", 2)));
     const before = store.view();
     const changes = apply(APPLES.put(object("a", 3), 1), PEARS.remove("a"));
@@ -31,7 +31,7 @@ describe("stored kinds", () => {
     assert.deepEqual(numbers, [[1, 3]]);
   });
 
-  it("take all writes of an action or none", () => {
+  it("apply an action's writes atomically", () => {
     apply(APPLES.put(object("a"), ABSENT));
     for (const version of [ABSENT, 7]) {
       const { refusals } = apply(PEARS.put(object("b")), APPLES.put(object("a", 9), version));
@@ -40,7 +40,7 @@ describe("stored kinds", () => {
     assert.deepEqual([store.view().of(PEARS).size, store.view().of(APPLES).get("a")?.vni], [0, 0]);
   });
 
-  it("keep no more memory than their bytes", () => {
+  it("retain no more memory than their own bytes", () => {
     const changes = apply(APPLES.put(object("a", 1)));
     const value = [...changes.objects.values()][0]?.after?.value ?? assert.fail();
     assert.equal(value.buffer.byteLength, value.length);

@@ -90,7 +90,7 @@ describe("store", () => {
     assert.equal(change.after!.version, log.index);
   });
 
-  it("refuses statuses from other nodes, and those that go back", () => {
+  it("rejects statuses from other nodes, and state regressions", () => {
     const log = withTask();
     assert.deepEqual(codes(log.apply(report("n2", "t1", S.TASK_STATE_RUNNING))), ["permission_denied"]);
     log.apply(report("n1", "t1", S.TASK_STATE_RUNNING));

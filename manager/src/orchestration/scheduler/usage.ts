@@ -34,9 +34,9 @@ export class Usage {
 
   /** Updates the counts to the view. Reservations since the last call are dropped unless the view contains them. */
   sync(view: StoreView, changed: ChangeSet): void {
-    const follows = !changed.full && changed.from === this.index;
+    const isIncremental = !changed.full && changed.from === this.index;
     this.index = view.index;
-    if (!follows) {
+    if (!isIncremental) {
       this.rebuild(view);
       return;
     }

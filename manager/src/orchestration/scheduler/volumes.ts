@@ -37,18 +37,18 @@ import { fitsSpec } from "./filters.ts";
 import { ownerOf, placesForNewMember } from "./members.ts";
 import { commonNodes, type DataNodes } from "./requirements.ts";
 
-/** Clients create the services of a stack one after another: after this pause, the last one is taken to exist. */
+/** Clients create a stack's services one by one. The stack counts as complete once none has been created for this long. */
 const STACK_PAUSE_MS = 1_500;
 const MAX_STACK_WAIT_MS = 30_000;
 
 /** Decides which nodes a task may run on because of its volumes, during one round of the scheduler. */
 export class VolumePlacement {
   readonly #view: StoreView;
-  /** Copies that the tasks which were assigned in this round will create. */
+  /** Volume copies that will be created by the tasks assigned in this round. */
   readonly #claims = new Map<string, VolumeCopy[]>();
-  /** The ids of a service and a node, for the members that were assigned in this round. */
+  /** `SERVICE_ID NODE_ID` for each member assigned in this round. */
   readonly #members = new Set<string>();
-  readonly #companions = new Map<string, Service[]>();
+  readonly #colocated = new Map<string, Service[]>();
 
   readonly #paths: DirectoryPlacement;
 
@@ -59,7 +59,7 @@ export class VolumePlacement {
     this.#paths = new DirectoryPlacement(view);
   }
 
-  /** The nodes with the task's data, or on which its new volumes are to be; undefined if any node will do. */
+  /** The nodes that have the task's data, or should get its new volumes; undefined if any node will do. */
   nodesFor(task: TaskRecord): DataNodes | undefined {
     const service = this.#view.service(task.serviceId);
     const isNew = dataVolumes(this.#view, task).some((name) => this.#copiesOf(name).length === 0);
@@ -88,14 +88,17 @@ export class VolumePlacement {
       return this.isJoined(task) && !isPerNode(service) && joinedServices(task.spec.container).length === 0
         ? this.#nodesForNew(service)
         : undefined;
-    const hold = names.flatMap((name) => this.#holdOf(name, service, task) ?? [])[0];
-    if (hold) return { ids: new Set(), text: replacementText(this.#view, hold) };
+    const blocker = names.flatMap((name) => this.#blockingOperation(name, service, task) ?? [])[0];
+    if (blocker) return { ids: new Set(), text: replacementText(this.#view, blocker) };
     const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
     return commonNodes(located) ?? (isPerNode(service) ? undefined : this.#nodesForNew(service));
   }
 
-  /** The operation during which the task may not use the volume. That on another member's copy may be waiting for this one. */
-  #holdOf(name: string, service: Service, task: TaskRecord): Operation | undefined {
+  /**
+   * The operation that blocks the task from using the volume. An operation on another member's copy does not block it, since
+   * that operation may be waiting for this member to start.
+   */
+  #blockingOperation(name: string, service: Service, task: TaskRecord): Operation | undefined {
     const operation = replacementOf(this.#view, name);
     if (!operation || !isHolding(operation)) return undefined;
     if (!task.spec.members) return operation;
@@ -107,26 +110,26 @@ export class VolumePlacement {
     return isOthers ? undefined : operation;
   }
 
-  /** Whether the task shares namespaces with other services. One that they join goes where they can follow. */
+  /** Whether the task shares namespaces with other services. If so, its node must suit them too. */
   isJoined({ serviceId }: TaskRecord): boolean {
     const service = this.#view.service(serviceId);
-    return service !== undefined && this.#neighboursOf(service).length > 0;
+    return service !== undefined && this.#namespacePeers(service).length > 0;
   }
 
-  /** The services of its stack that share namespaces with it, also those that a deployment has yet to create. */
-  #neighboursOf(service: Service): Service[] {
+  /** The services of the stack that share namespaces with `service`, including those that a deployment has yet to create. */
+  #namespacePeers(service: Service): Service[] {
     const stack = stackOf(service);
     if (stack === undefined) return [];
     const joins = ({ spec }: Service) => joinedServices(spec?.task?.container);
     this.#joining ??= this.#view.services().filter((each) => joins(each).length > 0);
-    const joining = [...this.#joining, ...comingServices(this.#view, service)];
+    const joining = [...this.#joining, ...plannedServices(this.#view, service)];
     return [
       ...joining.filter((other) => joins(other).includes(service.spec.name)),
       ...joins(service).flatMap((name) => this.#view.serviceByName(name) ?? []),
     ];
   }
 
-  /** The task will create its volumes on this node, unless they are there. */
+  /** Records that the task will create its missing volumes on this node. */
   claim(task: TaskRecord, nodeId: string): void {
     const service = this.#view.service(task.serviceId);
     if (service) this.#paths.claim(service, task, nodeId);
@@ -140,7 +143,7 @@ export class VolumePlacement {
   /** Whether other services mount one of the task's volumes. Then its replicas do not get a volume each. */
   isShared({ serviceId }: TaskRecord): boolean {
     const service = this.#view.service(serviceId);
-    return service !== undefined && this.#companionsOf(service).length > 1;
+    return service !== undefined && this.#colocatedServices(service).length > 1;
   }
 
   /** Until when a task with a new volume waits for further services of its stack, which may mount it too. */
@@ -150,7 +153,7 @@ export class VolumePlacement {
     const isNew = (name: string) => this.#copiesOf(name).length === 0;
     if (!service || isPerNode(service) || stack === undefined || !dataVolumes(this.#view, task).some(isNew))
       return 0;
-    // its further services are known
+    // no need to wait: the deployment lists the stack's remaining services
     if (currentDeployment(this.#view, stack)) return 0;
     const createdAt = (each: Service) => each.meta?.createdAt ?? 0;
     const last = this.#view
@@ -171,20 +174,20 @@ export class VolumePlacement {
     const own = all.filter((copy) => Object.hasOwn(copy.users, user));
     if (isPerNode(service)) {
       const here = all.filter(({ nodeId }) => nodeId === task.nodeId);
-      return here.length === 0 ? undefined : describe(view, name, here);
+      return here.length === 0 ? undefined : toDataNodes(view, name, here);
     }
     if (task.spec.members && !isTemplated(task, name)) return this.#locateForMember(name, service, task);
-    if (own.length > 0) return describe(view, name, own);
+    if (own.length > 0) return toDataNodes(view, name, own);
     const ofServices = all.filter((copy) => !isOnlyOfGlobals(copy));
     const copies = ofServices.length > 0 ? ofServices : all;
-    // Names count only where the cluster has no record: for volumes that a user has made, and for further replicas.
+    // Match by name only where the cluster has no record: for user-created volumes, and for additional replicas.
     const mode = service.spec?.mode;
     const isFurtherReplica = mode?.$case === "replicated" && mode.value.replicas > 1 && !this.isShared(task);
     const isUnrecorded = (node: Node) =>
       createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
     const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
-    const candidates = [...copies, ...(isFurtherReplica ? named : oldest(named, name, task)).map(newCopy)];
-    return candidates.length === 0 ? undefined : describe(view, name, candidates);
+    const candidates = [...copies, ...(isFurtherReplica ? named : nodesWithOldestVolume(named, name, task)).map(newCopy)];
+    return candidates.length === 0 ? undefined : toDataNodes(view, name, candidates);
   }
 
   /** A member never gets the data of another one. */
@@ -192,10 +195,10 @@ export class VolumePlacement {
     const view = this.#view;
     const recorded = Locations.of(view).copiesOf(name);
     const own = recorded.filter((copy) => ownerOf(copy, service) === task.slot);
-    if (own.length > 0) return describe(view, name, own);
+    if (own.length > 0) return toDataNodes(view, name, own);
     const { data, nodes } = placesForNewMember(view, name, { service, task }, recorded);
     const unclaimed = data.filter(({ nodeId }) => !this.#members.has(`${service.id} ${nodeId}`));
-    if (unclaimed.length > 0) return describe(view, name, unclaimed);
+    if (unclaimed.length > 0) return toDataNodes(view, name, unclaimed);
     const text = `it needs a node of its own, and volume ${name} has another member's data there`;
     return nodes.length === view.nodes().length
       ? undefined
@@ -204,12 +207,12 @@ export class VolumePlacement {
 
   /** For a service whose volumes are all new: the nodes that also suit the services which share volumes with it. */
   #nodesForNew(service: Service): DataNodes | undefined {
-    const companions = this.#companionsOf(service);
-    if (companions.length < 2) return undefined;
+    const colocated = this.#colocatedServices(service);
+    if (colocated.length < 2) return undefined;
     const narrow = (nodes: Node[], test: (node: Node) => boolean) =>
       nodes.some(test) ? nodes.filter(test) : nodes;
     let nodes = this.#view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec.task, node));
-    for (const { source } of companions.flatMap(({ spec }) => policyOf(spec).data.volumes)) {
+    for (const { source } of colocated.flatMap(({ spec }) => policyOf(spec).data.volumes)) {
       const copies = this.#copiesOf(source);
       nodes = narrow(nodes, (node) =>
         copies.length > 0
@@ -217,50 +220,50 @@ export class VolumePlacement {
           : createdOn(node, source) !== undefined,
       );
     }
-    for (const other of companions.filter(
-      (each) => each !== service && this.#neighboursOf(each).length > 0,
+    for (const other of colocated.filter(
+      (each) => each !== service && this.#namespacePeers(each).length > 0,
     )) {
       const tasks = this.#view
         .recordsOfService(other.id)
         .filter((task) => isLive(task) && occupiesNode(task));
       nodes = narrow(nodes, (node) => tasks.some(({ nodeId }) => nodeId === node.id));
     }
-    for (const tied of companions.flatMap((each) => this.#paths.recordedByStack(each) ?? []))
+    for (const tied of colocated.flatMap((each) => this.#paths.recordedByStack(each) ?? []))
       nodes = narrow(nodes, ({ id }) => tied.ids.has(id));
-    for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec.task, node));
+    for (const { spec } of colocated) nodes = narrow(nodes, (node) => fitsSpec(spec.task, node));
     if (nodes.length === 0) return undefined;
-    const others = companions.filter((each) => each !== service).map(({ spec }) => spec.name);
+    const others = colocated.filter((each) => each !== service).map(({ spec }) => spec.name);
     return {
       ids: new Set(nodes.map(({ id }) => id)),
       text: `it must run on the same node as ${others.join(", ")} to share volumes`,
     };
   }
 
-  /** The service, and those that share volumes or namespaces with it, also by way of others. */
-  #companionsOf(service: Service): Service[] {
-    const known = this.#companions.get(service.id);
+  /** The service and all services that share volumes or namespaces with it, transitively. */
+  #colocatedServices(service: Service): Service[] {
+    const known = this.#colocated.get(service.id);
     if (known) return known;
-    // by name, since a service may be there both as it is and as it will be
+    // keyed by name, since a service may appear with both its current and its planned spec
     const byName = new Map([[service.spec.name, service]]);
-    const coming = comingServices(this.#view, service);
+    const planned = plannedServices(this.#view, service);
     const sharing = ({ source }: { source: string }) => [
-      ...coming.filter(({ spec }) => policyOf(spec).data.volumes.some((mount) => mount.source === source)),
+      ...planned.filter(({ spec }) => policyOf(spec).data.volumes.some((mount) => mount.source === source)),
       ...Locations.of(this.#view).servicesOf(source),
     ];
     for (const each of byName.values())
-      for (const other of [...policyOf(each.spec).data.volumes.flatMap(sharing), ...this.#neighboursOf(each)])
+      for (const other of [...policyOf(each.spec).data.volumes.flatMap(sharing), ...this.#namespacePeers(each)])
         if (!isPerNode(other) && !byName.has(other.spec.name)) byName.set(other.spec.name, other);
     const found = [...byName.values()];
-    this.#companions.set(service.id, found);
+    this.#colocated.set(service.id, found);
     return found;
   }
 }
 
 /**
- * Of the nodes with a volume of this name that suit the task, those where it was created first: a later one is usually an empty
- * one that a command on the wrong node has made.
+ * Among the suitable nodes with a volume of this name, those where it was created first. A newer volume is usually empty,
+ * created by a command run on the wrong node.
  */
-function oldest(nodes: Node[], name: string, task: TaskRecord): Node[] {
+function nodesWithOldestVolume(nodes: Node[], name: string, task: TaskRecord): Node[] {
   const suitable = nodes.filter((node) => fitsSpec(task.spec, node));
   const first = minOf(suitable.map((node) => createdOn(node, name)!));
   return suitable.length === 0 ? nodes : suitable.filter((node) => createdOn(node, name) === first);
@@ -282,8 +285,8 @@ function nodeOfAnonymousVolumes(view: StoreView, task: TaskRecord): DataNodes | 
     : undefined;
 }
 
-/** The other services of its stack that a deployment has yet to create or update, as they will be. */
-function comingServices(view: StoreView, service: Service): Service[] {
+/** The stack's other services that the current deployment has yet to create or update, with their planned specs. */
+function plannedServices(view: StoreView, service: Service): Service[] {
   const deployment = currentDeployment(view, stackOf(service));
   const steps = deployment?.steps.filter(({ changes, attempts }) => changes && attempts === 0) ?? [];
   return contentOf(view, deployment?.content ?? "")
@@ -293,7 +296,7 @@ function comingServices(view: StoreView, service: Service): Service[] {
     .map(({ spec }) => Service.fromPartial({ id: spec.name, spec }));
 }
 
-/** Whether a template has given the volume its name, which then is the task's alone. */
+/** Whether the volume's name comes from a template, which makes the volume exclusive to the task. */
 function isTemplated({ spec }: TaskRecord, name: string): boolean {
   return !spec.container.mounts.some(({ source }) => source === name);
 }
@@ -304,7 +307,7 @@ function isOnlyOfGlobals({ users }: VolumeCopy): boolean {
 }
 
 /** The nodes that have these copies; the text says what to do if none of them can be used. */
-function describe(view: StoreView, name: string, copies: VolumeCopy[]): DataNodes {
+function toDataNodes(view: StoreView, name: string, copies: VolumeCopy[]): DataNodes {
   const present = copies.filter((copy) => stateOf(view, name, copy) === "present");
   const ids = new Set(present.map(({ nodeId }) => nodeId));
   if (!isNonEmpty(present)) {

@@ -7,10 +7,10 @@ import { findRejectingFilter } from "./filters.ts";
 import type { Requirements } from "./requirements.ts";
 import type { Usage } from "./usage.ts";
 
-/** A node with so many more tasks than another suitable one is too busy, as when many services wake together. */
+/** A node is too busy if it has this many more tasks than another suitable node, as when many services wake together. */
 const MAX_SURPLUS = 10;
 
-/** Assigns the first task of a service that wakes to the node on which it ran, which has its image. Undefined if that does not suit. */
+/** Assigns a waking service's first task to its previous node, which has the image. Undefined if that node is unsuitable. */
 export function assignWoken(
   { view, usage, now }: { view: StoreView; usage: Usage; now: Millis },
   requirements: Requirements,

@@ -12,7 +12,10 @@ export interface ClockWatchOptions {
   setWorking(isWorking: boolean): void;
 }
 
-/** When the leader's clock is set, its work starts over, as under a new leader: its timers and remembered times are wrong. */
+/**
+ * Detects jumps of the leader's wall clock, and restarts its work as after an election, since its timers and cached times are
+ * invalid.
+ */
 export class ClockWatch {
   readonly #options: ClockWatchOptions;
   /** The wall clock minus the monotonic clock, at the last check. */
@@ -22,7 +25,7 @@ export class ClockWatch {
     this.#options = options;
   }
 
-  /** Whether the clock was set since the last check. Until the next one, a probation or timeout may only seem to be over. */
+  /** Whether the clock has jumped since the last check. If so, probations and timeouts may wrongly appear to have expired. */
   get hasJumped(): boolean {
     return Math.abs(this.#step()) >= MIN_STEP_MS;
   }

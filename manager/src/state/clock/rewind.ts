@@ -1,5 +1,5 @@
-// The store's time never goes back by itself, so that the order of tasks holds. After a clock was ahead, every delay that counts from a
-// stored time would be too long by as much. So the leader moves those times into the past.
+// The store's time is monotonic, which preserves the order of tasks. After a clock that was ahead is corrected, every delay
+// measured from a stored time would be too long by the same amount. The leader therefore rewinds the stored times.
 
 import { type Millis, maxOf } from "@creel/shared";
 import { CLOCK_STEPS, nodesWithout } from "@creel/shared/features";
@@ -19,12 +19,12 @@ import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { USERS } from "@creel/shared/kinds/users";
 import { mapCoreTimes, mapTimes, type StoreView } from "../store/mod.ts";
 
-/** Smaller errors of the clock are waited out. */
+/** Smaller clock jumps are tolerated without a rewind. */
 export const MIN_STEP_MS = 10_000;
 
 /**
- * The fields that say when something happened, and those with deadlines. Left out: the times of backed-up data, and those by which
- * previews and users expire. If the clock is behind now, its correction would expire them early.
+ * The event-time and deadline fields of each kind. Excludes the times of backed-up data, and the expiry of previews and users:
+ * if the clock is now behind, its later correction would expire them early.
  */
 const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [DEPLOYMENTS, ["startedAt", "endedAt", "appliedAt", "servingSince"], ["probationUntil"]],
@@ -51,7 +51,7 @@ export function needsRewind(view: StoreView, now: Millis): boolean {
   return view.time - now >= MIN_STEP_MS && nodesWithout(CLOCK_STEPS, view.nodes()).length === 0;
 }
 
-/** The actions of one entry, after which the latest stored event has happened `now`. */
+/** The actions, for a single log entry, that shift stored times so that none of the events lies after `now`. */
 export function rewind(view: StoreView, now: Millis): Action[] {
   const step = view.time - now;
   const times = new Set([view.time]);
@@ -81,7 +81,7 @@ export function rewind(view: StoreView, now: Millis): Action[] {
   ];
 }
 
-/** New values for the times that change. All keep their order, and as far as possible their distances. */
+/** Maps old times to new ones, omitting unchanged times. Preserves their order and, as far as possible, their intervals. */
 export function rewound(times: Millis[], now: Millis, step: number): Map<Millis, Millis> {
   const sorted = times.toSorted((a, b) => a - b);
   let floor = maxOf(

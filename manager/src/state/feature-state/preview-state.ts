@@ -1,4 +1,4 @@
-// All that other folders know of previews.
+// The read-only interface to the previews feature.
 import { previewOf } from "@creel/shared/kinds/previews";
 import type { StoreView } from "../store/mod.ts";
 

@@ -1,4 +1,4 @@
-// What the core knows of scaling rules: which one is in force, and what it means for the number of replicas in a new spec.
+// The core's part of autoscaling: how a scaling rule determines the replica count of a new spec, and the scaling history.
 
 import { isDeepStrictEqual } from "node:util";
 import { invalid, type Millis } from "@creel/shared";
@@ -12,7 +12,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { floorOf, goesOnText, policyOf, withinRule } from "@creel/shared/policy";
 
-/** How many changes a service remembers. */
+/** The length of a service's scaling history. */
 const KEPT_CHANGES = 10;
 
 /** The number of replicas in a spec; 0 if it has another mode. */
@@ -28,8 +28,9 @@ export function withReplicas(spec: ServiceSpec, replicas: number): ServiceSpec {
 }
 
 /**
- * A spec from a file or from earlier, as the service gets it. If it has a rule, its own number counts only for a new service, or
- * if it is 0, which stops any service. One that was stopped starts, as it would without a rule.
+ * Preserves the autoscaled replica count when a spec is redeployed or rolled back. With a scaling rule, the spec's own count
+ * applies only to a new service, or if it is 0, which stops the service. A stopped service starts again, as it would without a
+ * rule.
  */
 export function withKeptReplicas(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
   const rule = policyOf(spec).scaling;
@@ -38,7 +39,7 @@ export function withKeptReplicas(spec: ServiceSpec, current: ServiceSpec | undef
     : spec;
 }
 
-/** The spec of an update with the number that its rule allows. Refuses a number that was set against the rule. */
+/** Applies the scaling rule to an update's replica count. Rejects an explicitly set count outside the rule's range. */
 export function withRuledReplicas(
   spec: ServiceSpec,
   current: ServiceSpec,
@@ -49,37 +50,37 @@ export function withRuledReplicas(
   if (intent === undefined) return { spec: withKeptReplicas(spec, current), warnings: [] };
   if (intent === "kept")
     return { spec: withKeptReplicas(withReplicas(spec, replicasIn(current)), current), warnings: [] };
-  const [{ name }, asked] = [spec, replicasIn(spec)];
+  const [{ name }, requested] = [spec, replicasIn(spec)];
   const range = `between ${rule.min} and ${rule.max}`;
-  if (asked === 0) {
+  if (requested === 0) {
     const text = `${name} is stopped, because it was scaled to 0: neither load nor a request starts it until you run creel service scale ${name}=${floorOf(rule)}`;
     return { spec, warnings: [text] };
   }
   if (intent === "declared") {
     const kept = withKeptReplicas(spec, current);
-    // 1 is also what a client sends that has no number
-    const isOverruled = ![1, rule.min, replicasIn(kept)].includes(asked);
-    const text = `${name} has ${plural(replicasIn(kept), "replica")}, not ${asked}: its scaling rule decides, ${range}`;
+    // clients send 1 when no count was specified
+    const isOverruled = ![1, rule.min, replicasIn(kept)].includes(requested);
+    const text = `${name} has ${plural(replicasIn(kept), "replica")}, not ${requested}: its scaling rule decides, ${range}`;
     return { spec: kept, warnings: isOverruled ? [text] : [] };
   }
-  if (asked !== withinRule(rule, asked))
+  if (requested !== withinRule(rule, requested))
     throw invalid(
-      `${name} cannot have ${plural(asked, "replica")}, as its rule keeps it ${range}: change the rule with creel service scale ${name} ${asked > rule.max ? "--max" : "--min"} ${asked}, or remove it with --no-rule`,
+      `${name} cannot have ${plural(requested, "replica")}, as its rule keeps it ${range}: change the rule with creel service scale ${name} ${requested > rule.max ? "--max" : "--min"} ${requested}, or remove it with --no-rule`,
     );
-  return { spec, warnings: [goesOnText(name, asked, rule)] };
+  return { spec, warnings: [goesOnText(name, requested, rule)] };
 }
 
 /** Why the number of replicas changes. */
 export type ScaleReason = Pick<ScaleChange, "cause"> & Partial<Pick<ScaleChange, "loads">>;
 
-/** What a service remembers after a change to `to` replicas. */
+/** The service's scaling state with a change to `to` replicas appended to its history. */
 export function withChange(service: Service, to: number, reason: ScaleReason, now: Millis): Scaling {
   const [from, fromVersion] = [replicasIn(service.spec), service.meta?.version];
   const change = ScaleChange.fromPartial({ ...reason, at: now, from, to, fromVersion });
   return { ...service.scaling, changes: [...(service.scaling?.changes ?? []), change].slice(-KEPT_CHANGES) };
 }
 
-/** What a service remembers after an update to this spec. The problems of another rule are forgotten. */
+/** The service's scaling state after an update to `spec`. If the rule changes, its recorded problems are cleared. */
 export function scalingAfter(
   service: Service,
   spec: ServiceSpec,

@@ -1,4 +1,4 @@
-// All that other folders know of sleeping services.
+// The read-only interface to the sleep (scale-to-zero) feature.
 
 import type { Millis } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -32,7 +32,10 @@ export function sleepChanges(changes: ChangeSet): { id: string; hasWoken: boolea
   }));
 }
 
-/** Of a service that is not awake: the node and version of its last task, the start of its phase, and its failed wakes. */
+/**
+ * The sleep state: the last task's node and version, the start of the phase, and any wake failure. Undefined if the service is
+ * awake.
+ */
 export function sleepOf(
   view: StoreView,
   id: string,
@@ -40,14 +43,14 @@ export function sleepOf(
   return view.of(SLEEPS).get(id);
 }
 
-/** Why a wake was given up after `since`. It has left no tasks that would show it. */
+/** The reason for a wake-up that failed after `since`. A failed wake-up leaves no tasks that would show it. */
 export function failedWake(view: StoreView, service: Service, since: Millis): string | undefined {
   const sleep = view.of(SLEEPS).get(service.id);
   if (!sleep?.failure || sleep.since < since || hasChangedIn(sleep, service)) return undefined;
   return sleep.phase === "failed" || sleep.phase === "asleep" ? sleep.failure.text : undefined;
 }
 
-/** What a sleep changes in the service's entry for the proxies. */
+/** Overrides for the service's proxy entry while it is not awake. */
 export function backendsInSleep(view: StoreView, { id }: Service): Partial<ProxyBackends> {
   const sleep = view.of(SLEEPS).get(id);
   if (!sleep) return {};
@@ -59,25 +62,28 @@ export function backendsInSleep(view: StoreView, { id }: Service): Partial<Proxy
   };
 }
 
-/** Whether the service is to have no tasks until it is woken. Its spec keeps its number of replicas. */
+/** Whether the service should have no tasks until it is woken. Its spec keeps its replica count. */
 export function isAsleep(view: StoreView, { id }: Pick<Service, "id">): boolean {
   const phase = view.of(SLEEPS).get(id)?.phase;
   return phase === "asleep" || phase === "due" || phase === "failed";
 }
 
-/** How many replicas the service is to have at present; 0 unless it is replicated. */
+/** The number of replicas that should run now; 0 if the service is asleep or not replicated. */
 export function wantedReplicas(view: StoreView, service: Service): number {
   const { mode } = service.spec;
   return mode?.$case === "replicated" && !isAsleep(view, service) ? mode.value.replicas : 0;
 }
 
-/** The number of replicas by which the service is judged. One that is yet to wake, or has failed to, lacks them. */
+/**
+ * The replica count that health is measured against. Unlike `wantedReplicas`, it is nonzero while a wake-up is due or has
+ * failed.
+ */
 export function expectedReplicas(view: StoreView, service: Service): number {
   const { mode } = service.spec;
   return mode?.$case === "replicated" && !sleepsSoundly(view, service) ? mode.value.replicas : 0;
 }
 
-/** The sleeps that a deployment ends: of the services that it changes, of what those depend on, and of those that have failed to wake. */
+/** The sleeps that a deployment ends: those of changed services, of their dependencies, and of services that failed to wake. */
 export function sleepsEndedBy(view: StoreView, { steps, content }: Deployment): Sleep[] {
   const sleeps = view.of(SLEEPS);
   if (sleeps.size === 0) return [];
@@ -93,7 +99,10 @@ export function sleepsEndedBy(view: StoreView, { steps, content }: Deployment): 
   });
 }
 
-/** A job wakes the services of its stack that sleep with others, such as its database; all of a preview; and the one that it is a one-off task of. */
+/**
+ * Whether the job wakes this service of its stack. It wakes services that sleep along with their dependents (such as a
+ * database), all services of a preview, and the service of which it is a one-off task.
+ */
 export function isWokenByJob(view: StoreView, service: Service, job: Service): boolean {
   const stack = stackOf(job);
   if (stack === undefined || stackOf(service) !== stack) return false;
@@ -103,9 +112,8 @@ export function isWokenByJob(view: StoreView, service: Service, job: Service): b
 }
 
 /**
- * The services that have to wake before a run of the job begins.
- * One that has failed to wake holds nothing back, as the job may be its repair. A deployment has its own order, and a wake in it or in an
- * update has no time limit.
+ * The services that must wake before a run of the job begins. A service that failed to wake does not block the job, which may
+ * be what repairs it. Nor does a wake-up during a deployment or update: it has no timeout, and a deployment has its own order.
  */
 export function awaitedByJob(view: StoreView, job: Service): Service[] {
   const stack = stackOf(job);

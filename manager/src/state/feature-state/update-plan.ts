@@ -1,4 +1,4 @@
-// The only place where the core learns what features want of a service's update: which tasks run, and which get traffic.
+// The only channel by which features control a service's update: the plan says which tasks run, and which get traffic.
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
@@ -32,7 +32,7 @@ export function rolloutOf(view: StoreView, { id, spec, updateStatus }: Service):
 /** How the service's tasks are replaced, and which get traffic. */
 export function updatePlanOf(view: StoreView, service: Service): UpdatePlan {
   const plan = rolloutOf(view, service)?.plan ?? NO_PLAN;
-  const awaitsWake = !isAwake(view, service) && view.recordsOfService(service.id).every(isPutAway);
+  const awaitsWake = !isAwake(view, service) && view.recordsOfService(service.id).every(wasStoppedForSleep);
   return awaitsWake ? { ...plan, isHeld: true } : plan;
 }
 
@@ -48,7 +48,7 @@ export function replannedServices(changes: ChangeSet): string[] {
 }
 
 /** Whether the task was stopped for a sleep, or before it. */
-const isPutAway = (task: TaskRecord): boolean =>
+const wasStoppedForSleep = (task: TaskRecord): boolean =>
   task.desiredState === TaskState.TASK_STATE_REMOVE ||
   !(isWanted(task) || hasFailed(task) || task.state === TaskState.TASK_STATE_COMPLETE);
 
@@ -56,11 +56,11 @@ const isPutAway = (task: TaskRecord): boolean =>
 export interface ReadyTasks {
   old: TaskRecord[];
   fresh: TaskRecord[];
-  /** New ones that the plan has not cleared. */
+  /** New tasks that the plan has not cleared for traffic. */
   withheld: TaskRecord[];
 }
 
-/** Sorts the ready tasks by their version. */
+/** Partitions the ready tasks by version. */
 export function readyTasks(
   view: StoreView,
   service: Service,

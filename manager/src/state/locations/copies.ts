@@ -1,3 +1,5 @@
+// A `VolumeCopy` is a volume instance: the volume of a given name on one node, identified by its creation time.
+
 import type { Node, NodeDescription, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isTemplate, policyOf } from "@creel/shared/policy";
@@ -10,19 +12,19 @@ export const LOST = -1;
 export const UNKNOWN = 0;
 
 /**
- * What has become of a copy: its node has it, has no volume of that name, has another volume of that name, or was removed from
- * the cluster.
+ * Whether a copy's node has it, has no volume of that name, has a different volume of that name, or was removed from the
+ * cluster.
  */
 export type CopyState = "present" | "missing" | "replaced" | "node removed";
 
-const reported = new WeakMap<NodeDescription, Map<string, number>>();
+const creationTimeCache = new WeakMap<NodeDescription, Map<string, number>>();
 
 /** When the node's volume of this name was created; undefined if the node reports none. */
 export function createdOn({ description }: Node, name: string): number | undefined {
   if (!description) return undefined;
   const read = () =>
     new Map(description.volumes.map((each, i) => [each, description.volumesCreatedAt[i] ?? UNKNOWN]));
-  return reported.getOrInsertComputed(description, read).get(name);
+  return creationTimeCache.getOrInsertComputed(description, read).get(name);
 }
 
 /** Whether the node may have volumes that it does not report. */
@@ -35,10 +37,7 @@ export function isSameDisk({ engineId }: VolumeCopy, { description }: Node): boo
   return engineId === "" || !description?.engineId || engineId === description.engineId;
 }
 
-/**
- * Whether a service that has used the copy still mounts the volume. Otherwise nobody misses its data, and a user who removes the
- * volume means that.
- */
+/** Whether a service that has used the copy still mounts the volume. If not, a removal of the volume is taken as intentional. */
 export function isNeeded(view: StoreView, name: string, copy: VolumeCopy): boolean {
   return [...new Set(Object.values(copy.users))].some((id) =>
     policyOf(view.service(id)?.spec).data.volumes.some(({ source }) => source === name || isTemplate(source)),
@@ -58,7 +57,7 @@ export function stateOf(view: StoreView, name: string, copy: VolumeCopy): CopySt
   return isSame ? "present" : "replaced";
 }
 
-/** The copy as one of this node. */
+/** Returns the copy with this node's id and host name. */
 export function onNode<T extends object>(
   copy: T,
   { id, description }: Node,

@@ -1,4 +1,4 @@
-// Which nodes have the data of host directories. scheduler/directories.ts has the table.
+// Tracks which nodes have the data of host directories. The placement rules are in scheduler/directories.ts.
 
 import { isWithin } from "@creel/shared/data-files";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
@@ -24,7 +24,10 @@ import {
 } from "../store/mod.ts";
 import { dataVolumes, userName } from "./names.ts";
 
-/** The data on nodes that a task of the service mounts, or a part of which it mounts. A task on each node has that node's. */
+/**
+ * The stack's node-local data paths that the service mounts, wholly or in part. Empty for global services, which use each
+ * node's own.
+ */
 export function nodePathsOf(
   view: StoreView,
   service: Service,
@@ -37,12 +40,12 @@ export function nodePathsOf(
   );
 }
 
-/** The node of each user of a stack's path: those that are recorded, and those of the live tasks that `counts`. */
+/** The node of each user of a stack's path: the recorded users, plus the live tasks that pass `filter`. */
 export function usersOfPath(
   view: StoreView,
   stack: string,
   path: StackPath,
-  counts: (task: TaskRecord) => boolean = () => true,
+  filter: (task: TaskRecord) => boolean = () => true,
 ): Record<string, string> {
   const live = view
     .services()
@@ -50,27 +53,27 @@ export function usersOfPath(
     .flatMap((service) =>
       view
         .recordsOfService(service.id)
-        .filter((task) => isLive(task) && occupiesNode(task) && counts(task))
+        .filter((task) => isLive(task) && occupiesNode(task) && filter(task))
         .filter((task) => nodePathsOf(view, service, task.spec).some((each) => each.path === path.path))
         .map((task) => [pathUser(service, task), task.nodeId]),
     );
   return { ...Object.fromEntries(live), ...path.users };
 }
 
-/** The name under which a path remembers a task. All one-off tasks have the same. */
+/** The key under which a path records a task. All one-off tasks share one key. */
 export function pathUser(service: Service, task: TaskRecord): string {
   return factsIn(service.spec.labels).runOf === undefined ? userName(service, task) : "creel.run";
 }
 
-/** The actions that tie the users of a node's folder to another node, which has got its data. */
+/** The actions that reassign a host directory's users after its data has moved to another node. */
 export function retieNodePath(view: StoreView, nodePath: string, from: string, to: string): Action[] {
   const moved = (id: string) => (id === from ? to : id);
-  const concerns = (path: StackPath) =>
+  const isAffected = (path: StackPath) =>
     from !== to &&
     isNodeData(path) &&
     isWithin(path.nodePath, nodePath) &&
     [...path.nodeIds, ...Object.values(path.users)].includes(from);
-  const retied = (path: StackPath): StackPath => ({
+  const reassigned = (path: StackPath): StackPath => ({
     ...path,
     nodeIds: [...new Set(path.nodeIds.map(moved))],
     users: Object.fromEntries(Object.entries(path.users).map(([user, id]) => [user, moved(id)])),
@@ -78,10 +81,10 @@ export function retieNodePath(view: StoreView, nodePath: string, from: string, t
   return view
     .of(STACK_RECORDS)
     .list()
-    .filter(({ paths }) => paths.some(concerns))
+    .filter(({ paths }) => paths.some(isAffected))
     .map((record) => ({
       ...record,
-      paths: record.paths.map((path) => (concerns(path) ? retied(path) : path)),
+      paths: record.paths.map((path) => (isAffected(path) ? reassigned(path) : path)),
     }))
     .map((record) => write([STACK_RECORDS.put(record, record.meta?.version)]));
 }
@@ -91,17 +94,17 @@ export function mountsData(view: StoreView, task: TaskRecord, name: string): boo
   return isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name);
 }
 
-/** Whether the task mounts the folder or a part of it. */
+/** Whether the task mounts the host directory or a part of it. */
 export function mountsFolder({ spec }: TaskRecord, path: string): boolean {
   const mounts = spec.container?.mounts ?? [];
   return mounts.some((mount) => isWithin(path, hostPathOf(mount) ?? ""));
 }
 
-/** The node that a folder's home is now, and whether it has the disk on which the folder was. */
+/** Finds the node that now hosts a directory, and whether it still has the original disk. */
 export function findHome(view: StoreView, home: FolderHome): { node: Node | undefined; hasDisk: boolean } {
   const hasDisk = (each: Node | undefined) => each?.description?.engineId === home.engineId;
   const before = view.node(home.nodeId);
-  // a machine that has left and joined again is another node
+  // a machine that left and rejoined has a new node id
   const successor = () =>
     view.nodes().find((each) => isReady(each) && hasDisk(each) && hostnameOf(each) === home.hostname);
   const node = isReady(before) ? before : (successor() ?? before);
@@ -116,7 +119,7 @@ export function lastWrittenOn(view: StoreView, serviceId: string, path: string):
     .filter(writtenAt)
     .sort((a, b) => writtenAt(b) - writtenAt(a));
   if (!last) return undefined;
-  // A restore replaces the old node's backup record, while a stay on another node only adds one.
+  // A restore replaces the old node's backup record, whereas running on another node only adds a record.
   const records = view
     .of(BACKUP_RECORDS)
     .list()

@@ -6,7 +6,7 @@ import { isDown, type StoreView } from "../store/mod.ts";
 import { Locations } from "./locations.ts";
 import { standbyOf } from "./standby-copies.ts";
 
-/** The name under which the backups of a copy are kept. It follows a volume that moves, unless several nodes have one. */
+/** The name of a copy's backup series. It survives a move of the volume, unless several nodes have a volume of that name. */
 export function seriesOf(view: StoreView, name: string, hostname: string): string {
   return Locations.of(view).copiesOf(name).length > 1 ? `${name}@${hostname}` : name;
 }
@@ -19,7 +19,7 @@ export function failsOver(view: StoreView, name: string, { nodeId }: Pick<Volume
   );
 }
 
-/** How to get the data of a lost copy back from its last backup; empty if it has none. */
+/** Advice on restoring a lost copy from its latest backup or standby copy; empty if it has neither. */
 export function restoreOffer(
   view: StoreView,
   name: string,

@@ -21,14 +21,14 @@ import {
 } from "./copies.ts";
 import { dataVolumes, userName } from "./names.ts";
 
-/** A copy remembers so many users whose services were removed, in case they are created again. */
+/** Limit on the users of removed services that a copy retains, in case those services are recreated. */
 const MAX_FORMER_USERS = 100;
 
-const known = new WeakMap<StoreView, Locations>();
+const cache = new WeakMap<StoreView, Locations>();
 
 /**
- * Where the data of volumes is: their records, with what the tasks and nodes of one view add to them. The loop `volumes` stores
- * the result; the scheduler does not wait for that.
+ * The locations of volume data: the stored records, updated from the view's tasks and node reports. The `volumes` loop stores
+ * the result; the scheduler uses it without waiting for that.
  */
 export class Locations {
   readonly #view: StoreView;
@@ -37,7 +37,7 @@ export class Locations {
   readonly #copies = new Map<string, VolumeCopy[]>();
 
   static of(view: StoreView): Locations {
-    return known.getOrInsertComputed(view, () => new Locations(view));
+    return cache.getOrInsertComputed(view, () => new Locations(view));
   }
 
   private constructor(view: StoreView) {
@@ -58,7 +58,7 @@ export class Locations {
     return new Set([...this.#view.volumes().map(({ id }) => id), ...this.#tasks.keys()]);
   }
 
-  /** The services that mount the volume by this very name. */
+  /** The services that mount the volume by its literal name, not through a template. */
   servicesOf(name: string): Service[] {
     return this.#services.get(name) ?? [];
   }
@@ -88,13 +88,13 @@ export class Locations {
       const isClaimed = copies.get(task.nodeId)?.settled === false;
       if (isLive(task) || last.has(task) || isClaimed) this.#addTask(name, copies, task);
     }
-    // A task that ended without a container has left no data. A node that does not answer may have started it.
+    // A task that ended without a container left no data. That is certain only if its node is ready.
     const isAbandoned = ({ settled, nodeId }: VolumeCopy) =>
       !settled && isReady(view.node(nodeId)) && !tasks.some((t) => t.nodeId === nodeId && occupiesNode(t));
     return [...copies.values()].filter((copy) => !isAbandoned(copy)).map((copy) => this.#trimUsers(copy));
   }
 
-  /** A machine that has left and joined again is another node, with the same volumes. */
+  /** Reassigns the copy if its machine left and rejoined, which gives it a new node id but the same volumes. */
   #followDisk(name: string, copy: VolumeCopy): VolumeCopy {
     const before = this.#view.node(copy.nodeId);
     if ((before && !hasLeft(before)) || copy.engineId === "") return copy;
@@ -107,7 +107,7 @@ export class Locations {
     return successor ? onNode(copy, successor) : copy;
   }
 
-  /** Updates a copy with its node's report; undefined if a user has removed its volume after its services. */
+  /** Updates a copy from its node's report; undefined if the user removed the volume after removing its services. */
   #refresh(name: string, copy: VolumeCopy): VolumeCopy | undefined {
     const node = this.#view.node(copy.nodeId);
     if (!node) return copy;
@@ -148,7 +148,7 @@ export class Locations {
   }
 }
 
-/** The copy as the volume that the node has created at that time. A node of an older release reports neither. */
+/** Sets the copy's node, creation time and engine id. Keeps the last two if the node's release does not report them. */
 function identify(copy: VolumeCopy, node: Node, createdAt: number): VolumeCopy {
   return {
     ...onNode(copy, node),

@@ -23,14 +23,14 @@ function expand(names: string[], record: TaskRecord): string[] {
   try {
     return names.map((text) => expandName(text, context, "mount source"));
   } catch {
-    // such a task is refused by its node
+    // the template is invalid, so the node rejects the task
     return [];
   }
 }
 
 /**
- * The name under which a volume remembers a task: `db.1` for a replica, `agent.*` for a task on each node, `migrate` for a job.
- * It stays the same when the service is removed and created again.
+ * The key under which a volume records a task that uses it: `db.1` for a replica, `agent.*` for a global service, `migrate` for
+ * a job. It is stable when the service is removed and recreated.
  */
 export function userName(service: Service, { slot }: TaskRecord): string {
   const { name } = service.spec;
@@ -38,7 +38,7 @@ export function userName(service: Service, { slot }: TaskRecord): string {
   return isJob(service) ? name : `${name}.${slot}`;
 }
 
-/** Whether the user is a service with a task on each node. */
+/** Whether this `userName` key belongs to a global service. */
 export function isOnEachNode(user: string): boolean {
   return user.endsWith(".*");
 }

@@ -1,4 +1,4 @@
-// What the operations on volumes mean for tasks.
+// Queries on volume operations, and their effect on tasks.
 import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
@@ -10,7 +10,7 @@ export function isActive({ phase }: Operation): boolean {
   return phase < Phase.PHASE_SUCCEEDED;
 }
 
-/** Whether the operation gives its volumes other content, or another node. */
+/** Whether the operation changes its volumes' content or node. */
 export function replacesData({ kind }: Operation): boolean {
   return kind === "move" || kind === "restore";
 }
@@ -28,7 +28,7 @@ export function operationsIn(view: StoreView): Operation[] {
     .sort((a, b) => Number(a.id) - Number(b.id));
 }
 
-/** The move or restore of the volume that has not ended. */
+/** The volume's move or restore in progress. */
 export function replacementOf(view: StoreView, name: string): Operation | undefined {
   return view
     .of(OPERATIONS)
@@ -46,7 +46,7 @@ export function isHolding({ phase }: Operation): boolean {
   return phase >= Phase.PHASE_STOPPING && phase <= Phase.PHASE_SWITCHING;
 }
 
-/** Of a volume's copies, those in whose place the operation puts its own. */
+/** The copies of a volume that the operation replaces. */
 export function replacedCopies({ fromNodeId, toNodeId }: Operation, copies: VolumeCopy[]): VolumeCopy[] {
   return copies.filter(({ nodeId }) => copies.length === 1 || nodeId === fromNodeId || nodeId === toNodeId);
 }
@@ -58,18 +58,18 @@ export function replacementText(view: StoreView, operation: Operation): string {
   return `${subject} being ${operation.kind === "move" ? "moved to" : "restored on"} ${nodeName(view, operation.toNodeId)}`;
 }
 
-/** For an operation that has switched over, and whose tasks have not started. */
+/** The failure message for an operation whose tasks did not start after the switchover. */
 export function notStartedText(view: StoreView, operation: Operation, problem: string): string {
   const { kind, volumes, fromNodeId, toNodeId, kept } = operation;
   const from = nodeName(view, fromNodeId);
-  const back =
+  const rollbackHint =
     kind === "move"
       ? `; ${from} keeps the previous data: to roll back to it, scale the service to 0 and run creel volume adopt ${volumes[0]!.name} ${from}`
       : kept && `; the previous data is in volume ${kept}`;
-  return `the data is on ${nodeName(view, toNodeId)} now, but ${problem}${back}`;
+  return `the data is on ${nodeName(view, toNodeId)} now, but ${problem}${rollbackHint}`;
 }
 
-/** The operation when it has ended. The node that it has filled a scratch volume on has to tidy up after a failure. */
+/** Returns the operation in its final phase. After a failure, the target node must clean up its scratch volume. */
 export function ended(operation: Operation, succeeded: boolean, message: string, now: number): Operation {
   const hasScratch = !succeeded && operation.phase > Phase.PHASE_WAITING && operation.toNodeId !== "";
   return {

@@ -1,4 +1,4 @@
-// What follows from the places that nodes report. shared/src/data/places.ts has the table.
+// Queries on the places (the data root and mounted data) whose disk conditions nodes report. See shared/src/data/places.ts.
 
 import type { FullDisk, Node, Place, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { accessOf, allows, DATA_ROOT, placeNameOf, placeOn, placesOn } from "@creel/shared/places";
@@ -27,7 +27,7 @@ export function failedDiskOf(node: Node | undefined, name: string): Place | unde
   return place?.condition === "read-only" || place?.condition === "failed" ? place : undefined;
 }
 
-/** The place that keeps a restore of this data from the node. */
+/** The place whose condition prevents restoring this data on the node. */
 export function placeBlockingRestore(node: Node | undefined, name: string): Place | undefined {
   return [placeOn(node, DATA_ROOT), placeOn(node, name)].find((place) => place && !allows(place, "restore"));
 }
@@ -38,7 +38,7 @@ export function servicesWriting(view: StoreView, name: string): Service[] {
     .filter(({ spec }) => policyOf(spec).data.written.some((mount) => placeNameOf(mount) === name));
 }
 
-/** The node's failed and full disks, as far as tasks use them or wait for a node. */
+/** The node's failed and full disks: the data root, and those needed by its tasks or by unscheduled tasks. */
 export function diskProblems(view: StoreView, node: Node): { failed: Place[]; full: FullDisk[] } {
   const root = placeOn(node, DATA_ROOT);
   const failed = new Set(root && [root]);

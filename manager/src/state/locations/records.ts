@@ -9,7 +9,7 @@ export function putVolume(name: string, copies: VolumeCopy[], ifVersion = 0): Ac
   };
 }
 
-/** The actions that give up the data on a node. */
+/** The actions that drop the records of all volume copies on a node. */
 export function forgetVolumesOn(nodeId: string, view: StoreView): Action[] {
   return view.volumes().flatMap(({ id, copies }) => {
     const others = copies.filter((copy) => copy.nodeId !== nodeId);

@@ -2,14 +2,14 @@ import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import type { StoreView } from "../store/mod.ts";
 
-/** A volume or folder of a node. */
+/** The source of a standby copy: a volume or host directory on one node. */
 export interface Original {
   name: string;
   nodeId: string;
   createdAt: number;
 }
 
-/** Whether the copy is of this very volume, and not of another with its name. */
+/** Whether the standby copy was made from this volume instance, rather than another with the same name. */
 export function isCopyOf(
   { sourceNodeId, sources }: StandbyCopy,
   { name, nodeId, createdAt }: Original,

@@ -7,12 +7,12 @@ import {
 } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 
-/** The features without which a manager does not know these actions. */
+/** The features that a manager needs in order to apply these actions. */
 export function featuresOfActions(actions: Action[]): Feature[] {
   return actions.some(({ kind }) => kind?.$case === "rewindTime") ? [CLOCK_STEPS] : [];
 }
 
-/** The level from which a manager knows these actions and all fields in them. A manager below it stops instead of dropping some. */
+/** The minimum feature level that supports these actions and all their fields. An older manager stops rather than drop fields. */
 export function featureLevelOf(actions: Action[]): number {
   const features = [...featuresOfActions(actions), ...actions.flatMap(featuresOfSpec)];
   return features.reduce((highest, { level }) => Math.max(highest, level), OLDEST_PEER_LEVEL);

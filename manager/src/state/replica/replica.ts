@@ -20,10 +20,10 @@ const MAX_QUEUED = 1_000;
 const PROPOSE_TIMEOUT_MS = 20_000;
 const READ_TIMEOUT_MS = 10_000;
 const READ_RETRY_MS = 100;
-/** While a long log is applied, other work such as heartbeats gets a turn this often. */
+/** While applying a long log, yield to the event loop this often so that heartbeats are not delayed. */
 const MAX_SLICE_MS = 20;
 const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
-/** So much log also causes a snapshot. A larger store waits for as much log as its last snapshot had, to limit write amplification. */
+/** Log growth that also triggers a snapshot. If the last snapshot was larger, its size is used, to limit write amplification. */
 const SNAPSHOT_LOG_BYTES = 16 << 20;
 /** Refusals are kept until the proposer reads them, right after the entry is applied. */
 const MAX_KEPT_REFUSALS = 1_024;
@@ -128,7 +128,7 @@ export class Replica {
     return this.#raft.status();
   }
 
-  /** Proposes one entry and resolves once it has been applied here. Refuses actions that a manager does not know. */
+  /** Proposes one entry and resolves once it has been applied here. Rejects actions that some manager does not support. */
   propose(actions: Action[]): Promise<ProposalResult> {
     return this.#proposals.run(async () => {
       const start = this.#clock.now();

@@ -3,7 +3,7 @@ import { freeze } from "./freeze.ts";
 import { hasVersion } from "./kinds.ts";
 import { deny, metaOf, type Outcome, type Transaction } from "./transaction.ts";
 
-/** Makes all of the writes, or none if one is based on another version. */
+/** Applies the writes atomically: none is applied if any has a version conflict. */
 export function writeObjects(tx: Transaction, { writes }: WriteObjects): Outcome {
   for (const { kind, id, ifVersion } of writes) {
     if (!kind || !id) return deny("invalid_parameter", { message: "an object needs a kind and an id" });

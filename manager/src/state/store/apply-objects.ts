@@ -129,7 +129,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
   }
   const sameTask = isDeepStrictEqual(existing.spec?.task, spec.task);
   const sameVersion = sameTask && isDeepStrictEqual(portsOf(existing.spec), portsOf(spec));
-  // a change of a job with a schedule is for its next run
+  // a change to a scheduled job takes effect with its next run
   const sameRun = sameVersion || (existing.jobStatus?.schedule !== undefined && hasSchedule(spec));
   tx.putService(
     freeze({
@@ -171,7 +171,7 @@ export function scaleService(tx: Transaction, action: ScaleService): Outcome {
     replicas === undefined
       ? existing.spec
       : { ...existing.spec, mode: { $case: "replicated", value: { replicas } } };
-  // no update: what counts from the last one, such as the idle time, goes on
+  // scaling is not an update: timers that start at `updatedAt`, such as the idle time, keep running
   const meta = { ...metaOf(tx, existing), updatedAt: existing.meta?.updatedAt ?? tx.time };
   tx.putService(freeze({ ...existing, meta, spec, scaling }));
 }

@@ -4,16 +4,16 @@ import { freeze } from "./freeze.ts";
 import type { Transaction } from "./transaction.ts";
 import type { StoreView } from "./view.ts";
 
-/** The names of the times in the core's objects. Part of the log's format: all managers must agree on it. */
+/** The timestamp fields of the core's objects. Part of the log's format: all managers must agree on it. */
 const TIMES = new Set(
   "createdAt updatedAt runningSince at since startedAt completedAt endedAt lastExecution".split(" "),
 );
-/** These hold users' names, or the times of other machines. */
+/** These fields contain user-defined keys, or times from other machines' clocks. */
 const SKIPPED = new Set(["spec", "previousSpec", "description"]);
 
 type TimeMap = (time: Millis) => Millis;
 
-/** A copy of a message with other values in these fields, at any depth. What does not change is shared. */
+/** Applies `map` to the named numeric fields at any depth. Returns a copy that shares the unchanged parts. */
 export function mapTimes<T>(value: T, fields: ReadonlySet<string>, map: TimeMap): T {
   if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value;
   const changes = Object.entries(value).flatMap(([name, old]): [string, unknown][] => {

@@ -116,7 +116,10 @@ export function adoptTasks(tx: Transaction, action: AdoptTasks): Outcome {
   }
 }
 
-/** But for `resumeTasks`, the desired state only advances: READY, RUNNING, SHUTDOWN, REMOVE. The cause of the first stop is kept. */
+/**
+ * Except through `resumeTasks`, the desired state only advances: READY, RUNNING, SHUTDOWN, REMOVE. The first stop's cause is
+ * kept.
+ */
 export function setDesiredState(tx: Transaction, action: SetDesiredState): void {
   const cause = tx.cause(action.cause);
   for (const [item, id] of action.taskIds.entries()) {
@@ -134,7 +137,7 @@ export function setDesiredState(tx: Transaction, action: SetDesiredState): void 
   }
 }
 
-/** Takes back the stop of tasks whose node has not heard of it yet. */
+/** Revokes the stop of tasks whose node has not received it yet, and stops their replacements. */
 export function resumeTasks(
   tx: Transaction,
   { nodeId, taskIds, replacementIds, cause }: ResumeTasks,
@@ -198,7 +201,10 @@ export function removeTasks(tx: Transaction, action: RemoveTasks): void {
   }
 }
 
-/** Without `errCode`, `dataUnchanged` and `listeners`, which older managers drop: all have to agree on whether a task has changed. */
+/**
+ * Ignores `errCode`, `dataUnchanged` and `listeners`, which older managers drop: all managers must agree on whether a task
+ * changed.
+ */
 function sameStatus(a: TaskRow, b: TaskRow): boolean {
   return (
     a.state === b.state &&

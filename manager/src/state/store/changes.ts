@@ -41,7 +41,7 @@ export interface ChangeSet {
   readonly secrets: ReadonlyMap<string, Change<Secret>>;
   readonly configs: ReadonlyMap<string, Change<Config>>;
   readonly volumes: ReadonlyMap<string, Change<VolumeRecord>>;
-  /** Of the kinds that `defineKind` makes; read them with `changesOf`. */
+  /** Objects of the kinds declared with `defineKind`; read them with `changesOf`. */
   readonly objects: ReadonlyMap<string, Change<StoredObject>>;
   readonly tasks: ReadonlyMap<string, Change<TaskRecord>>;
   readonly refusals: readonly Refusal[];
@@ -93,22 +93,22 @@ export function isEmpty(c: ChangeSet): boolean {
  * Merges two successive change sets; `first` must not be used afterwards. Refusals are dropped, as their positions are
  * only valid within one entry.
  */
-export function mergeChanges(first: ChangeSet, then: ChangeSet): ChangeSet {
-  if (first.full || then.full) return { ...fullChange(then.index, then.time), from: first.from };
+export function mergeChanges(first: ChangeSet, second: ChangeSet): ChangeSet {
+  if (first.full || second.full) return { ...fullChange(second.index, second.time), from: first.from };
   return {
     from: first.from,
-    index: then.index,
-    time: then.time,
+    index: second.index,
+    time: second.time,
     full: false,
-    cluster: first.cluster || then.cluster,
-    nodes: mergeMaps(first.nodes, then.nodes),
-    services: mergeMaps(first.services, then.services),
-    networks: mergeMaps(first.networks, then.networks),
-    secrets: mergeMaps(first.secrets, then.secrets),
-    configs: mergeMaps(first.configs, then.configs),
-    volumes: mergeMaps(first.volumes, then.volumes),
-    objects: mergeMaps(first.objects, then.objects),
-    tasks: mergeMaps(first.tasks, then.tasks),
+    cluster: first.cluster || second.cluster,
+    nodes: mergeMaps(first.nodes, second.nodes),
+    services: mergeMaps(first.services, second.services),
+    networks: mergeMaps(first.networks, second.networks),
+    secrets: mergeMaps(first.secrets, second.secrets),
+    configs: mergeMaps(first.configs, second.configs),
+    volumes: mergeMaps(first.volumes, second.volumes),
+    objects: mergeMaps(first.objects, second.objects),
+    tasks: mergeMaps(first.tasks, second.tasks),
     refusals: [],
   };
 }
@@ -116,12 +116,12 @@ export function mergeChanges(first: ChangeSet, then: ChangeSet): ChangeSet {
 /** Maps created by merging. Only the merged set refers to them, so the next merge may extend them in place. */
 const merges = new WeakSet<object>();
 
-function mergeMaps<T>(first: ReadonlyMap<string, Change<T>>, then: ReadonlyMap<string, Change<T>>) {
-  if (first.size === 0) return then;
-  if (then.size === 0) return first;
+function mergeMaps<T>(first: ReadonlyMap<string, Change<T>>, second: ReadonlyMap<string, Change<T>>) {
+  if (first.size === 0) return second;
+  if (second.size === 0) return first;
   const merged = merges.has(first) ? (first as Map<string, Change<T>>) : new Map(first);
   merges.add(merged);
-  for (const [id, change] of then) noteChange(merged, id, change.before, change.after);
+  for (const [id, change] of second) noteChange(merged, id, change.before, change.after);
   return merged;
 }
 

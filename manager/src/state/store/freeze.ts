@@ -1,6 +1,6 @@
 /**
- * Freezes the object and everything in it except byte arrays, so that readers of a view cannot change the store. Those get memory of
- * their own: a few bytes would otherwise keep a whole entry, or 64 KB of Node's pool.
+ * Deep-freezes a value, except byte arrays, so that readers of a view cannot change the store. Buffer slices are copied: a few
+ * bytes would otherwise retain a whole log entry, or 64 KB of Node's buffer pool.
  */
 export function freeze<T>(value: T): T {
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || Object.isFrozen(value)) {

@@ -3,7 +3,7 @@ import { isDown } from "./node-state.ts";
 import { isIngress } from "./published-ports.ts";
 import type { StoreView } from "./view.ts";
 
-/** A program that has a port of its node for itself. */
+/** A host process that occupies a port on its node. */
 export interface PortHolder {
   nodeId: string;
   hostname: string;
@@ -16,10 +16,7 @@ export function portName({ publishedPort, protocol }: PortConfig): string {
   return `${publishedPort}/${protocol}`;
 }
 
-/**
- * Programs that listen on a port of the routing mesh, on all addresses of their nodes. These nodes do not answer for the
- * service.
- */
+/** Host processes that listen on a routing mesh port, on all addresses. Their nodes do not serve that port for the service. */
 export function listenersOn(view: StoreView, port: PortConfig): PortHolder[] {
   if (port.publishedPort === 0 || !isIngress(port)) return [];
   return view.nodes().flatMap((node) => {

@@ -3,20 +3,20 @@ import type { TaskRecord } from "./task-row.ts";
 import { acceptsTraffic } from "./task-state.ts";
 import type { StoreView } from "./view.ts";
 
-/** Whether the service's replicas are the members of a cluster of their own. */
+/** Whether the service's replicas are members of an application-level cluster, such as a replicated database. */
 export function hasMembers(service: Pick<Service, "spec"> | undefined): boolean {
   return service?.spec?.task?.members !== undefined;
 }
 
-/** Whether a check decides which tasks of this service, or whether this task, get the service's address. */
-export function hasMemberCheck(of: Service | TaskRecord): boolean {
-  const { members } = ("task" in of.spec ? of.spec.task : of.spec) ?? {};
+/** Whether the service or task has a member check, which selects the tasks behind the service's address. */
+export function hasMemberCheck(subject: Service | TaskRecord): boolean {
+  const { members } = ("task" in subject.spec ? subject.spec.task : subject.spec) ?? {};
   return members !== undefined && members.check.length > 0;
 }
 
 /**
- * The healthy members that pass their check, the last to be promoted first. One that has passed since its start comes after those: a
- * former primary may start with its old configuration.
+ * The healthy members that pass their check, most recently promoted first. Members that have passed since startup come last,
+ * because a former primary may restart with its old configuration.
  */
 export function passingMembers(view: StoreView, service: Service): TaskRecord[] {
   return view

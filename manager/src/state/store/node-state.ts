@@ -17,7 +17,9 @@ export function isReady(node: Node | undefined): boolean {
   return node?.status?.state === NodeState.NODE_STATE_READY;
 }
 
-/** Whether the leader waits to hear from the node: after an outage of the managers or its own, or when most nodes were lost at once. */
+/**
+ * Whether the leader awaits the node's report: after an outage of the managers or the node, or after losing most nodes at once.
+ */
 export function isAwaited({ status }: Node): boolean {
   if (status?.state === NodeState.NODE_STATE_DISCONNECTED) return true;
   return status?.state === NodeState.NODE_STATE_UNKNOWN && status.since !== 0;
@@ -27,7 +29,7 @@ export function isDrained(node: Node | undefined): boolean {
   return node?.spec?.availability === Availability.AVAILABILITY_DRAIN;
 }
 
-/** Also true once it is down, until it is back. */
+/** Whether the node has announced a shutdown. Stays true while it is down, until it reconnects. */
 export function isShuttingDown(node: Node | undefined): boolean {
   return node?.status?.shuttingDown === true;
 }
@@ -43,7 +45,7 @@ export function isPaused(node: Node | undefined): boolean {
   return node?.spec?.availability === Availability.AVAILABILITY_PAUSE;
 }
 
-/** Whether the node reports a problem with its data root. A full or slow disk is none. */
+/** Whether the node reports a failure of its data root. A full or slow disk does not count. */
 export function hasFailedDisk(node: Node | undefined): boolean {
   return placeOn(node, DATA_ROOT) !== undefined;
 }
@@ -58,7 +60,7 @@ export function acceptsTasks(node: Node): boolean {
   );
 }
 
-/** The status message of a node that has said that it leaves. */
+/** The status message of a node that has announced that it is leaving. */
 export const LEFT = "node left the cluster";
 
 /** Whether the node has left the cluster: it does not come back under its id. */
@@ -66,7 +68,7 @@ export function hasLeft(node: Node): boolean {
   return isDown(node) && node.status?.message === LEFT;
 }
 
-/** Whether the node can send Creel's own requests to its tasks. */
+/** Whether the node can send Creel's probe requests to its tasks. */
 export function canAskTasks(node: Node | undefined): boolean {
   return Boolean(node?.description?.proxyKey);
 }

@@ -7,7 +7,7 @@ export function isIngress(port: PortConfig): boolean {
 
 /** The part of the published ports that tasks are created with: host-mode ports, and whether to join the ingress network. */
 export function taskPorts(ports: PortConfig[]): { host: PortConfig[]; ingress: boolean } {
-  // `ipv6` replaces no task: earlier releases do not store it, so it also appears when an unchanged file is deployed again
+  // ignore `ipv6`: earlier releases do not store it, so redeploying an unchanged file would otherwise replace the tasks
   const host = ports.filter((port) => !isIngress(port)).map(({ ipv6: _, ...port }) => port);
   return { host, ingress: host.length < ports.length };
 }

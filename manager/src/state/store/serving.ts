@@ -1,10 +1,10 @@
-// What follows for a service from the conditions of its tasks' ports. shared/src/services/port-condition.ts has their table.
+// Derives port failures and load-balancing choices from tasks' port conditions. See shared/src/services/port-condition.ts.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
 import { defaultPort, portCondition } from "@creel/shared/port-condition";
 import type { TaskRecord } from "./task-row.ts";
 
-/** From here on, Linux picks ports at random. */
+/** The start of Linux's default ephemeral port range. */
 const FIRST_EPHEMERAL_PORT = 32_768;
 
 /** A port that a task should serve, and does not. */
@@ -21,17 +21,20 @@ export interface PortRegression extends PortFault {
   oldPort: number;
 }
 
-/** How many seconds the task took to open the port, if its node saw that. */
+/** How many seconds the task took to open the port, if its node observed that. */
 export function secondsToOpen(task: TaskRecord, port: number): number | undefined {
   return task.listeners?.openedAfter[port || defaultPort(task)];
 }
 
-/** Whether the task serves the port, or is not known not to. */
+/** Whether the task serves the port. Assumed true if its listeners are unknown. */
 export function mayServePort(task: TaskRecord, port: number): boolean {
   return task.listeners === undefined || serves(task, port);
 }
 
-/** Whether the task has been a server. If the service or its image names ports, others do not count: they may be for metrics or a debugger. */
+/**
+ * Whether the task has ever listened. If the service or its image declares ports, only those count: others may be for metrics
+ * or a debugger.
+ */
 export function hasListened({ spec }: Service, task: TaskRecord): boolean {
   const { open = [], stopped = [], exposed = [] } = task.listeners ?? {};
   const targets = [...targetPorts(spec).values()].filter((port) => port !== 0);
@@ -41,7 +44,7 @@ export function hasListened({ spec }: Service, task: TaskRecord): boolean {
   );
 }
 
-/** The TCP port of the tasks to which each published port and route leads. The keys are the same in each version of a service. */
+/** The target TCP port of each published port and route. The keys are stable across versions of a service. */
 export function targetPorts(spec: ServiceSpec | undefined): Map<string, number> {
   const { ports, routes } = policyOf(spec);
   const targets = new Map<string, number>();
@@ -52,7 +55,10 @@ export function targetPorts(spec: ServiceSpec | undefined): Map<string, number> 
   return targets;
 }
 
-/** Each target port of `after`, with the one that it replaces. If one published port goes and one comes, they count as the same. */
+/**
+ * Pairs each target port of `after` with the one it replaces. If exactly one published port is removed and one added, they are
+ * paired.
+ */
 export function targetChanges(
   before: ServiceSpec | undefined,
   after: ServiceSpec,
@@ -66,8 +72,8 @@ export function targetChanges(
 }
 
 /**
- * The faults of these running tasks of a service, at most one for each. A port that no replica has ever opened is no fault while
- * another one is in use: many services publish more ports than they need.
+ * The port failures of these running tasks, at most one per task. A port that no replica has ever opened is ignored if another
+ * port is in use, since many services publish more ports than they need.
  */
 export function portFaults(service: Service, tasks: TaskRecord[]): PortFault[] {
   if (isDeclaredWorker(service)) return [];
@@ -84,21 +90,21 @@ export function portFaults(service: Service, tasks: TaskRecord[]): PortFault[] {
       const port =
         targets.length > 0 ? expected.find((each) => !serves(task, each)) : abandonedPort(task, usual);
       if (port === undefined) return [];
-      return [faultOf(task, port, inUse.length > 0 ? usual : new Set())];
+      return [toPortFailure(task, port, inUse.length > 0 ? usual : new Set())];
     });
   });
 }
 
-/** Those of the tasks that should get new connections. If none is seen to do better than the others, all do. */
+/** Selects the tasks that should get new connections. Returns all of them if none is observably healthier than the others. */
 export function preferListening(service: Service, tasks: TaskRecord[]): TaskRecord[] {
   if (tasks.length < 2 || isDeclaredWorker(service)) return tasks;
-  const faults = portFaults(service, tasks);
-  const excluded = new Set(faults.map(({ task }) => task));
-  const sound = tasks.filter((task) => !excluded.has(task));
+  const failures = portFaults(service, tasks);
+  const excluded = new Set(failures.map(({ task }) => task));
+  const healthy = tasks.filter((task) => !excluded.has(task));
   // a balancer has one list of backends for all ports
-  for (const { task, port } of faults)
-    if (hasServed(task, port) && servesOtherPort(service, task, sound)) excluded.delete(task);
-  const candidates = sound.length > 0 ? tasks.filter((task) => !excluded.has(task)) : tasks;
+  for (const { task, port } of failures)
+    if (hasServed(task, port) && servesOtherPort(service, task, healthy)) excluded.delete(task);
+  const candidates = healthy.length > 0 ? tasks.filter((task) => !excluded.has(task)) : tasks;
   // with DNS round robin, replicas may look each other up before they listen
   if (service.spec.endpoint?.mode === "dnsrr") return candidates;
   if (!candidates.some((task) => fixedPorts(task).length > 0)) return candidates;
@@ -123,7 +129,7 @@ export function portRegressions(service: Service, old: TaskRecord[], task: TaskR
   const changes = targetChanges(previousSpec, spec);
   const regression = (port: number, oldPort: number): PortRegression => {
     const usual = new Set(old.flatMap((each) => portsBefore(each, oldPort, targets)));
-    return { ...faultOf(task, port, usual), oldPort };
+    return { ...toPortFailure(task, port, usual), oldPort };
   };
   if (changes.length + targets.length > 0 || task.spec.networks.length === 0)
     return changes
@@ -135,7 +141,10 @@ export function portRegressions(service: Service, old: TaskRecord[], task: TaskR
     .map((port) => regression(port, port));
 }
 
-/** The task's other ports, without the targets that it opened with `port` or later: those show that a start is over. */
+/**
+ * The task's other ports, except target ports opened at the same time as `port` or later, which indicate that startup is
+ * complete.
+ */
 function portsBefore(task: TaskRecord, port: number, targets: number[]): number[] {
   const seconds = secondsToOpen(task, port) ?? Number.POSITIVE_INFINITY;
   return fixedPorts(task)
@@ -143,14 +152,20 @@ function portsBefore(task: TaskRecord, port: number, targets: number[]): number[
     .filter((each) => !targets.includes(each) || (secondsToOpen(task, each) ?? 0) < seconds);
 }
 
-/** `usual`: the ports of replicas that work. A program may open some of them long before the others, as for its metrics. */
-function faultOf(task: TaskRecord, port: number, usual: ReadonlySet<number>): PortFault {
+/**
+ * `usual` holds the ports of working replicas. A task with only those open may still be starting: a metrics port often opens
+ * early.
+ */
+function toPortFailure(task: TaskRecord, port: number, usual: ReadonlySet<number>): PortFault {
   const mayBeStarting =
     portCondition(task, port) === "closed" && fixedPorts(task).every((each) => usual.has(each));
   return { task, port, mayBeStarting };
 }
 
-/** For a service that names no port: one that the task has closed, if it was its last or other replicas still have it. */
+/**
+ * For a service that declares no port: a port that the task has closed, if it was its last one or other replicas still serve
+ * it.
+ */
 function abandonedPort(task: TaskRecord, usual: ReadonlySet<number>): number | undefined {
   if (task.spec.networks.length === 0) return undefined;
   return task.listeners?.stopped.find(
@@ -170,6 +185,6 @@ const hasServed = (task: TaskRecord, port: number): boolean =>
   serves(task, port) || portCondition(task, port) === "stopped";
 const isFixed = ({ listeners }: TaskRecord, port: number): boolean =>
   port < FIRST_EPHEMERAL_PORT || (listeners?.exposed.includes(port) ?? false);
-/** The task's open ports, without those that were picked at random. */
+/** The task's open ports, excluding ephemeral ones. */
 export const fixedPorts = (task: TaskRecord): number[] =>
   task.listeners?.open.filter((port) => isFixed(task, port)) ?? [];

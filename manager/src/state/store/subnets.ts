@@ -4,10 +4,10 @@ import type { StoreView } from "./view.ts";
 
 const DEFAULT_POOLS = ["10.0.0.0/8"];
 const DEFAULT_SUBNET_SIZE = 24;
-/** The usual size of a cloud's private network, of which a node has a route only to its own part. */
+/** The typical prefix length of a cloud's private network. A node has a route only to its own part of that network. */
 const CLOUD_NETWORK_SIZE = 16;
 const USUAL_CLOUD_NETWORK = "10.0.0.0/16";
-/** Room for 16,000 tasks. */
+/** Enough for 16,000 tasks. */
 const SECOND_SUBNET_SIZE = 18;
 
 /** The subnets that a network has or has requested. */
@@ -15,7 +15,7 @@ export function rangesOf({ subnet, secondSubnet = "", spec }: Network): Cidr[] {
   return [subnet || (spec?.subnet ?? ""), secondSubnet].flatMap((text) => parseCidr(text) ?? []);
 }
 
-/** The same of all networks. */
+/** The allocated and requested subnets of all networks. */
 export function takenSubnets(view: StoreView): Cidr[] {
   return view.networks().flatMap(rangesOf);
 }
@@ -26,7 +26,7 @@ export function takenSubnets(view: StoreView): Cidr[] {
  */
 export function freeSubnet(view: StoreView, taken: Cidr[]): Cidr | undefined {
   const { pools, size } = poolsOf(view);
-  for (const avoided of [...whatToAvoid(view), []]) {
+  for (const avoided of [...rangesToAvoid(view), []]) {
     const found = firstOutside(pools, size, [...taken, ...avoided]);
     if (found) return found;
   }
@@ -34,12 +34,12 @@ export function freeSubnet(view: StoreView, taken: Cidr[]): Cidr | undefined {
 }
 
 /**
- * A large subnet for a network that fills, of at most `maxCount` addresses and an eighth of its pool. It is from the end of the pool,
- * as hosts that it would hide from tasks are mostly at the beginning.
+ * A large second subnet for a nearly full network, with at most `maxCount` addresses and an eighth of its pool. It comes from
+ * the end of the pool, since hosts that it could shadow are mostly near the start.
  */
 export function freeSecondSubnet(view: StoreView, taken: Cidr[], maxCount: number): Cidr | undefined {
   const { pools, size: usual } = poolsOf(view);
-  for (const avoided of whatToAvoid(view)) {
+  for (const avoided of rangesToAvoid(view)) {
     for (let size = Math.min(SECOND_SUBNET_SIZE, usual); size <= usual; size++) {
       if (2 ** (32 - size) > maxCount) continue;
       const large = pools.filter((pool) => size === usual || size >= pool.size + 3);
@@ -61,8 +61,11 @@ function poolsOf(view: StoreView): { pools: Cidr[]; size: number } {
   return { pools: texts.flatMap((text) => parseCidr(text) ?? []), size: subnetSize || DEFAULT_SUBNET_SIZE };
 }
 
-/** The networks around the nodes' addresses and routes; only those; only the addresses. */
-function whatToAvoid(view: StoreView): Cidr[][] {
+/**
+ * Sets of ranges to avoid, strictest first: the networks around the nodes' addresses and routes; the addresses and routes; the
+ * addresses.
+ */
+function rangesToAvoid(view: StoreView): Cidr[][] {
   const nodes = view.nodes();
   const addresses = nodes.flatMap(({ dataPathAddr }) => parseCidr(`${dataPathAddr}/32`) ?? []);
   const routed = new Set(nodes.flatMap(({ description }) => description?.routedSubnets ?? []));

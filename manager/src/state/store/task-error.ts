@@ -20,34 +20,34 @@ const CODES: Partial<Record<TaskError, TaskErrorCode>> = {
   [TaskError.TASK_ERROR_INTERNAL]: "internal",
 };
 
-/** How the workers of 0.3.0 and before begin each error, after the exit code. */
-const OLDER_TEXTS: [string, TaskErrorCode][] = [
+/** The error prefixes, after the exit code, that workers up to 0.3.0 use. */
+const LEGACY_PREFIXES: [string, TaskErrorCode][] = [
   ["out of memory", "out-of-memory"],
   ["unhealthy container", "unhealthy"],
   ["post_start ", "hook-failed"],
   ["the task whose namespaces it shares has ended", "neighbour-ended"],
   ["the task's container no longer exists", "container-gone"],
 ];
-const OLDER_EXIT = /^task: non-zero exit \(-?\d+\)(: )?/;
+const LEGACY_EXIT = /^task: non-zero exit \(-?\d+\)(: )?/;
 
-/** What is wrong with a task, which may still be waiting or running; undefined if nothing is. */
+/** The task's error code, or undefined. A waiting or running task can have one too. */
 export function errorCodeOf(task: TaskRecord): TaskErrorCode | undefined {
   const { state, err, errCode } = task;
   if (state === TaskState.TASK_STATE_REJECTED) return "rejected";
   if (err === "" && state !== TaskState.TASK_STATE_FAILED) return undefined;
   if (state < TaskState.TASK_STATE_PENDING) return "no-address";
   if (state === TaskState.TASK_STATE_PENDING) return "no-place";
-  return CODES[errCode] ?? olderCode(task);
+  return CODES[errCode] ?? legacyCode(task);
 }
 
 /** For a status that a release before 0.4.0 has stored. */
-function olderCode({ state, message, err }: TaskRecord): TaskErrorCode {
+function legacyCode({ state, message, err }: TaskRecord): TaskErrorCode {
   if (state < TaskState.TASK_STATE_STARTING) return "volume-in-use";
   if (state === TaskState.TASK_STATE_STARTING) return "unreachable";
   if (state === TaskState.TASK_STATE_RUNNING) return "unhealthy";
   if (message === "starting") return "not-started";
-  const cause = err.replace(OLDER_EXIT, "");
-  return OLDER_TEXTS.find(([text]) => cause.startsWith(text))?.[1] ?? (cause === err ? "internal" : "exited");
+  const cause = err.replace(LEGACY_EXIT, "");
+  return LEGACY_PREFIXES.find(([text]) => cause.startsWith(text))?.[1] ?? (cause === err ? "internal" : "exited");
 }
 
 /**
@@ -59,12 +59,14 @@ export function couldNotStart(task: TaskRecord): boolean {
   return code === "rejected" || code === "not-started";
 }
 
-/** Whether the task is out of the proxy's reach for a wrong port, address or network, rather than for a slow start. */
+/** Whether the proxy cannot reach the task because of a wrong port, address or network, rather than a slow start. */
 export function isMisdirected({ errCode }: TaskRecord): boolean {
   return errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE || errCode === TaskError.TASK_ERROR_UNROUTABLE;
 }
 
-/** Whether the task has failed as its image was not found, or replaces one that has. All releases use Docker's words for that. */
+/**
+ * Whether the task, or the one it replaces, failed because its image was not found. All releases use Docker's message for that.
+ */
 export function lacksImage({ err, madeBy }: TaskRecord): boolean {
   return (err || madeBy?.detail || "").startsWith("No such image: ");
 }

@@ -12,7 +12,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { formatIp, parseIp } from "./ip.ts";
 
-/** What all tasks created from one version of a service have in common; stored once. */
+/** The fields shared by all tasks created from one version of a service; stored once. */
 export interface TaskGroup {
   readonly serviceId: string;
   readonly serviceName: string;
@@ -51,16 +51,16 @@ export class TaskRow {
   runningSince = 0;
   message = "";
   err = "";
-  /** As reported, which older nodes do not: read it with `errorCodeOf`. */
+  /** Older nodes do not report this, so read it with `errorCodeOf`. */
   errCode: TaskError = TaskError.TASK_ERROR_NONE;
   containerId = "";
   pid = 0;
   exitCode = 0;
-  /** Only the few rows that have it get the property. */
+  /** Declared without an initializer, so that the property exists only on the few rows that set it. */
   declare dataUnchanged?: true;
   /** The last exit status of a member's check. */
   checkExit: number | undefined = undefined;
-  /** The log index at which it began to pass that check after it had not; 0: it does not pass, or always has. */
+  /** The log index at which the member's check went from failing to passing; 0 if it is failing or has always passed. */
   promotedAt = 0;
   /** Read it with `portCondition`. */
   listeners: TaskListeners | undefined = undefined;
@@ -167,7 +167,7 @@ export function groupOf(service: Service): TaskGroup {
   };
 }
 
-/** The first task that the service would get now. It is in no store. */
+/** A hypothetical first task of the service's current spec. It is not stored. */
 export function nextTask(service: Service): TaskRecord {
   return Object.assign(new TaskRow("", groupOf(service)), { slot: 1 });
 }

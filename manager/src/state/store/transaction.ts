@@ -131,7 +131,7 @@ export class Transaction {
     row.updatedAt = this.time;
     this.replaceTask(row);
   }
-  /** Likewise, but it does not count as an update of the task. */
+  /** Like `putTask`, but keeps the row's version and update time. */
   replaceTask(row: TaskRow): void {
     const before = this.tables.putTask(row);
     noteChange(this.tasks, row.id, before, row);

@@ -178,7 +178,7 @@ export class StoreView {
   recordsWaiting(): TaskRecord[] {
     return this.resolve(this.parts.waiting, WAITING);
   }
-  /** Including those that have ended. */
+  /** The number of the service's tasks, including finished ones. */
   countOfService(serviceId: string): number {
     return this.parts.byService.of(serviceId).length;
   }
