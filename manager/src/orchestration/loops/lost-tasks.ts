@@ -41,7 +41,7 @@ export type LostTaskVerdict =
   | "withdrawn" // gets no new connections
   | "disconnected"; // its open connections are aborted too
 
-/** Classifies a node by its session state and the pings that paths/reachability.ts records. */
+/** Classifies a node by its session state and the pings that features/connectivity/reachability.ts records. */
 export function nodeCondition(view: StoreView, nodeId: string): NodeCondition {
   const node = view.node(nodeId);
   if (node?.status?.survivors) return "returning";
