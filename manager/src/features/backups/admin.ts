@@ -35,7 +35,7 @@ import { undoOf } from "./undo.ts";
 const MEASURE_TIMEOUT_MS = 30_000;
 const REPOSITORY_TIMEOUT_MS = 600_000;
 
-/** Answers users' requests about the cluster's volumes and their backups, on any manager. */
+/** Serves the volume and backup API. Runs on any manager. */
 export class VolumeAdmin {
   readonly #parts: ManagerParts;
   readonly #view = (): Promise<StoreView> => this.#parts.replica.linearizableView();
@@ -44,16 +44,16 @@ export class VolumeAdmin {
     this.#parts = parts;
   }
 
-  /** With `sizes`, the nodes measure their volumes; those of a node that does not answer have none. */
+  /** With `sizes`, each node measures its volumes. Sizes stay unknown for nodes that do not respond. */
   async volumes(sizes: boolean): Promise<ClusterVolume[]> {
     const view = await this.#view();
     const volumes = describeVolumes(view);
-    const asked = view
+    const nodesToMeasure = view
       .nodes()
       .filter((node) => sizes && isReady(node) && volumes.some(({ NodeID }) => NodeID === node.id));
     const step = { kind: { $case: "listVolumes", value: {} } } as const;
     await Promise.allSettled(
-      asked.map(async (node) => {
+      nodesToMeasure.map(async (node) => {
         const { numbers } = await doStep(this.#parts.peers, node, step, { timeoutMs: MEASURE_TIMEOUT_MS });
         for (const volume of volumes)
           if (volume.NodeID === node.id && Object.hasOwn(numbers, volume.Name))
@@ -96,7 +96,7 @@ export class VolumeAdmin {
     const { nodeId } = identity.current();
     const repository: Repository = {
       location: request.Repository,
-      password: nodesPassword(request.Password),
+      password: deriveNodePassword(request.Password),
       keyId: "",
       env: request.Env ?? {},
       sshKey: request.SSHKey ?? "",
@@ -105,13 +105,13 @@ export class VolumeAdmin {
     checkRepository(repository);
     const configOf = (view: StoreView) =>
       withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
-    // what the leader would refuse must not create a repository first
+    // Validate first, so that a request the leader would reject does not create a repository.
     const before = await this.#view();
     requireWriting(before);
     configOf(before);
     const open = async (id: string, userPassword = "") =>
       (
-        await this.#inRepository(before, id, repository, {
+        await this.#runRepositoryStep(before, id, repository, {
           $case: "openRepository",
           value: { userPassword, formerPassword: "" },
         })
@@ -151,7 +151,7 @@ export class VolumeAdmin {
 
   async snapshots(): Promise<BackupSnapshot[]> {
     const view = await this.#view();
-    // first, so that what they store meanwhile is listed
+    // Query the receivers before listing, so that WAL uploaded in between is not missed.
     const received = await receivedPieces(view, new StreamNodes(this.#parts.peers));
     const { snapshots, pieces } = await this.#snapshots();
     const spans = spansOf(snapshots, [...pieces, ...received]);
@@ -159,18 +159,19 @@ export class VolumeAdmin {
   }
 
   /**
-   * Gives the repository, the nodes' key and the cluster's state another password, which the repository may have already. The former
-   * keys are removed only once the state is backed up with it, so that one of the two passwords recovers the cluster at every moment.
+   * Changes the password of the repository, the nodes' key and the state backup. The repository may already accept the new
+   * password. Old keys are removed only after the state is backed up with the new one, so that one of the two can always
+   * recover the cluster.
    */
   async changePassword(password: string): Promise<OperationsStarted> {
     const before = await this.#view();
     requireWriting(before);
     const old = requireConfig(before);
-    const repository = { ...old.repository, password: nodesPassword(password), keyId: "" };
+    const repository = { ...old.repository, password: deriveNodePassword(password), keyId: "" };
     checkRepository(repository);
     const open = async (as: Repository, userPassword = "", formerPassword = "") =>
       (
-        await this.#inRepository(before, this.#parts.identity.current().nodeId, as, {
+        await this.#runRepositoryStep(before, this.#parts.identity.current().nodeId, as, {
           $case: "openRepository",
           value: { userPassword, formerPassword },
         })
@@ -181,7 +182,7 @@ export class VolumeAdmin {
       if (formerIds.length > 0)
         formerIds.push(await open({ ...repository, password: old.password, keyId: "" }));
     } catch (error) {
-      // restic has changed it already
+      // The old password was already replaced directly with restic.
       if (!isCreelError(error, "repository_password_wrong")) throw error;
     }
     const current = [repository.keyId, await open({ ...repository, password, keyId: "" })];
@@ -219,7 +220,7 @@ export class VolumeAdmin {
     return await this.#start((view) => [plan(view)]);
   }
 
-  /** Reads what can be restored. The result makes the operation for a state of the cluster. */
+  /** Reads the backup catalog and returns a function that builds the restore operation for a store view. */
   async planRestore(request: RestoreRequest, at?: string): Promise<(view: StoreView) => Operation> {
     const { peers, clock } = this.#parts;
     const before = await this.#view();
@@ -229,7 +230,7 @@ export class VolumeAdmin {
     const nothing: Listing = { snapshots: [], pieces: [] };
     const list = async (): Promise<Listing> => {
       if (!standby) return await this.#snapshots();
-      // the plan then names what cannot be read as a shortfall
+      // If the repository is unreadable, the plan reports a shortfall.
       return standby.contested.length > 0 ? await this.#snapshots().catch(() => nothing) : nothing;
     };
     const sources = {
@@ -246,7 +247,7 @@ export class VolumeAdmin {
     return (view) => restoreOf(view, request, catalog, clock.now(), time);
   }
 
-  /** Gives a volume back what a restore has replaced. */
+  /** Reverts a volume to the data that a restore replaced. */
   undo(name: string): Promise<OperationsStarted> {
     return this.#start((view) => [undoOf(view, name)]);
   }
@@ -264,7 +265,7 @@ export class VolumeAdmin {
     return describeOperation(view, operationIn(view, id));
   }
 
-  /** Ends an operation that has not changed a volume yet, or only waits for its tasks. */
+  /** Cancels an operation that has not changed a volume yet, or is only waiting for its tasks to start. */
   cancel(id: string): Promise<void> {
     return this.#write((view) => {
       const operation = operationIn(view, id);
@@ -280,7 +281,7 @@ export class VolumeAdmin {
     });
   }
 
-  /** The restore of a lost volume replaces an operation on it that waits for a node. */
+  /** Cancels a lost volume's operation that is stuck on a down node, so that a restore can supersede it. */
   async #cancelStalled(view: StoreView, name: string): Promise<void> {
     const other = replacementOf(view, name);
     if (!other || other.phase > Phase.PHASE_FINISHING || !downNodeOf(view, other)) return;
@@ -290,7 +291,7 @@ export class VolumeAdmin {
   async #snapshots() {
     const view = await this.#view();
     const kind = { $case: "listSnapshots", value: {} } as const;
-    return await this.#inRepository(
+    return await this.#runRepositoryStep(
       view,
       this.#parts.identity.current().nodeId,
       requireConfig(view).repository,
@@ -298,17 +299,17 @@ export class VolumeAdmin {
     );
   }
 
-  async #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
-    const ask = () =>
+  async #runRepositoryStep(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
+    const attempt = () =>
       doStep(
         this.#parts.peers,
         view.node(nodeId)!,
         { repository, kind },
         { timeoutMs: REPOSITORY_TIMEOUT_MS },
       );
-    // a busy machine may miss the pings of the connection
-    return await ask().catch((error: unknown) =>
-      isCreelError(error, "remote_unreachable") ? ask() : Promise.reject(error),
+    // Retry once: a busy machine may miss the connection's keepalive pings.
+    return await attempt().catch((error: unknown) =>
+      isCreelError(error, "remote_unreachable") ? attempt() : Promise.reject(error),
     );
   }
 
@@ -323,14 +324,14 @@ export class VolumeAdmin {
     return { Operations: ids.map((id) => describeOperation(view, operationIn(view, id))) };
   }
 
-  /** Makes the writes, and checks the request again if another one was faster. */
+  /** Proposes the writes, recomputing them from a fresh view after a version conflict. */
   async #write(writesIn: (view: StoreView) => ObjectWrite[]): Promise<void> {
     await retryOutOfSequence(async () => this.#parts.control(write(writesIn(await this.#view()))));
   }
 }
 
-/** The password of the nodes' key, from which they cannot tell the user's. */
-function nodesPassword(password: string): string {
+/** Derives the password of the nodes' repository key. Nodes cannot recover the user's password from it. */
+function deriveNodePassword(password: string): string {
   return password && createHmac("sha256", password).update("creel nodes").digest("hex");
 }
 

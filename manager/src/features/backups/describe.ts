@@ -77,7 +77,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
     });
 }
 
-/** The volumes into which `creel up` has sent a path. A stack of release 0.3.0 has no record, so its mounts tell. */
+/** The volumes that hold files uploaded by `creel up`. Stacks from release 0.3.0 have no record, so mounts are checked too. */
 function sentVolumes(view: StoreView): Set<string> {
   const recorded = view
     .of(STACK_RECORDS)
@@ -115,7 +115,6 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
   };
 }
 
-/** An operation in the API's form. */
 export function describeOperation(view: StoreView, operation: Operation): VolumeOperation {
   const { id, kind, phase, message, meta } = operation;
   const last = phase === Phase.PHASE_SUCCEEDED ? "succeeded" : "failed";
@@ -147,7 +146,6 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
   };
 }
 
-/** A snapshot in the API's form. */
 export function describeSnapshot(
   view: StoreView,
   snapshot: RepositorySnapshot,

@@ -16,7 +16,7 @@ export function giveUpAt(view: StoreView, operation: Operation, nodeId: string):
   );
 }
 
-/** A node that is down, and without which a restore or move cannot copy its data. */
+/** The id of a down node that blocks this restore or move, if any. */
 export function downNodeOf(view: StoreView, { kind, fromNodeId, toNodeId }: Operation): string | undefined {
   return [toNodeId, ...(kind === "move" ? [fromNodeId] : [])].find((id) => isDown(view.node(id)));
 }

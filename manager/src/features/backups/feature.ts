@@ -18,7 +18,7 @@ export const backups = {
   }),
   serviceCauses: (view, service) =>
     volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
-  // the backups of the cluster's state are the managers' work
+  // Problems with the cluster state backup are attributed to the managers.
   nodeCauses: (view, node) =>
     volumeCauses(view, (holding) => (holding ? holding.nodeId === node.id : node.manager !== undefined)),
   findings: ({ view, now }) => backupFindings(view, now),

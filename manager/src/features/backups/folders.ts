@@ -1,4 +1,4 @@
-// The folders and files on nodes that services mount, and which of them are backed up.
+// Finds the host directories and files that services bind-mount, and decides which are backed up.
 
 import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
 import { isWithin } from "@creel/shared/data-files";
@@ -18,16 +18,16 @@ import { exclusionBy, mountsOf, writersOf } from "./labels.ts";
 import { writerOf } from "./recovery.ts";
 import { configIn } from "./settings.ts";
 
-/** What is mounted from here is no data: kernel interfaces, sockets, the engine's own files, the time zone. */
+/** Paths without application data: kernel interfaces, sockets, the engine's own files, the time zone. */
 const NO_DATA =
   /^\/(proc|sys|dev|run|var\/run|lib\/modules|var\/lib\/(docker|creel)|etc\/(localtime|timezone))(\/|$)|\.sock(et)?$/;
-/** Folders of the node's system, which nobody wants exchanged by a restore. */
+/** System directories, which a restore must never replace. */
 const SYSTEM = /^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib|log|tmp))$/;
 
 /** Why a folder that a service mounts is not backed up. */
 export interface Reason {
   text: string;
-  /** Somebody has chosen that, or there is nothing to lose. */
+  /** The exclusion is deliberate or harmless, so it is not reported as a gap. */
   isChosen: boolean;
 }
 
@@ -36,19 +36,19 @@ export function isNodeInterface(path: string): boolean {
   return NO_DATA.test(path);
 }
 
-/** Whether a restore must not exchange the path. */
+/** Whether a restore must not replace the path. */
 export function isSystemPath(path: string): boolean {
   return NO_DATA.test(path) || SYSTEM.test(path);
 }
 
-/** Undefined if the mounted folder is the service's own, and so is backed up unless a label leaves it out. */
+/** Why a bind mount does not count as the service's data. If undefined, it is backed up unless a label excludes it. */
 export function foreignReason(
   view: StoreView,
   service: Service,
   mount: Mount,
   path: string,
 ): Reason | undefined {
-  // what tasks only read is no gap: it comes from somewhere else
+  // A read-only mount is not a backup gap: its content comes from elsewhere.
   const gap = (text: string): Reason => ({ text, isChosen: mount.readOnly });
   if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isChosen: true };
   if (SYSTEM.test(path)) return gap("it is a system directory of the node");
@@ -58,7 +58,7 @@ export function foreignReason(
   if (policyOf(service.spec).backup.isEnabled || volumeBackupOf(mount).isEnabled) return undefined;
   if (policyOf(service.spec).data.isCache)
     return { text: "its service has creel.volumes=anywhere", isChosen: true };
-  if (mount.readOnly && !isOfProject(view, service, path))
+  if (mount.readOnly && !isInProjectDirectory(view, service, path))
     return gap(
       "its tasks only read it, and need it on a new machine too; the label creel.backup=true backs it up",
     );
@@ -67,38 +67,38 @@ export function foreignReason(
     : undefined;
 }
 
-/** Whether the path is in the folder of the stack's compose file, which lies on nodes. */
-function isOfProject(view: StoreView, service: Service, path: string): boolean {
+/** Whether the path is inside the stack's project directory on a node. */
+function isInProjectDirectory(view: StoreView, service: Service, path: string): boolean {
   const { paths = [] } = view.of(STACK_RECORDS).get(stackOf(service) ?? "") ?? {};
   return paths.some(
     (each) => /^\.(\/|$)/.test(each.path) && each.nodePath !== "" && isWithin(each.nodePath, path),
   );
 }
 
-const known = new WeakMap<StoreView, Holding[]>();
+const instanceCache = new WeakMap<StoreView, Holding[]>();
 
-/** The services' own folders, on each node that has had one. A folder within another of the same node is a part of that. */
+/** One instance per data directory and node that has held it. Directories inside another backed-up directory are omitted. */
 export function folderHoldings(view: StoreView): Holding[] {
-  const found = known.get(view) ?? findHoldings(view);
-  known.set(view, found);
+  const found = instanceCache.get(view) ?? findInstances(view);
+  instanceCache.set(view, found);
   return found;
 }
 
-function findHoldings(view: StoreView): Holding[] {
+function findInstances(view: StoreView): Holding[] {
   const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
-  const lasting = mounting.filter(({ spec }) => factsIn(spec.labels).runOf === undefined);
-  const written = lasting.flatMap((service) => ownPaths(view, service, true));
-  // a restore of data must not take back the project around it
+  const permanent = mounting.filter(({ spec }) => factsIn(spec.labels).runOf === undefined);
+  const written = permanent.flatMap((service) => ownPaths(view, service, true));
+  // Skip read-only parents of written directories: restoring data must not revert the project around it.
   const paths = new Set(
-    lasting
+    permanent
       .flatMap((service) => ownPaths(view, service))
       .filter((path) => written.includes(path) || !written.some((each) => isWithin(path, each))),
   );
   const records = view.of(BACKUP_RECORDS).list();
   const all = [...paths].sort().flatMap((path) => {
-    const services = lasting.filter((service) => mountsOf(service, path).length > 0);
+    const services = permanent.filter((service) => mountsOf(service, path).length > 0);
     const recorded = records.flatMap(({ id, home, last }) =>
-      home && last?.volume === path ? holdingAt(view, path, services, home, id) : [],
+      home && last?.volume === path ? instanceAt(view, path, services, home, id) : [],
     );
     const users = services.filter((service) =>
       ownPaths(view, service, written.includes(path)).includes(path),
@@ -107,27 +107,27 @@ function findHoldings(view: StoreView): Holding[] {
     const holdings = [...recorded];
     for (const node of nodes) {
       const series = folderSeries(path, hostnameOf(node));
-      const namesake = holdings.find((each) => each.series === series);
-      // a new machine with the name of a lost one has yet to get its data
-      if (holdings.some(({ nodeId }) => nodeId === node.id) || (namesake && namesake.state !== "present"))
+      const sameHostname = holdings.find((each) => each.series === series);
+      // A replacement node with a lost node's hostname does not have the data until it is restored.
+      if (holdings.some(({ nodeId }) => nodeId === node.id) || (sameHostname && sameHostname.state !== "present"))
         continue;
       holdings.push(
-        holdingAt(view, path, services, homeOn(node), namesake ? `${series}-${node.id}` : series),
+        instanceAt(view, path, services, homeOn(node), sameHostname ? `${series}-${node.id}` : series),
       );
     }
     return writersOf(services, path).length > 0 ? holdings : withoutSpareCopies(view, holdings);
   });
-  const isPart = ({ name, nodeId }: Holding) =>
+  const isNested = ({ name, nodeId }: Holding) =>
     all.some(
       (other) =>
         other.included && other.nodeId === nodeId && other.name !== name && isWithin(other.name, name),
     );
-  return all.filter((holding) => !isPart(holding));
+  return all.filter((holding) => !isNested(holding));
 }
 
 /**
- * Nothing is lost with a node if tasks only read the files, and another node has them: a restore would replace those with older ones.
- * After a recovery, each copy has yet to come back.
+ * Drops lost instances of a read-only directory that another node still has, since a restore would overwrite it with older
+ * files. Instances from before a cluster recovery are retained, as each still has to be restored.
  */
 function withoutSpareCopies(view: StoreView, holdings: Holding[]): Holding[] {
   const isPresent = ({ state }: Holding) => state === "present";
@@ -157,7 +157,7 @@ function ownPaths(view: StoreView, service: Service, writing = false): string[] 
   });
 }
 
-/** Where the service's tasks have had the folder, and where its stack has recorded it. */
+/** The nodes on which the service's tasks have mounted the directory, or its stack has recorded it. */
 function nodesOf(view: StoreView, service: Service, path: string): Node[] {
   const tasks = view
     .recordsOfService(service.id)
@@ -167,12 +167,12 @@ function nodesOf(view: StoreView, service: Service, path: string): Node[] {
     .filter(({ nodePath }) => isWithin(nodePath, path))
     .flatMap(({ users }) => Object.values(users));
   const isThere = (node: Node | undefined, i: number): node is Node =>
-    // a task that has ended does not hold a service to a node that is gone
+    // An exited task does not pin its service to an unavailable node.
     node !== undefined && (i >= current.length || isReady(node) || isLive(current[i]!));
   return [...current.map(({ nodeId }) => nodeId), ...recorded].map((id) => view.node(id)).filter(isThere);
 }
 
-function holdingAt(
+function instanceAt(
   view: StoreView,
   path: string,
   services: Service[],

@@ -7,9 +7,9 @@ import { failedDiskOf, isUnreadable } from "../../state/locations/places.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
 import { writersOf } from "./labels.ts";
 
-/** A named volume or a folder of one node, with all that the managers know of it. */
+/** A named volume or bind-mounted directory on one node. */
 export interface Holding {
-  /** Of a folder: its path. */
+  /** The volume's name, or the directory's absolute path. */
   name: string;
   nodeId: string;
   hostname: string;
@@ -21,7 +21,7 @@ export interface Holding {
   services: Service[];
   /** Whether the regular backups include it. */
   included: boolean;
-  /** The name of its backups. */
+  /** The key under which this instance's backups are grouped. */
   series: string;
 }
 
@@ -30,13 +30,13 @@ export function holdingText(name: string): string {
   return isFolder(name) ? name : `volume ${name}`;
 }
 
-/** The state of data on a node, unless the node's own hides it. */
+/** Returns `state`, unless the node is not ready or cannot read the data. */
 export function stateOn(node: Node | undefined, name: string, state: ClusterVolumeState): ClusterVolumeState {
   if (!node || isReady(node)) return isUnreadable(node, name) ? "missing" : state;
   return isDown(node) ? "node down" : "unknown";
 }
 
-/** Whether the data's services cannot go on where it is. A failed disk under one of their volumes strands the others too. */
+/** Whether the instance is unusable on its node. A failed disk under any volume of its writers makes the others unusable too. */
 export function isLost(view: StoreView, { name, nodeId, state, services }: Holding): boolean {
   const written = writersOf(services, name).flatMap(({ spec }) =>
     policyOf(spec).data.written.flatMap((mount) => placeNameOf(mount) ?? []),

@@ -1,3 +1,5 @@
+// Lists the cluster's volume instances: named volumes and bind-mounted directories, per node.
+
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { joinedServices } from "@creel/shared/stack";
@@ -40,21 +42,21 @@ export function allRecordedHoldings(view: StoreView): Holding[] {
   return [...Locations.of(view).names()].sort().flatMap((name) => recordedHoldings(view, name));
 }
 
-const known = new WeakMap<StoreView, Holding[]>();
+const instanceCache = new WeakMap<StoreView, Holding[]>();
 
 /** The recorded volumes, and the services' own folders. */
 export function allHoldings(view: StoreView): Holding[] {
-  const all = known.get(view) ?? [...allRecordedHoldings(view), ...folderHoldings(view)];
-  known.set(view, all);
+  const all = instanceCache.get(view) ?? [...allRecordedHoldings(view), ...folderHoldings(view)];
+  instanceCache.set(view, all);
   return all;
 }
 
-/** Those that the regular backups include. */
+/** The instances that scheduled backups include. */
 export function includedHoldings(view: StoreView): Holding[] {
   return allHoldings(view).filter(({ included }) => included);
 }
 
-/** The volumes that nodes report beside the recorded ones. */
+/** The volumes that nodes report but that are not in `recorded`. */
 export function otherHoldings(view: StoreView, recorded: Holding[]): Holding[] {
   const isKnown = new Set(recorded.map(({ name, nodeId }) => `${nodeId} ${name}`));
   return view
@@ -62,17 +64,17 @@ export function otherHoldings(view: StoreView, recorded: Holding[]): Holding[] {
     .flatMap((node) =>
       (node.description?.volumes ?? [])
         .filter((name) => !isKnown.has(`${node.id} ${name}`))
-        .map((name) => otherHolding(node, name)),
+        .map((name) => unrecordedInstance(node, name)),
     );
 }
 
-/** What a user means by a volume's name: its recorded copies, or else the volumes that nodes have under it. */
+/** Resolves a name to its recorded instances, falling back to unrecorded volumes of that name. */
 export function holdingsNamed(view: StoreView, name: string): Holding[] {
   if (isFolder(name)) return folderHoldings(view).filter((each) => each.name === name);
   const recorded = recordedHoldings(view, name);
   if (recorded.length > 0 || name.startsWith(SCRATCH_PREFIX)) return recorded;
   const nodes = view.nodes().filter((node) => createdOn(node, name) !== undefined);
-  return nodes.map((node) => ({ ...otherHolding(node, name), ...(nodes.length === 1 && { series: name }) }));
+  return nodes.map((node) => ({ ...unrecordedInstance(node, name), ...(nodes.length === 1 && { series: name }) }));
 }
 
 /** Whether the volume belongs to its node, as those of global services do. */
@@ -80,7 +82,7 @@ export function isPerNodeHolding({ services }: Holding): boolean {
   return services.some(isPerNode);
 }
 
-/** The other recorded volumes that have to be on the same node, because their tasks are the same or share namespaces; also by way of further ones. */
+/** The other recorded volumes that must be on the same node, because they (transitively) share tasks or namespaces. */
 export function companionsOf(view: StoreView, holding: Holding): Holding[] {
   const all = allRecordedHoldings(view).filter(({ name }) => name !== holding.name);
   const isOnlyOne = (each: Holding) => each.series === each.name;
@@ -99,7 +101,7 @@ export function companionsOf(view: StoreView, holding: Holding): Holding[] {
   return [...found].slice(1);
 }
 
-function otherHolding(node: Node, name: string): Holding {
+function unrecordedInstance(node: Node, name: string): Holding {
   return {
     name,
     nodeId: node.id,

@@ -10,23 +10,23 @@ import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 
 const DISABLED = "creel.backup=false";
 
-/** What a service's labels say of the stream of its log. */
+/** A service's WAL streaming settings. */
 export interface Continuous {
   database: string;
   synchronous: boolean;
   container: ContainerSpec;
 }
 
-/** The service's mounts that mean this volume, or this folder or a part of it. */
+/** The service's mounts of this volume, or of this directory or a path inside it. */
 export function mountsOf({ spec }: Pick<Service, "spec">, name: string): Mount[] {
   if (isFolder(name))
     return (spec?.task?.container?.mounts ?? []).filter((mount) => isWithin(name, hostPathOf(mount) ?? ""));
   return policyOf(spec).data.volumes.filter(
-    ({ source }) => source === name || (isTemplate(source) && fits(source, name)),
+    ({ source }) => source === name || (isTemplate(source) && matchesTemplate(source, name)),
   );
 }
 
-/** Those of the services that can write to the volume or folder. */
+/** The services that mount the volume or directory read-write. */
 export function writersOf<S extends Pick<Service, "spec">>(services: S[], name: string): S[] {
   return services.filter((service) => mountsOf(service, name).some(({ readOnly }) => !readOnly));
 }
@@ -40,14 +40,13 @@ export function owningServices<S extends Pick<Service, "spec">>(services: S[], n
   });
 }
 
-/** The label by which a service leaves what it has at this place out of the backups; empty if there is none. */
+/** The label that excludes this mount from backups, or "". */
 export function exclusionOf({ spec }: Service, mount: Pick<Mount, "target"> & Partial<Mount>): string {
   return backupExclusion(policyOf(spec).backup, mount) ?? "";
 }
 
 /**
- * The label that leaves a volume or folder out of the regular backups: its own, or that of every service that writes to it. Empty if
- * there is none.
+ * The label that excludes a volume or directory from scheduled backups, or "". It must be on the volume or on all its writers.
  */
 export function exclusionBy(services: Service[], name: string): string {
   const all = owningServices(services, name).flatMap((service) =>
@@ -61,7 +60,7 @@ export function exclusionBy(services: Service[], name: string): string {
   return labels.includes("") ? "" : (labels[0] ?? "");
 }
 
-/** The times that a label of the volume, or of one of its services, gives its backups; undefined for those of the cluster. */
+/** The backup schedule from a label on the volume or its services. Undefined means the cluster's schedule. */
 export function ownScheduleOf(services: Service[], name: string): string | undefined {
   const writers = writersOf(services, name);
   return [
@@ -84,7 +83,7 @@ export function dumpOf(services: Service[], name: string): Dump | undefined {
   return undefined;
 }
 
-/** The stream that one of these services asks for, if its database is in this volume or folder. */
+/** The continuous backup settings of the service whose database is in this volume or directory. */
 export function continuousOf(services: Service[], name: string): Continuous | undefined {
   for (const service of services) {
     const { continuous } = policyOf(service.spec).backup;
@@ -97,13 +96,13 @@ export function continuousOf(services: Service[], name: string): Continuous | un
   return undefined;
 }
 
-/** What a node needs to restore a dump of the volume. The dump has its command with it, unless release 0.3.0 has made it. */
+/** The container and command that restore a dump. Dumps made after release 0.3.0 carry their own restore command. */
 export function restorerOf(services: Service[], name: string): Dump | undefined {
   const container = writersOf(services, name)[0]?.spec?.task?.container;
   return dumpOf(services, name) ?? (container && { ...Dump.fromPartial({}), container });
 }
 
-/** Whether the dump stands for the whole volume: its service has all of it, and no other one writes to it. */
+/** Whether the dump covers the whole volume: no other mount writes to it or, if the dumped mount is a subpath, uses it at all. */
 export function isWholeDump(
   { serviceId, container, target }: Dump,
   services: Service[],
@@ -116,7 +115,7 @@ export function isWholeDump(
 }
 
 /** Whether a name can come from a template, by the text around its placeholders. */
-function fits(template: string, name: string): boolean {
+function matchesTemplate(template: string, name: string): boolean {
   return (
     name.startsWith(template.slice(0, template.indexOf("{{"))) &&
     name.endsWith(template.slice(template.lastIndexOf("}}") + 2))

@@ -4,7 +4,10 @@ import type { Holding } from "./holding.ts";
 import { includedHoldings } from "./inventory.ts";
 import { writersOf } from "./labels.ts";
 
-/** The holdings in groups, each with the other included ones that the same tasks write to, also by way of further ones. */
+/**
+ * Expands the instances into consistency groups, which are captured at one instant. A group contains all backed-up instances on
+ * a node that (transitively) share a writing task.
+ */
 export function momentsOf(view: StoreView, holdings: Holding[]): Holding[][] {
   const byNode = Map.groupBy(includedHoldings(view), ({ nodeId }) => nodeId);
   const seen = new Set<string>();
@@ -13,9 +16,9 @@ export function momentsOf(view: StoreView, holdings: Holding[]): Holding[][] {
     seen.add(first.series);
     const group = [first];
     const others = byNode.get(first.nodeId) ?? [];
-    for (const known of group)
+    for (const member of group)
       for (const other of others) {
-        if (seen.has(other.series) || other.state !== first.state || !shareWriter(view, known, other))
+        if (seen.has(other.series) || other.state !== first.state || !shareWriter(view, member, other))
           continue;
         seen.add(other.series);
         group.push(other);
@@ -27,11 +30,11 @@ export function momentsOf(view: StoreView, holdings: Holding[]): Holding[][] {
 function shareWriter(view: StoreView, a: Holding, b: Holding): boolean {
   const ofB = writersOf(b.services, b.name);
   if (!writersOf(a.services, a.name).some((service) => ofB.includes(service))) return false;
-  // replicas may have volumes of their own, by a template
-  const isOfAll = ({ name, copy }: Holding) => !copy || Locations.of(view).servicesOf(name).length > 0;
+  // With a templated volume name, each replica may have its own volume.
+  const isSharedByReplicas = ({ name, copy }: Holding) => !copy || Locations.of(view).servicesOf(name).length > 0;
   return (
-    isOfAll(a) ||
-    isOfAll(b) ||
+    isSharedByReplicas(a) ||
+    isSharedByReplicas(b) ||
     Object.keys(a.copy?.users ?? {}).some((user) => b.copy?.users[user] !== undefined)
   );
 }

@@ -1,4 +1,4 @@
-// Every place that tasks write to, the paths of nodes that they read, and whether it is backed up.
+// Backup coverage: lists each location that tasks write to and each host path that they read, and whether it is backed up.
 
 import type { BackupPlace } from "@creel/shared/api/backups";
 import { isWithin } from "@creel/shared/data-files";
@@ -18,10 +18,10 @@ import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
 import { resultOf } from "./results.ts";
 import { STATE_SERIES } from "./settings.ts";
 
-const chosen = (text: string): Reason => ({ text, isChosen: true });
+const intentional = (text: string): Reason => ({ text, isChosen: true });
 const gap = (text: string): Reason => ({ text, isChosen: false });
 
-/** `anonymous`: as the nodes report them; default: as they did at the last backup. */
+/** `anonymous` defaults to the anonymous volumes that the nodes reported at the last backup. */
 export function placesOf(
   view: StoreView,
   anonymous: AnonymousVolume[] = storedAnonymous(view),
@@ -44,7 +44,7 @@ function placeOf(view: StoreView, holding: Holding): BackupPlace {
   const { name, services, included } = holding;
   const label = exclusionBy(services, name);
   let reason: Reason | undefined;
-  if (!included) reason = chosen(label ? `excluded by the label ${label}` : "its node was removed");
+  if (!included) reason = intentional(label ? `excluded by the label ${label}` : "its node was removed");
   return {
     ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
     Node: holding.hostname,
@@ -55,7 +55,7 @@ function placeOf(view: StoreView, holding: Holding): BackupPlace {
   };
 }
 
-/** What a service writes to, or reads from its node, beside its holdings. */
+/** The service's writable mounts and host paths that are not volume instances, each with the reason why it is not backed up. */
 function otherPlaces(
   view: StoreView,
   service: Service,
@@ -68,7 +68,7 @@ function otherPlaces(
   const row = (name: string, kind: BackupPlace["Kind"], mount: Pick<Mount, "target">, reason: Reason) => {
     const label = reason.isChosen ? "" : exclusionOf(service, mount);
     return {
-      ...place(name, kind, [service], label ? chosen(`excluded by the label ${label}`) : reason),
+      ...place(name, kind, [service], label ? intentional(`excluded by the label ${label}`) : reason),
       Target: mount.target,
     };
   };
@@ -97,23 +97,23 @@ function otherPlaces(
     ...(sent?.files ?? [])
       .filter((files) => !files.readOnly && !isMounted(files))
       .map((files) =>
-        row(files.source, "copy", files, chosen("each task gets a new copy of it from the stack")),
+        row(files.source, "copy", files, intentional("each task gets a new copy of it from the stack")),
       ),
   ];
 }
 
 function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
-  const unused = chosen("no task has used it yet");
+  const unused = intentional("no task has used it yet");
   const path = hostPathOf(mount);
   if (path !== undefined)
     return (
       foreignReason(view, service, mount, path) ??
-      (isAroundData(view, mount, path)
-        ? chosen("its tasks only read it; the folders in it that tasks write to are listed on their own")
+      (isReadOnlyParentOfData(view, mount, path)
+        ? intentional("its tasks only read it; the folders in it that tasks write to are listed on their own")
         : unused)
     );
-  if (mount.type === "tmpfs" || mount.volumeOptions.type === "tmpfs") return chosen("it is in memory");
-  if (policyOf(service.spec).data.isCache) return chosen("its service has creel.volumes=anywhere");
+  if (mount.type === "tmpfs" || mount.volumeOptions.type === "tmpfs") return intentional("it is in memory");
+  if (policyOf(service.spec).data.isCache) return intentional("its service has creel.volumes=anywhere");
   if (policyOf(service.spec).data.volumes.includes(mount)) return unused;
   if (!["", "local"].includes(mount.volumeDriver))
     return gap(`the plugin ${mount.volumeDriver} has its data`);
@@ -121,12 +121,12 @@ function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
   return gap(device === undefined ? "its name differs for each task or node" : `its data is on ${device}`);
 }
 
-function isAroundData(view: StoreView, { readOnly }: Mount, path: string): boolean {
+function isReadOnlyParentOfData(view: StoreView, { readOnly }: Mount, path: string): boolean {
   return readOnly && folderHoldings(view).some(({ name }) => isWithin(path, name));
 }
 
 function anonymousReason(mounts: Mount[], target: string, hasContent: boolean): Reason {
-  if (!hasContent) return chosen("it is an anonymous volume, and empty");
+  if (!hasContent) return intentional("it is an anonymous volume, and empty");
   const above = mounts.find((mount) => mount.source !== "" && isWithin(mount.target, target));
   return gap(
     above

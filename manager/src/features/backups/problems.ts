@@ -1,4 +1,4 @@
-// What is wrong with the backups.
+// Detects failed, missing and overdue backups.
 import type { Millis } from "@creel/shared";
 import { humanSize } from "@creel/shared/amounts";
 import type { BackupPlace } from "@creel/shared/api/backups";
@@ -12,7 +12,6 @@ import { isRehearsal } from "./recovery.ts";
 import { overdueAt } from "./schedule.ts";
 import { configIn, PRUNE_RECORD, STATE_SERIES } from "./settings.ts";
 
-/** Something that is wrong with the backups of a volume or folder, or of the cluster. */
 export interface BackupProblem {
   /** Undefined if it concerns the cluster. */
   holding: Holding | undefined;
@@ -24,7 +23,7 @@ const minuteText = (time: Millis): string => `${timeText(time).slice(0, 16).repl
 const subjectOf = (holding: Holding | undefined): string =>
   holding ? holdingText(holding.name) : "the cluster's state";
 
-/** What has failed at its last attempt, of all that is backed up regularly. */
+/** The scheduled backups, verifications and prunes whose last attempt failed. */
 export function failures(view: StoreView): BackupProblem[] {
   const records = view.of(BACKUP_RECORDS);
   if (!records.list().some(({ failure, verifyFailure }) => failure || verifyFailure)) return [];
@@ -43,7 +42,7 @@ export function failures(view: StoreView): BackupProblem[] {
   ];
 }
 
-/** What a recovery would lack although nothing has failed: gaps that nobody has chosen, overdue backups, emptied volumes, lost images. */
+/** Data that a recovery would lack although nothing failed: uncovered mounts, overdue backups, emptied volumes, lost images. */
 export function gaps(view: StoreView, places: BackupPlace[], now: Millis): BackupProblem[] {
   const config = configIn(view);
   if (!config || isRehearsal(view)) return [];
@@ -66,8 +65,8 @@ export function gaps(view: StoreView, places: BackupPlace[], now: Millis): Backu
     }
     if (holding && shrink?.from) {
       const sizes = `${humanSize(shrink.from.bytes)} on ${minuteText(shrink.from.time)}, and has ${humanSize(last?.bytes ?? 0)}`;
-      const ways = `restore it with creel backup restore ${holding.name} --snapshot ${shrink.from.id.slice(0, 8)}, or confirm the new size with creel backup run --accept ${holding.name}`;
-      found.push({ holding, at: shrink.at, text: `${subject} is nearly empty: it had ${sizes}; ${ways}` });
+      const advice = `restore it with creel backup restore ${holding.name} --snapshot ${shrink.from.id.slice(0, 8)}, or confirm the new size with creel backup run --accept ${holding.name}`;
+      found.push({ holding, at: shrink.at, text: `${subject} is nearly empty: it had ${sizes}; ${advice}` });
     }
     return found;
   });
@@ -82,7 +81,7 @@ export function gaps(view: StoreView, places: BackupPlace[], now: Millis): Backu
   return [...ofPlaces, ...ofSeries, ...ofImages];
 }
 
-/** That another live cluster has this one's id. */
+/** Reports another live cluster that uses this cluster's id. */
 export function twins(view: StoreView): BackupProblem[] {
   const twin = view.of(BACKUP_RECORDS).get(PRUNE_RECORD)?.twin;
   if (!twin) return [];

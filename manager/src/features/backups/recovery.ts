@@ -1,4 +1,5 @@
-// A cluster that was restored from a backup has the id of the first one, which may still be alive.
+// A cluster restored from a backup shares its id with the original, which may still be running. Writer ids distinguish their
+// snapshots.
 import { CreelError, type Millis } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
 import type { Replay } from "@creel/shared/gen/cluster/v1/continuous.ts";
@@ -6,15 +7,15 @@ import type { Failure, Recovery, RepositorySnapshot } from "@creel/shared/gen/cl
 import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** Another cluster counts as alive for so long after its last backup. */
-const TWIN_MS = 3 * 24 * 3_600_000;
+/** How long after its last backup another cluster is considered alive. */
+const DUPLICATE_ALIVE_MS = 3 * 24 * 3_600_000;
 
 /** Undefined unless the cluster was restored. */
 export function recoveryIn(view: StoreView): Recovery | undefined {
   return view.of(RECOVERIES).get(BACKUP_CONFIG_ID);
 }
 
-/** Whether the cluster was restored only for practice. */
+/** Whether the cluster was restored as a recovery drill. */
 export function isRehearsal(view: StoreView): boolean {
   return recoveryIn(view)?.rehearsal === true;
 }
@@ -27,12 +28,12 @@ export function requireWriting(view: StoreView): void {
     });
 }
 
-/** What this cluster's snapshots are marked with. */
+/** The writer id on this cluster's snapshots. Empty unless the cluster was restored. */
 export function writerOf(view: StoreView): string {
   return recoveryIn(view)?.writer ?? "";
 }
 
-/** Whether this cluster has made the snapshot, or one that it was restored from, before that. */
+/** Whether the snapshot was made by this cluster, or by an ancestor before the recovery. */
 export function isOwn(
   view: StoreView,
   { clusterId, writer, time }: Pick<RepositorySnapshot, "clusterId" | "writer" | "time">,
@@ -43,7 +44,7 @@ export function isOwn(
   return clusterId === view.cluster().id && (writer === writerOf(view) || isOfAncestor === true);
 }
 
-/** "backup 4f2a91c0 of 2026-01-31T03:00:00Z, made on node1", and by which cluster if not by this one, and how far its log is replayed. */
+/** For example "backup 4f2a91c0 of 2026-01-31T03:00:00Z, made on node1 by this cluster", plus the end of the WAL replay. */
 export function snapshotText(view: StoreView, snapshot: RepositorySnapshot, replay?: Replay): string {
   const { id, time, hostname, clusterId } = snapshot;
   if (snapshot.method === "standby") return `the standby copy of ${timeText(time).slice(0, 19)}Z`;
@@ -65,7 +66,7 @@ export function twinAmong(
   snapshots: RepositorySnapshot[],
   now: Millis,
 ): Failure | undefined {
-  const since = Math.max(now - TWIN_MS, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0);
+  const since = Math.max(now - DUPLICATE_ALIVE_MS, recoveryIn(view)?.ancestors.at(-1)?.until ?? 0);
   const last = snapshots.findLast(
     (each) => each.clusterId === view.cluster().id && each.time > since && !isOwn(view, each),
   );

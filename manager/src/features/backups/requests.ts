@@ -17,7 +17,7 @@ import { chooseTarget, requireTarget } from "./targets.ts";
 
 const MAX_ACTIVE = 5_000;
 
-/** Gives new operations the next numbers. Their writes conflict with those of any request that was checked against the same view. */
+/** Assigns sequential ids. Two requests validated against the same view get the same ids, so only one can commit. */
 export function numbered(
   view: StoreView,
   drafts: Operation[],
@@ -32,13 +32,13 @@ export function numbered(
   };
 }
 
-/** Backups of these volumes. Without names: of all that are included and of the cluster's state, and the removal of old ones. */
+/** Backup operations for the named volumes. Without names: all included volumes, the cluster state, and a prune. */
 export function backupsOf(view: StoreView, names: string[], accept = false): Operation[] {
   const volumes = operationsOn(view, "backup", selected(view, names)).map((each) => ({ ...each, accept }));
   return names.length > 0 ? volumes : [...volumes, draft("backup"), draft("prune")];
 }
 
-/** Trials of the last backups of these volumes. Without names: of all that have one, and of the cluster's state. */
+/** Verify operations for the named volumes. Without names: every volume that has a backup, and the cluster state. */
 export function verificationsOf(view: StoreView, names: string[]): Operation[] {
   const hasBackup = (series: string) => view.of(BACKUP_RECORDS).get(series)?.last !== undefined;
   const holdings = selected(view, names);
@@ -52,7 +52,7 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
   ];
 }
 
-/** An operation for each group of holdings that belong to one moment. */
+/** One operation per consistency group. */
 export function operationsOn(view: StoreView, kind: Operation["kind"], holdings: Holding[]): Operation[] {
   return momentsOf(view, holdings).map((group) => operationOn(kind, group));
 }
@@ -110,7 +110,7 @@ function operationOn(kind: Operation["kind"], group: Holding[]): Operation {
   });
 }
 
-/** The one of the holdings that is on the node with this host name or id, which only several need. */
+/** Selects the instance on the node `from` (hostname or id), which is required if there are several. */
 export function oneOf(holdings: Holding[], name: string, from: string | undefined): Holding | undefined {
   const found = holdings.filter(({ hostname, nodeId }) => !from || from === hostname || from === nodeId);
   if (found.length === 1 || holdings.length === 0) return found[0];
@@ -128,7 +128,7 @@ export function requireIdle(view: StoreView, name: string): void {
     );
 }
 
-/** The error for a request that does not fit the cluster's state. */
+/** The error for a request that conflicts with the cluster's state. */
 export function refusal(message: string): CreelError {
   return new CreelError("conflict", { message });
 }

@@ -33,7 +33,7 @@ import { chooseTarget, requireTarget } from "./targets.ts";
 
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
-/** Older managers replay a log only into the first volume of a restore. */
+/** Older managers replay WAL only into the first volume of a restore. */
 const SEVERAL_REPLAYS: Feature = { what: "restoring several databases together", level: 4 };
 
 /** `promotes`: the operator wants the service on its standby node, with its latest data. */
@@ -41,7 +41,7 @@ export type RestoreRequest = RestoreVolumeRequest & { promotes?: boolean };
 
 type Planned = VolumePlan & { name: string };
 
-/** The restore of a volume, and of those that go with it. `request.Node` is a node's id. `time`: 0 for the newest data. */
+/** Builds the restore of a volume and its consistency group. `request.Node` is a node id. A `time` of 0 means the newest data. */
 export function restoreOf(
   view: StoreView,
   request: RestoreRequest,
@@ -62,7 +62,7 @@ export function restoreOf(
       standby.copy.nodeId,
     );
   if (request.promotes) throw refusal(`${holdingText(name)} has no standby copy on a node that is up`);
-  if (!request.Snapshot && !time && name === request.Volume) refuseExcluded(view, name);
+  if (!request.Snapshot && !time && name === request.Volume) rejectIfExcluded(view, name);
   const plan = planVolume(catalog, request, time);
   const { snapshot } = plan;
   const originals = holdingsNamed(view, request.Volume);
@@ -70,11 +70,11 @@ export function restoreOf(
   const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
   const toNodeId = request.Node || defaultTarget(view, name, replaced, originals, now);
   const isAlone = !replaced || request.Only || name !== request.Volume;
-  const others = isAlone ? [] : plansBeside(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
+  const others = isAlone ? [] : planGroupMembers(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
   return operationOf(view, request, [{ name, ...plan }, ...others], replaced?.nodeId, toNodeId, time);
 }
 
-/** Prefers the node of the tasks' other data, then the data's own, then a new machine with that one's name. */
+/** Prefers the node with the tasks' other data, then the volume's own node, then its replacement node. */
 function defaultTarget(
   view: StoreView,
   name: string,
@@ -90,7 +90,7 @@ function defaultTarget(
     return besideOriginal.find(isUsable) ?? chooseTarget(view, [needs], now);
   }
   return (
-    nodeOfAll(view, neighboursOf(view, replaced)) ??
+    nodeOfAll(view, colocatedInstances(view, replaced)) ??
     [replaced.nodeId, replacementNode(view, replaced)].find(isUsable) ??
     chooseTarget(view, [needs], now)
   );
@@ -106,7 +106,7 @@ function operationOf(
 ): Operation {
   const volumes = plans.toSorted((a, b) => Number(!a.replay) - Number(!b.replay));
   if (volumes[1]?.replay) requireFeatures([SEVERAL_REPLAYS], view.nodes());
-  if (!request.AcceptLoss && fromNodeId) refuseServing(view, volumes, fromNodeId);
+  if (!request.AcceptLoss && fromNodeId) rejectIfStillServing(view, volumes, fromNodeId);
   if (!request.AcceptLoss) requireNewest(volumes, "to restore it anyway, add --accept-loss");
   return Operation.fromPartial({
     kind: "restore",
@@ -120,7 +120,7 @@ function operationOf(
   });
 }
 
-/** A restore of lost data whose node still responds saves what can be read there. */
+/** Whether to take a final copy from the source node: for a promotion, or to salvage data from a failed disk. */
 function lastCopyFor(view: StoreView, request: RestoreRequest, fromNodeId = ""): Operation["lastCopy"] {
   if (request.promotes) return request.AcceptLoss ? "tried" : "required";
   const hasFailed = holdingsNamed(view, request.Volume).some(
@@ -131,7 +131,7 @@ function lastCopyFor(view: StoreView, request: RestoreRequest, fromNodeId = ""):
 }
 
 /** A node that is marked down may still be serving the original, unless its failover lease stops the writers. */
-function refuseServing(view: StoreView, volumes: Planned[], nodeId: string): void {
+function rejectIfStillServing(view: StoreView, volumes: Planned[], nodeId: string): void {
   const tasks = unmanagedTasks(view, nodeId);
   const unfenced = volumes.filter(({ name }) => !failsOver(view, name, { nodeId }));
   const used = unfenced.find(({ name }) => tasks.some((task) => mountsData(view, task, name)));
@@ -141,7 +141,7 @@ function refuseServing(view: StoreView, volumes: Planned[], nodeId: string): voi
   );
 }
 
-/** The volumes whose logs the request may replay. */
+/** The volumes whose WAL the request may replay. */
 export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeRequest): string[] {
   const lost = holdingsNamed(view, Volume).filter((each) => isLost(view, each));
   const others = momentsOf(view, lost)
@@ -151,8 +151,8 @@ export function replayedBy(view: StoreView, { Volume, Snapshot }: RestoreVolumeR
   return Snapshot ? others : [Volume, ...others];
 }
 
-/** A service that keeps its own replica, as with Litestream, would overwrite that with an old backup. */
-function refuseExcluded(view: StoreView, name: string): void {
+/** Rejects restoring an excluded volume: a self-replicating service (Litestream) would overwrite its replica with stale data. */
+function rejectIfExcluded(view: StoreView, name: string): void {
   const lost = holdingsNamed(view, name).find(({ state }) => state !== "present");
   const label = lost && exclusionBy(lost.services, name);
   if (!label) return;
@@ -176,13 +176,13 @@ export function checkRestore(
     ...holdingsNamed(view, original).flatMap((each) => each.services),
     ...Locations.of(view).servicesOf(original),
   ];
-  // only those of release 0.3.0 lack their restore command
+  // Only dumps from release 0.3.0 lack their restore command.
   if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, original))
     throw refusal(
       `the backup of volume ${original} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
     );
   const replaced = holdingsNamed(view, name).find(({ nodeId }) => nodeId === fromNodeId);
-  const companions = replaced ? neighboursOf(view, replaced) : [];
+  const companions = replaced ? colocatedInstances(view, replaced) : [];
   const staying = companions.filter((each) => !concerns(operation, each.name));
   if (staying.length > 0 && (nodeOfAll(view, companions) ?? toNodeId) !== toNodeId)
     throw refusal(
@@ -214,7 +214,7 @@ function checkRestoredName(name: string): void {
 }
 
 /** The other volumes and folders that have to be on the same node, because their tasks are the same. */
-function neighboursOf(view: StoreView, holding: Holding): Holding[] {
+function colocatedInstances(view: StoreView, holding: Holding): Holding[] {
   const sharesTasks = (other: Holding) =>
     other.name !== holding.name &&
     [other.name, holding.name].some(isFolder) &&
@@ -226,7 +226,7 @@ function neighboursOf(view: StoreView, holding: Holding): Holding[] {
   ];
 }
 
-/** The new machine that has the name of a folder's lost one. */
+/** A node with the same hostname as the directory's lost node. */
 function replacementNode(view: StoreView, { name, hostname }: Holding): string | undefined {
   return isFolder(name)
     ? view.nodes().find((node) => acceptsTasks(node) && hostnameOf(node) === hostname)?.id
@@ -234,25 +234,25 @@ function replacementNode(view: StoreView, { name, hostname }: Holding): string |
 }
 
 /**
- * The other volumes of the holding's tasks. Lost ones get their newest data, unless the user has chosen an earlier moment. A database
- * with a log is never rewound for another volume's sake, nor another volume to the database's base backup.
+ * Plans the rest of the instance's consistency group. Lost volumes get their newest data, unless the user chose an earlier
+ * point. A database with WAL is never rewound to match another volume, nor another volume to match its base backup.
  */
-function plansBeside(
+function planGroupMembers(
   view: StoreView,
   catalog: Catalog,
   holding: Holding,
   plan: VolumePlan,
-  isChosen: boolean,
+  isExplicit: boolean,
 ): Planned[] {
   const isGone = isLost(view, holding);
-  if (!isGone && plan.snapshot.base && (plan.replay || !isChosen)) return [];
+  if (!isGone && plan.snapshot.base && (plan.replay || !isExplicit)) return [];
   const { moment, hostname } = plan.snapshot;
   const [, ...others] = momentsOf(view, [holding])[0] ?? [];
   return others.flatMap(({ name, series, services }) => {
     const all = catalog.snapshots.filter(({ volume }) => volume === name);
     const same = all.find((each) => moment !== "" && each.moment === moment);
     const isDatabase = continuousOf(services, name) !== undefined;
-    if (isGone && (isDatabase || !isChosen)) {
+    if (isGone && (isDatabase || !isExplicit)) {
       const last =
         all.findLast((each) => isOwn(view, each) && (series === name || each.hostname === hostname)) ?? same;
       return last ? { name, ...planVolume(catalog, sourceOf(last)) } : [];

@@ -4,7 +4,7 @@ import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
 import { streamOf } from "./continuous/status.ts";
 
-/** How the backups of a series have gone, in the API's form. */
+/** The latest backup and verification results of a series, for the API. */
 export function resultOf(view: StoreView, series: string): BackupResult {
   const record = view.of(BACKUP_RECORDS).get(series);
   return {

@@ -17,7 +17,7 @@ import { OFF, STATE_SERIES } from "./settings.ts";
 
 /** The first and the longest wait after a failure. */
 const RETRY_MS = { first: 5 * 60_000, longest: 4 * 3_600_000 };
-/** A backup may wait for others, and take long itself. */
+/** Grace period, since a backup may be queued behind others or run long. */
 const OVERDUE_MS = 3 * 3_600_000;
 /** Deployments in quick succession share a backup of the state. */
 const STATE_EVERY_MS = 60_000;
@@ -35,7 +35,10 @@ export function stateDigest(view: StoreView): string {
   return createHash("sha256").update(facts.sort().join("\n")).digest("hex");
 }
 
-/** When the next backup of a holding, or of the cluster's state, is due apart from the cluster's schedule. */
+/**
+ * The next backup time outside the cluster's schedule: a retry, a label's schedule or a state change. No instance means the
+ * cluster state.
+ */
 export function extraTime(
   view: StoreView,
   config: BackupConfig,
@@ -46,7 +49,7 @@ export function extraTime(
   const isRetried = failure !== undefined && (own ?? config.schedule) !== OFF;
   const isOutdated = !holding && !failure && config.schedule !== OFF && covers !== stateDigest(view);
   if (own === undefined && !isRetried && !isOutdated) return undefined;
-  // also one that was cancelled counts
+  // A cancelled backup also counts as an attempt.
   const last = operationsIn(view).findLast(
     (each) =>
       each.kind === "backup" &&
@@ -64,7 +67,7 @@ export function extraTime(
   return times.length > 0 ? minOf(times) : undefined;
 }
 
-/** From when the last backup of a holding, or of the cluster's state, is too old; undefined without a schedule. */
+/** When the backup of an instance, or of the cluster state, becomes overdue. Undefined without a schedule. */
 export function overdueAt(
   view: StoreView,
   config: BackupConfig,
@@ -77,11 +80,11 @@ export function overdueAt(
   return due && due + OVERDUE_MS;
 }
 
-/** The time of the last backup, or else since when there could be one. */
+/** The time of the last backup, or else the earliest time at which one was possible. */
 function coveredUntil(view: StoreView, config: BackupConfig, holding: Holding | undefined): Millis {
   const last = view.of(BACKUP_RECORDS).get(holding?.series ?? STATE_SERIES)?.last;
   const changes = [config, ...(holding?.services ?? [])].map(({ meta }) => meta?.createdAt ?? 0);
-  // a folder has no time of creation, so the last change of its service stands for that
+  // A directory has no creation time, so use its service's last update.
   const created = holding && (holding.copy ? holding.createdAt * 1000 : holding.services[0]?.meta?.updatedAt);
   return last?.time ?? changes.reduce((a, b) => Math.max(a, b), created ?? 0);
 }

@@ -5,12 +5,12 @@ import { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** The name of the backups of the cluster's state, which no volume can have. */
+/** The backup series of the cluster state. Not a valid volume name, so it cannot collide. */
 export const STATE_SERIES = "@cluster";
-/** The id of the record of the last removal of old backups. */
+/** The id of the record of the last prune. */
 export const PRUNE_RECORD = "@prune";
 
-/** As a schedule: never. */
+/** The value that disables a schedule. */
 export const OFF = "off";
 
 /** The settings of a new repository. */

@@ -1,4 +1,4 @@
-// The steps that update a standby copy, for a refresh or a promotion. Storing the new generation in Raft is what makes it count.
+// Steps that update a standby copy, for a refresh or a promotion. A new generation takes effect only once it is stored in Raft.
 
 import { CreelError, invalid, type NonEmpty, sleep } from "@creel/shared";
 import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
@@ -17,12 +17,11 @@ import { doStep } from "./steps.ts";
 const WATCH_MS = 1_000;
 const PREFETCH_MS = 10 * 60_000;
 
-/** What a refresh works with. */
 export type Refreshing = ControllerContext & { peers: NodeConnector };
 
 const randomId = ({ random }: Refreshing): string => Buffer.from(random.bytes(6)).toString("hex");
 
-/** Has a node do a step. It ends an earlier step of the same copy, and is refused after one for a later version of the record. */
+/** Runs a step on a node. The node cancels any earlier step for this copy, and rejects steps with a stale record version. */
 export async function ask(
   { view, peers, signal, clock }: Refreshing,
   nodeId: string,
@@ -33,16 +32,16 @@ export async function ask(
   const { id, meta } = step.copy;
   const kind = { $case: "standby", value: StandbyStep.fromPartial(step) } as const;
   const limit = step.action === "prefetch" && { timeoutMs: PREFETCH_MS };
-  // The connection to a dead node takes minutes to fail, and no other refresh could begin when the node is back.
-  const over = new AbortController();
-  const either = AbortSignal.any([signal, over.signal]);
-  const lost = async (): Promise<never> => {
+  // Abort once the node is marked down: a dead connection takes minutes to fail, and would block the next refresh.
+  const finished = new AbortController();
+  const either = AbortSignal.any([signal, finished.signal]);
+  const rejectWhenDown = async (): Promise<never> => {
     while (!either.aborted && !isDown(view().node(nodeId))) await sleep(clock, WATCH_MS, either);
     throw invalid(`${nodeName(view(), nodeId)} is down`);
   };
   const request = { kind, operationId: `standby-${id}-${writerOf(view())}`, version: meta?.version ?? 0 };
-  return await Promise.race([doStep(peers, node, request, { signal: either, ...limit }), lost()]).finally(
-    () => over.abort(),
+  return await Promise.race([doStep(peers, node, request, { signal: either, ...limit }), rejectWhenDown()]).finally(
+    () => finished.abort(),
   );
 }
 
@@ -74,18 +73,18 @@ export async function prepare(
   return { copy: !ready && copy.generation ? await store(context, copy, emptied) : copy, room: numbers.room };
 }
 
-/** Makes the next generation, and returns what to store. */
+/** Transfers the next generation to the standby node, and returns the changes to the record. */
 export async function transfer(
   context: Refreshing,
   copy: StandbyCopy,
   { room, last }: Pick<StandbyStep, "room" | "last">,
 ): Promise<Partial<StandbyCopy>> {
-  const began = Math.floor(context.clock.now());
+  const startedAt = Math.floor(context.clock.now());
   const source = context.view().node(copy.sourceNodeId);
   const { captured } = await ask(context, copy.sourceNodeId, { action: "capture", copy, room, last });
   if (!captured || !source) throw invalid("its node has captured nothing");
   const { offers, fingerprint, delay, version, pausedFor } = captured;
-  if (!offers[0]) return { time: began };
+  if (!offers[0]) return { time: startedAt };
   const generation = randomId(context);
   await ask(context, copy.nodeId, {
     action: "receive",
@@ -96,5 +95,5 @@ export async function transfer(
   });
   if ((await ask(context, source.id, { action: "version", copy, last })).message !== version)
     throw invalid("the local copy changed during the transfer");
-  return { generation, fingerprint, pausedFor, time: began + delay, offeredAt: offers[0].at };
+  return { generation, fingerprint, pausedFor, time: startedAt + delay, offeredAt: offers[0].at };
 }

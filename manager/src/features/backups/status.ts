@@ -19,30 +19,30 @@ import { configIn } from "./settings.ts";
 
 const MAX_CAUSES = 8;
 const NAMED_VOLUMES = 3;
-/** Backups that fail for one reason do so one after the other. */
+/** Groups backups that fail in succession for the same reason into one alert. */
 const ALERT_DELAY_MS = 10_000;
 
-/** All failed backups are one problem, as a repository that is away lets each of them fail; so are all gaps. */
+/** Reports all failed backups as one problem, since an unreachable repository fails them all. Gaps are grouped likewise. */
 export function backupFindings(view: StoreView, now: Millis): Finding[] {
   if (!configIn(view)) return [];
   const [failed, missing] = [failures(view), gaps(view, placesOf(view), now)];
   const count = failed.length === 1 ? "a backup has" : `${failed.length} backups have`;
   return [
     ...waitingCommits(view),
-    ...findingOf(failed, "backups", "backup-failed", `${count} failed`),
-    ...findingOf(
+    ...groupProblems(failed, "backups", "backup-failed", `${count} failed`),
+    ...groupProblems(
       missing,
       "backups/missing",
       "backup-missing",
       `the backups have ${plural(missing.length, "gap")}`,
     ),
-    ...findingOf(
+    ...groupProblems(
       streamProblems(view),
       "backups/stream",
       "backup-stream",
       "a continuous backup lags or has a gap",
     ),
-    ...findingOf(
+    ...groupProblems(
       twins(view),
       "backups/twin",
       "cluster-twin",
@@ -51,7 +51,7 @@ export function backupFindings(view: StoreView, now: Millis): Finding[] {
   ];
 }
 
-function findingOf(problems: BackupProblem[], ID: string, Kind: ProblemKind, Summary: string): Finding[] {
+function groupProblems(problems: BackupProblem[], ID: string, Kind: ProblemKind, Summary: string): Finding[] {
   if (problems.length === 0) return [];
   const more = problems.length > MAX_CAUSES ? [`and ${problems.length - MAX_CAUSES} more`] : [];
   return [

@@ -10,17 +10,16 @@ import {
 import type { NodeConnector } from "@creel/shared/tls";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 
-/** Nodes end a step that makes no progress; this is for one that makes too little. */
+/** Nodes abort a stalled step themselves. This limit catches steps that progress too slowly. */
 const STEP_TIMEOUT_MS = 48 * 3_600_000;
 
-/** How a step is watched. */
 export interface StepOptions {
   signal?: AbortSignal;
   timeoutMs?: number;
   onProgress?(text: string): void;
 }
 
-/** Has a node do a step. */
+/** Runs a volume step on a node, forwarding its progress until the result arrives. */
 export async function doStep(
   peers: NodeConnector,
   node: Node,

@@ -7,14 +7,14 @@ import { doStep } from "./steps.ts";
 
 const TIMEOUT_MS = 15_000;
 
-/** Asks the nodes for the anonymous volumes of their tasks. Of a `silent` node, the last answer counts. */
+/** Queries the nodes for their tasks' anonymous volumes. For unresponsive (`silent`) nodes, the stored list is used. */
 export async function surveyNodes(
   peers: NodeConnector,
   view: StoreView,
 ): Promise<{ anonymous: AnonymousVolume[]; silent: string[] }> {
   const silent: string[] = [];
   const step = { kind: { $case: "listAnonymous", value: {} } } as const;
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     view.nodes().map(async (node) => {
       const stored = () => storedAnonymous(view).filter(({ nodeId }) => nodeId === node.id);
       if (!isReady(node)) return stored();
@@ -29,5 +29,5 @@ export async function surveyNodes(
   );
   const key = ({ serviceId, nodeId, target, hasContent }: AnonymousVolume) =>
     [serviceId, nodeId, target, hasContent].join();
-  return { silent, anonymous: [...new Map(answers.flat().map((each) => [key(each), each])).values()] };
+  return { silent, anonymous: [...new Map(responses.flat().map((each) => [key(each), each])).values()] };
 }

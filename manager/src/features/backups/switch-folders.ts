@@ -9,17 +9,20 @@ import { retieNodePath } from "../../state/locations/directories.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { folderHoldings, folderSeries, homeOn } from "./folders.ts";
 
-/** The actions that record the node as the home of the operation's next folder; none once all have it. Two at once would conflict in their stack's record. */
+/**
+ * Records `node` as the home of the operation's next directory; returns no actions once all are switched. Handles one directory
+ * per call, because two updates of the same stack record would conflict.
+ */
 export function switchFolders(view: StoreView, operation: Operation, node: Node): Action[] {
   const records = view.of(BACKUP_RECORDS);
   const home = homeOn(node);
   const switches = operation.volumes.map(({ name, snapshot = operation.snapshot }): Action[] => {
     const holdings = isFolder(name) ? folderHoldings(view).filter((each) => each.name === name) : [];
     const id = folderSeries(name, hostnameOf(node));
-    const now = records.get(id)?.home;
+    const currentHome = records.get(id)?.home;
     const old = holdings.find(({ nodeId, series }) => nodeId === operation.fromNodeId && series !== id);
     const former = old && records.get(old.series);
-    const isSwitched = now?.nodeId === home.nodeId && now.engineId === home.engineId && !former;
+    const isSwitched = currentHome?.nodeId === home.nodeId && currentHome.engineId === home.engineId && !former;
     if (!snapshot || holdings.length === 0) return [];
     const retied = retieNodePath(view, name, operation.fromNodeId, node.id);
     if (isSwitched) return retied;

@@ -8,11 +8,11 @@ import { StreamKeeper } from "./keeper.ts";
 import { StreamNodes } from "./nodes.ts";
 import { wantedFor } from "./streams.ts";
 
-/** Has a keeper for each stream that is wanted, or recorded. */
+/** Runs a {@link StreamKeeper} for each WAL stream that is configured or still has a record. */
 export class StreamController implements Controller {
   readonly #peers: NodeConnector;
   readonly #keepers = new Map<string, StreamKeeper>();
-  /** The ids of the services with the label. */
+  /** Ids of the services with continuous backup enabled. */
   #labelled = new Set<string>();
 
   constructor(peers: NodeConnector) {
@@ -24,10 +24,10 @@ export class StreamController implements Controller {
       if (this.#labelled.has(id) || (after && policyOf(after.spec).backup.continuous)) return true;
     if (this.#labelled.size + this.#keepers.size === 0) return false;
     const objects = changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length;
-    const isOfDatabase = [...changes.tasks.values()].some(({ after }) =>
+    const hasDatabaseTaskChanged = [...changes.tasks.values()].some(({ after }) =>
       this.#labelled.has(after?.serviceId ?? ""),
     );
-    return isOfDatabase || changes.volumes.size + changes.nodes.size + objects > 0;
+    return hasDatabaseTaskChanged || changes.volumes.size + changes.nodes.size + objects > 0;
   }
 
   async run(context: ControllerContext): Promise<undefined> {

@@ -1,4 +1,7 @@
-// The leader's work on one stream. The nodes go on without it; it tells them what is wanted, and records what they report.
+// Reconciles one PostgreSQL WAL stream on the leader. The database's node sends WAL to a receiver node, which uploads it to the
+// repository. Both keep streaming without the leader, which only configures them and records their reports.
+//
+// A chain is an unbroken WAL sequence, usable once it has a base backup. A restore or a gap starts a new chain.
 import { isDeepStrictEqual } from "node:util";
 import { backoff, isCreelError, type Millis, messageOf, retryOutOfSequence, sleep } from "@creel/shared";
 import {
@@ -25,20 +28,20 @@ import type { StreamNodes } from "./nodes.ts";
 import { hasBase, isCurrent, lastRestoreOf, receiverFor, wantedFor, withReceiver } from "./streams.ts";
 import { breakIn, lateBaseText, unstoredText } from "./troubles.ts";
 
-/** A database that restarts, and a creeld that restarts, are back within this. */
+/** Failures shorter than this are not reported, which covers a restart of the database or creeld. */
 const GRACE_MS = 20_000;
-/** A receiver that does not get going for so long gives way to another. */
-const GIVE_WAY_MS = 60_000;
-/** A stream lags if its receiver is so far behind. */
+/** A receiver that fails for this long is replaced. */
+const RECEIVER_TIMEOUT_MS = 60_000;
+/** Receiver lag above this is reported as a problem. */
 const LAG_MS = 10_000;
 /** A gap stays a problem for at least this long, so that its alert is sent also if it heals at once. */
-const GAP_SHOWN_MS = 30_000;
-/** How often the database's settings are checked, and the time that the repository reaches is recorded. */
+const MIN_GAP_REPORT_MS = 30_000;
+/** Interval for rechecking the database's settings and recording the upload progress. */
 const REFRESH_MS = 60_000;
 const WAIT_MS = { first: 500, longest: 10_000 };
 const BASE_RETRY_MS = { first: 60_000, longest: 4 * 3_600_000 };
 
-/** Keeps the stream of one series going, for as long as it is wanted or has left something. */
+/** Maintains the WAL stream of one backup series until it is disabled and cleaned up. */
 export class StreamKeeper {
   readonly #context: ControllerContext;
   readonly #nodes: StreamNodes;
@@ -49,12 +52,12 @@ export class StreamKeeper {
   #report: { key: string; value: LogReceived } | undefined;
   /** The chain is new, and its database may still be initializing, or its receiver pulling the image. */
   #isStarting = false;
-  /** The receiver has run out of room, and the backup has not caught up since. Commits must not wait for that. */
+  /** The receiver ran out of disk space and has not caught up yet. Synchronous commits are suspended meanwhile. */
   #isFull = false;
   #failingSince: Millis | undefined;
   #receiverFailsSince: Millis | undefined;
-  #failing: string[] = [];
-  #bases = { tried: 0, at: 0 };
+  #failedReceiverIds: string[] = [];
+  #baseBackupAttempts = { tried: 0, at: 0 };
   #closing: Promise<void> | undefined;
 
   constructor(context: ControllerContext, nodes: StreamNodes, series: string) {
@@ -71,20 +74,20 @@ export class StreamKeeper {
     return this.#view.of(LOG_STREAMS).get(this.#series);
   }
 
-  get #holding(): Holding | undefined {
+  get #instance(): Holding | undefined {
     return allHoldings(this.#view).find(({ series }) => series === this.#series);
   }
 
-  /** Something has changed that may concern it. */
+  /** Shortens the current backoff after a relevant store change. */
   nudge(): void {
     this.#nudge.abort();
   }
 
   async run(): Promise<void> {
     const { clock, signal, logger } = this.#context;
-    for (let idle = 0; !signal.aborted && (this.#stream || wantedFor(this.#view, this.#holding)); ) {
+    for (let idle = 0; !signal.aborted && (this.#stream || wantedFor(this.#view, this.#instance)); ) {
       this.#nudge = new AbortController();
-      const hasWaited = await this.#round().catch((error: unknown) => {
+      const hasWaited = await this.#reconcile().catch((error: unknown) => {
         if (!signal.aborted) logger.info({ volume: this.#series, error: messageOf(error) }, "a stream waits");
         return false;
       });
@@ -98,13 +101,13 @@ export class StreamKeeper {
   }
 
   /** Returns whether the next round may follow at once. */
-  async #round(): Promise<boolean> {
-    const [stream, holding] = [this.#stream, this.#holding];
+  async #reconcile(): Promise<boolean> {
+    const [stream, holding] = [this.#stream, this.#instance];
     const wanted = wantedFor(this.#view, holding);
-    this.#closing ??= this.#closeFormers().finally(() => {
+    this.#closing ??= this.#closeFormerReceivers().finally(() => {
       this.#closing = undefined;
     });
-    if (!holding || !wanted) return stream ? await this.#end(stream, holding) : true;
+    if (!holding || !wanted) return stream ? await this.#disable(stream, holding) : true;
     if (!stream || !isCurrent(this.#view, stream, holding)) return await this.#beginChain(holding, wanted);
     const { nodeId, createdAt } = holding;
     await this.#update((old) => ({
@@ -114,7 +117,7 @@ export class StreamKeeper {
       baseless: old.baseless && !hasBase(this.#view, old),
     }));
     try {
-      return await this.#keep(holding, wanted);
+      return await this.#maintainStream(holding, wanted);
     } catch (error) {
       this.#context.signal.throwIfAborted();
       this.#offered = undefined;
@@ -123,7 +126,7 @@ export class StreamKeeper {
     }
   }
 
-  /** A session outlives a failed step, and commits then do not wait. */
+  /** Checks whether the replication session survived a failed step, in which case commits are not blocked. */
   async #stillStreams(): Promise<boolean> {
     const stream = this.#stream;
     if (!stream?.synchronous || !isReady(this.#view.node(stream.receiverId))) return false;
@@ -135,26 +138,29 @@ export class StreamKeeper {
     );
   }
 
-  /** Records that commits wait until the database's node has confirmed otherwise. Undefined if the database does not run. */
+  /**
+   * Configures the database for streaming. The record's `synchronous` changes only once the node confirms it. Returns undefined
+   * if the database is not running.
+   */
   async #offer(
     stream: LogStream,
-    how: { synchronous: boolean; end: boolean },
+    options: { synchronous: boolean; end: boolean },
   ): Promise<LogOffered | undefined> {
-    const record = () => this.#update((old) => ({ ...old, synchronous: how.synchronous }));
-    const offered = await this.#nodes.offer(this.#view, stream, how).catch(async (error: unknown) => {
-      // the node has switched them off without a login
-      if (!how.synchronous && isCreelError(error, "database_login_failed")) await record();
+    const record = () => this.#update((old) => ({ ...old, synchronous: options.synchronous }));
+    const offered = await this.#nodes.offer(this.#view, stream, options).catch(async (error: unknown) => {
+      // The node disables synchronous commits even if it cannot log in.
+      if (!options.synchronous && isCreelError(error, "database_login_failed")) await record();
       throw error;
     });
     if (offered) await record();
     return offered;
   }
 
-  async #keep(holding: Holding, wanted: Continuous): Promise<boolean> {
-    // of a lost database, the receiver has what nobody else has
-    if (holding.state !== "present") return await this.#rest();
+  async #maintainStream(holding: Holding, wanted: Continuous): Promise<boolean> {
+    // If the database is lost, its receiver has the only copy of the latest WAL and must not be replaced.
+    if (holding.state !== "present") return await this.#drainReceiver();
     await this.#update((old) =>
-      withReceiver(old, receiverFor(this.#view, old, wanted.synchronous, this.#failing)),
+      withReceiver(old, receiverFor(this.#view, old, wanted.synchronous, this.#failedReceiverIds)),
     );
     let stream = this.#stream;
     if (!stream) return true;
@@ -167,8 +173,8 @@ export class StreamKeeper {
     let access: DatabaseAccess | undefined;
     if (!report?.streaming || this.#offered?.key !== key || now - this.#offered.at > REFRESH_MS) {
       const offered = await this.#offer(stream, { synchronous, end: false });
-      if (!offered) return await this.#rest();
-      const current = this.#holding;
+      if (!offered) return await this.#drainReceiver();
+      const current = this.#instance;
       if (!current || !isCurrent(this.#view, stream, current)) return true;
       const broken = breakIn(stream, offered, report);
       if (broken) return await this.#beginChain(holding, wanted, broken.gap);
@@ -193,23 +199,23 @@ export class StreamKeeper {
     }
     const { receiverId } = stream;
     const received = await this.#receive(stream, access).catch((error: unknown) => {
-      this.#noteReceiver(receiverId, false);
+      this.#trackReceiverHealth(receiverId, false);
       throw refusal(`${nodeName(this.#view, receiverId)} is not receiving its WAL: ${messageOf(error)}`);
     });
-    // while the repository is away, another node would only fill up too
-    this.#noteReceiver(receiverId, received.streaming || Boolean(received.full && received.storeError));
-    const trouble = this.#troubleOf(stream, received);
+    // A disk that is full because the repository is unreachable is no receiver failure: any other node would fill up too.
+    this.#trackReceiverHealth(receiverId, received.streaming || Boolean(received.full && received.storeError));
+    const problem = this.#describeProblem(stream, received);
     this.#isFull =
-      received.full === true || (this.#isFull && (trouble !== "" || !hasBase(this.#view, stream)));
+      received.full === true || (this.#isFull && (problem !== "" || !hasBase(this.#view, stream)));
     const suspended =
       this.#isFull && wanted.synchronous ? "synchronous commits are off until it has caught up" : "";
     if (received.streaming) await this.#ensureBase(holding);
-    await this.#record(this.#progress(stream, received), [trouble, suspended].filter(Boolean).join("; "));
+    await this.#record(this.#progress(stream, received), [problem, suspended].filter(Boolean).join("; "));
     return true;
   }
 
-  /** While the database does not run, its receiver only stores what it has. */
-  async #rest(): Promise<boolean> {
+  /** While the database is not running, the receiver only uploads its remaining WAL. */
+  async #drainReceiver(): Promise<boolean> {
     const stream = this.#stream;
     this.#offered = undefined;
     this.#receiverFailsSince = undefined;
@@ -220,7 +226,7 @@ export class StreamKeeper {
     const received = await this.#receive(stream, undefined);
     await this.#record(
       { ...this.#progress(stream, received), streaming: false },
-      this.#unstoredText(received),
+      this.#describeUploadProblem(received),
     );
     return false;
   }
@@ -241,26 +247,26 @@ export class StreamKeeper {
     return access && node && { ...access, nodeId, addr: nodeAddress(node), container: image };
   }
 
-  #noteReceiver(id: string, isWell: boolean): void {
+  #trackReceiverHealth(id: string, isHealthy: boolean): void {
     const now = this.#context.clock.now();
-    this.#receiverFailsSince = isWell ? undefined : (this.#receiverFailsSince ?? now);
-    if (isWell) this.#failing = [];
-    if (now - (this.#receiverFailsSince ?? now) < GIVE_WAY_MS) return;
-    this.#failing = [...this.#failing.filter((each) => each !== id), id];
+    this.#receiverFailsSince = isHealthy ? undefined : (this.#receiverFailsSince ?? now);
+    if (isHealthy) this.#failedReceiverIds = [];
+    if (now - (this.#receiverFailsSince ?? now) < RECEIVER_TIMEOUT_MS) return;
+    this.#failedReceiverIds = [...this.#failedReceiverIds.filter((each) => each !== id), id];
     this.#receiverFailsSince = undefined;
   }
 
   #progress(stream: LogStream, { streaming, stored, storedUntil }: LogReceived): Partial<LogStream> {
-    const isNews =
+    const hasAdvanced =
       stored > stream.stored || (stored === stream.stored && storedUntil - stream.storedUntil > REFRESH_MS);
-    return { streaming, ...(isNews && { stored, storedUntil: Math.max(storedUntil, stream.storedUntil) }) };
+    return { streaming, ...(hasAdvanced && { stored, storedUntil: Math.max(storedUntil, stream.storedUntil) }) };
   }
 
-  #unstoredText(received: LogReceived): string {
+  #describeUploadProblem(received: LogReceived): string {
     return unstoredText(this.#view, received, this.#context.clock.now());
   }
 
-  #troubleOf(stream: LogStream, received: LogReceived): string {
+  #describeProblem(stream: LogStream, received: LogReceived): string {
     const view = this.#view;
     const receiver = nodeName(view, stream.receiverId);
     if (received.full && received.storeError)
@@ -268,20 +274,20 @@ export class StreamKeeper {
     if (!received.streaming)
       return `${receiver} is not receiving its WAL: ${received.error || "it is connecting"}`;
     if (received.lag > LAG_MS) return `${receiver} is ${Math.round(received.lag / 1000)} s behind`;
-    const unstored = this.#unstoredText(received);
+    const unstored = this.#describeUploadProblem(received);
     if (unstored) return unstored;
     if (stream.receiverId === stream.nodeId && view.nodes().length > 1)
       return "no other node can receive it, so only the repository has a copy";
     const last = operationsIn(view).findLast(
       (each) => each.kind === "backup" && concerns(each, stream.volume) && !isActive(each),
     );
-    const hasTried = last && this.#bases.tried > 0 && last.phaseSince >= this.#bases.at;
+    const hasTried = last && this.#baseBackupAttempts.tried > 0 && last.phaseSince >= this.#baseBackupAttempts.at;
     return hasTried && !hasBase(view, stream)
       ? `it has no base backup: ${last.message}`
       : lateBaseText(view, stream, this.#context.clock.now());
   }
 
-  /** Stores a change, and the trouble once that has lasted. */
+  /** Stores a change. A failure `message` is stored only after the grace period. */
   async #record(change: Partial<LogStream>, message: string): Promise<void> {
     const now = this.#context.clock.now();
     this.#failingSince = message ? (this.#failingSince ?? now) : undefined;
@@ -291,7 +297,7 @@ export class StreamKeeper {
       const grace = this.#isStarting && !old.synchronous ? START_MS : GRACE_MS;
       const isShown = since !== undefined && (old.trouble || this.#isFull || now - since >= grace);
       const isHealed =
-        change.streaming && hasBase(this.#view, old) && now - (old.gap?.since ?? 0) > GAP_SHOWN_MS;
+        change.streaming && hasBase(this.#view, old) && now - (old.gap?.since ?? 0) > MIN_GAP_REPORT_MS;
       return {
         ...old,
         ...change,
@@ -323,7 +329,7 @@ export class StreamKeeper {
       trouble: old?.trouble,
       gap: gap ? { since: clock.now(), message: gap } : old?.gap,
     });
-    this.#bases = { tried: 0, at: 0 };
+    this.#baseBackupAttempts = { tried: 0, at: 0 };
     this.#isStarting = true;
     await propose([write([LOG_STREAMS.put(stream, old?.meta?.version)])]);
     return true;
@@ -333,37 +339,37 @@ export class StreamKeeper {
     const { clock, propose } = this.#context;
     const [view, stream, now] = [this.#view, this.#stream, clock.now()];
     if (!stream || hasBase(view, stream)) {
-      this.#bases = { tried: 0, at: 0 };
+      this.#baseBackupAttempts = { tried: 0, at: 0 };
       return;
     }
-    const { tried, at } = this.#bases;
+    const { tried, at } = this.#baseBackupAttempts;
     const isEarly = tried > 0 && now < at + backoff(BASE_RETRY_MS.first, BASE_RETRY_MS.longest, tried);
     const isUnderWay = operationsIn(view).some(
       (each) => each.kind === "backup" && isActive(each) && concerns(each, holding.name),
     );
     if (isEarly || isUnderWay) return;
     await propose([write(numbered(view, operationsOn(view, "backup", [holding]), now).writes)]);
-    this.#bases = { tried: tried + 1, at: now };
+    this.#baseBackupAttempts = { tried: tried + 1, at: now };
   }
 
-  /** The record stays until the database has dropped what it keeps for the stream, or its volume is gone. */
-  async #end(stream: LogStream, holding: Holding | undefined): Promise<boolean> {
+  /** Disables the stream. The record stays until the database has dropped its replication state, or its volume is gone. */
+  async #disable(stream: LogStream, holding: Holding | undefined): Promise<boolean> {
     await this.#update((old) => ({ ...withReceiver(old, ""), streaming: false, gap: undefined }));
     if (holding && stream.nodeId !== "") {
-      let trouble = "";
+      let problem = "";
       const hasEnded =
         holding.state === "present" &&
         holding.services.length > 0 &&
         (await this.#offer({ ...stream, nodeId: holding.nodeId }, { synchronous: false, end: true }).catch(
           (error: unknown) => {
-            trouble = `it cannot be switched off: ${messageOf(error)}`;
+            problem = `it cannot be switched off: ${messageOf(error)}`;
           },
         ));
       this.#context.signal.throwIfAborted();
-      // a slot that stays behind has its limit
-      await this.#record({}, this.#stream?.synchronous ? trouble : "");
+      // Report only blocked commits: a leftover replication slot has a size limit.
+      await this.#record({}, this.#stream?.synchronous ? problem : "");
       if (!hasEnded) return false;
-      // the chain is of no data any more, also if the label comes back
+      // Detach the chain from the volume, so that re-enabling the stream starts a new chain.
       await this.#update((old) => ({ ...old, nodeId: "" }));
     }
     const left = this.#stream;
@@ -372,7 +378,7 @@ export class StreamKeeper {
     return false;
   }
 
-  async #closeFormers(): Promise<void> {
+  async #closeFormerReceivers(): Promise<void> {
     for (const former of this.#stream?.formers ?? []) {
       const node = this.#view.node(former.nodeId);
       const isListed = () => this.#stream?.formers.some((each) => isDeepStrictEqual(each, former));

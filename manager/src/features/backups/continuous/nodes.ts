@@ -1,4 +1,3 @@
-// The steps of streams, which belong to no operation.
 import { CreelError } from "@creel/shared";
 import {
   type DatabaseAccess,
@@ -17,7 +16,7 @@ import { doStep } from "../steps.ts";
 
 const TIMEOUT_MS = { offer: 90_000, receive: 30_000, look: 30_000, store: 600_000, close: 3_600_000 };
 
-/** Asks the nodes of databases and their receivers. */
+/** Client for the WAL streaming steps on database nodes and receivers. These steps are not part of a volume operation. */
 export class StreamNodes {
   readonly #peers: NodeConnector;
   readonly #signal: AbortSignal | undefined;
@@ -27,53 +26,53 @@ export class StreamNodes {
     this.#signal = signal;
   }
 
-  /** Undefined if the database does not run. */
+  /** Configures the database to stream to its receiver. Returns undefined if the database is not running. */
   async offer(
     view: StoreView,
     { volume, chain, nodeId, receiverId: toNodeId, stored }: LogStream,
-    how: { synchronous: boolean; end: boolean },
+    options: { synchronous: boolean; end: boolean },
   ): Promise<LogOffered | undefined> {
-    const value = { of: { volume, chain }, toNodeId, stored, ...how };
-    return (await this.#do(view, nodeId, { kind: { $case: "offerLog", value } }, TIMEOUT_MS.offer))
+    const value = { of: { volume, chain }, toNodeId, stored, ...options };
+    return (await this.#runStep(view, nodeId, { kind: { $case: "offerLog", value } }, TIMEOUT_MS.offer))
       .logOffered;
   }
 
-  /** Answers when the receiver has begun or ceased to get the log, or after some seconds. */
+  /** Long poll: resolves when the receiver starts or stops streaming, or after a few seconds. */
   receive(view: StoreView, stream: LogStream, access: DatabaseAccess | undefined): Promise<LogReceived> {
     const { id: series, chain, stored, receiverId } = stream;
     const owner = { series, clusterId: view.cluster().id, writer: writerOf(view) };
-    return this.#ask(view, receiverId, { action: "receive", chain, stored, access, until: 0, ...owner });
+    return this.#callReceiver(view, receiverId, { action: "receive", chain, stored, access, until: 0, ...owner });
   }
 
-  /** `until`: as `ReceiveLog.until`. */
+  /** Queries a receiver ("look"), uploads its WAL ("store") or closes it. For `until`, see `ReceiveLog.until`. */
   ask(
     view: StoreView,
     { nodeId, chainId, discards }: Receiver,
     action: "look" | "store" | "close",
     until = 0,
   ): Promise<LogReceived> {
-    return this.#ask(
+    return this.#callReceiver(
       view,
       nodeId,
       ReceiveLog.fromPartial({ action, chain: { id: chainId }, until, discards }),
     );
   }
 
-  /** Lets a node read the log that a receiver has. */
+  /** Authorizes the node `offerTo` to read WAL directly from a receiver. */
   offerTail(view: StoreView, { nodeId, chainId }: Receiver, offerTo: string): Promise<StepResult> {
     const value = ReceiveLog.fromPartial({ action: "look", chain: { id: chainId }, offerTo });
     const { repository } = requireConfig(view);
-    return this.#do(view, nodeId, { repository, kind: { $case: "receiveLog", value } }, TIMEOUT_MS.offer);
+    return this.#runStep(view, nodeId, { repository, kind: { $case: "receiveLog", value } }, TIMEOUT_MS.offer);
   }
 
-  async #ask(view: StoreView, nodeId: string, value: ReceiveLog): Promise<LogReceived> {
+  async #callReceiver(view: StoreView, nodeId: string, value: ReceiveLog): Promise<LogReceived> {
     const { repository } = requireConfig(view);
     const step = { repository, kind: { $case: "receiveLog", value } } as const;
-    const { logReceived } = await this.#do(view, nodeId, step, TIMEOUT_MS[value.action]);
+    const { logReceived } = await this.#runStep(view, nodeId, step, TIMEOUT_MS[value.action]);
     return logReceived ?? LogReceived.fromPartial({});
   }
 
-  async #do(
+  async #runStep(
     view: StoreView,
     id: string,
     step: Pick<Step, "kind"> & Partial<Step>,

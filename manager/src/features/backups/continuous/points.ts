@@ -1,4 +1,4 @@
-// To which times a database can be restored, and from which base backup.
+// Point-in-time recovery: finds the recovery window and the base backup for a target time.
 import { CreelError, invalid, type Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
@@ -13,20 +13,20 @@ import { isOwn, isRehearsal } from "../recovery.ts";
 import type { StreamNodes } from "./nodes.ts";
 
 const DAY_MS = 24 * 3_600_000;
-/** So many spans are named on each side of a time that none has. */
-const NAMED_SPANS = 2;
+/** Number of recovery windows that an error lists on each side of an unrecoverable time. */
+const LISTED_WINDOWS = 2;
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/;
 
-/** A base backup, and how far its log is replayed. */
+/** A base backup, and how far to replay WAL on top of it. */
 export interface Point {
   snapshot: RepositorySnapshot;
   replay: Replay;
 }
 
-/** What a restore knows beside the snapshots. */
+/** The available WAL segments and the time to recover to. */
 export interface Logs {
   pieces: LogPiece[];
-  /** 0: the last that can be reached. */
+  /** 0 means the latest recoverable time. */
   time: Millis;
 }
 
@@ -51,13 +51,16 @@ export function parseTime(text: string, timeZone: string): Millis {
   throw invalid(`the clocks of ${timeZone} were changed at ${text}: add a UTC offset, such as +01:00`);
 }
 
-/** The nodes that may have log of the stream's chain that the repository has not. */
+/** The current and former receivers, which may have WAL that is not uploaded yet. */
 export function receiversOf({ chain, receiverId, formers }: LogStream): Receiver[] {
   const all = [...formers, ...(receiverId ? [{ nodeId: receiverId, chainId: chain.id }] : [])];
   return chain.layout ? all : formers;
 }
 
-/** That nothing was committed since the last upload: only the record knows it. */
+/**
+ * Empty segments that extend each recovery window: only the stream record knows that nothing was committed since the last
+ * upload.
+ */
 export function recordedPieces(view: StoreView): LogPiece[] {
   return view
     .of(LOG_STREAMS)
@@ -71,19 +74,19 @@ export function recordedPieces(view: StoreView): LogPiece[] {
     }));
 }
 
-/** What the receivers have. One that does not answer adds nothing, as it would not to a restore. */
+/** The recorded segments plus the receivers' WAL. Unresponsive receivers are skipped, as a restore could not read them either. */
 export async function receivedPieces(view: StoreView, nodes: StreamNodes): Promise<LogPiece[]> {
   const ready = streamsIn(view)
     .flatMap(receiversOf)
     .filter(({ nodeId }) => isReady(view.node(nodeId)));
-  const answers = await Promise.allSettled(ready.map((receiver) => nodes.ask(view, receiver, "look")));
+  const responses = await Promise.allSettled(ready.map((receiver) => nodes.ask(view, receiver, "look")));
   return [
     ...recordedPieces(view),
-    ...answers.flatMap((each) => (each.status === "fulfilled" && each.value.piece) || []),
+    ...responses.flatMap((each) => (each.status === "fulfilled" && each.value.piece) || []),
   ];
 }
 
-/** A rehearsal has the records of the real cluster, whose nodes it must not ask. */
+/** Empty in a rehearsal, whose stream records refer to the real cluster's nodes, which it must not contact. */
 export function streamsIn(view: StoreView): LogStream[] {
   return isRehearsal(view) ? [] : view.of(LOG_STREAMS).list();
 }
@@ -98,7 +101,7 @@ export function secondText(time: Millis): string {
   return `${timeText(time).slice(0, 19)}Z`;
 }
 
-/** Undefined if the restore takes a snapshot as it is: the user names one, or the last one is later than any log. */
+/** Returns undefined if no WAL is replayed: the user named a snapshot, or the latest snapshot is newer than all WAL. */
 export function pointFor(
   view: StoreView,
   { Volume: name, From: from, Snapshot: id }: RestoreVolumeRequest,
@@ -126,15 +129,15 @@ export function pointFor(
   const message =
     spans.length === 0
       ? `${holdingText(name)} has no continuous backup, which point-in-time recovery needs: pick a backup from creel backup ls, and pass it with --snapshot`
-      : `${holdingText(name)} cannot be restored to ${secondText(time)}: its recovery window is ${spansAround(spans, time)}`;
+      : `${holdingText(name)} cannot be restored to ${secondText(time)}: its recovery window is ${describeNearbyWindows(spans, time)}`;
   throw new CreelError("no_such_backup", { message });
 }
 
-/** The spans next to a time that is in none, and how many others there are. */
-function spansAround(spans: Span[], time: Millis): string {
+/** Lists the recovery windows nearest to `time`, and counts the rest. */
+function describeNearbyWindows(spans: Span[], time: Millis): string {
   const named = [
-    ...spans.filter(({ until }) => until < time).slice(-NAMED_SPANS),
-    ...spans.filter(({ from }) => from > time).slice(0, NAMED_SPANS),
+    ...spans.filter(({ until }) => until < time).slice(-LISTED_WINDOWS),
+    ...spans.filter(({ from }) => from > time).slice(0, LISTED_WINDOWS),
   ];
   const others = spans.length - named.length;
   return [...named.map(spanText), ...(others > 0 ? [`in ${plural(others, "other window")}`] : [])].join(

@@ -1,4 +1,4 @@
-// What users are told of streams.
+// Status and problems of continuous backups (WAL streams).
 
 import type { BackupResult } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
@@ -37,7 +37,7 @@ export function streamProblems(view: StoreView): BackupProblem[] {
     });
 }
 
-/** The stream of a series while a restore would get what is committed now; otherwise what it waits for, if one is wanted. */
+/** Returns `Stream` if current commits are recoverable, `StreamWaitsFor` if not yet, and neither if no stream applies. */
 export function streamOf(view: StoreView, series: string): Pick<BackupResult, "Stream" | "StreamWaitsFor"> {
   const stream = view.of(LOG_STREAMS).get(series);
   const holding = stream && allHoldings(view).find((each) => each.series === series);
@@ -53,7 +53,7 @@ export function streamOf(view: StoreView, series: string): Pick<BackupResult, "S
   };
 }
 
-/** The running databases whose commits wait for a receiver that is not there. */
+/** Reports running databases whose synchronous commits are blocked because no node receives their WAL. */
 export function waitingCommits(view: StoreView): Finding[] {
   return view
     .of(LOG_STREAMS)

@@ -1,4 +1,5 @@
-// Which volumes have a stream of their log, when its chain ends, and which node receives it.
+// Decides which volumes stream their WAL, whether a chain (an unbroken WAL sequence) is still valid, and which node receives
+// it.
 import { compareIds } from "@creel/shared";
 import type { LogChain, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -11,7 +12,7 @@ import { type Continuous, continuousOf } from "../labels.ts";
 import { isRehearsal } from "../recovery.ts";
 import { configIn } from "../settings.ts";
 
-/** What the labels ask of a holding's stream; undefined if it is to have none. */
+/** The instance's continuous backup settings, or undefined if it should have no stream. */
 export function wantedFor(view: StoreView, holding: Holding | undefined): Continuous | undefined {
   if (!holding?.included || !configIn(view) || isRehearsal(view)) return undefined;
   return continuousOf(holding.services, holding.name);
@@ -30,7 +31,7 @@ export function lastRestoreOf(view: StoreView, name: string): number {
   return Number(last?.id ?? 0);
 }
 
-/** Whether the holding's data is that of the chain: only a move takes it to another volume, and no restore has changed it. */
+/** Whether the chain still matches the instance's data. A move preserves the chain; a restore invalidates it. */
 export function isCurrent(view: StoreView, stream: LogStream, { name, nodeId, createdAt }: Holding): boolean {
   if (lastRestoreOf(view, name) > stream.afterOperation) return false;
   if (stream.nodeId === nodeId && stream.createdAt === createdAt) return true;
@@ -41,7 +42,7 @@ export function isCurrent(view: StoreView, stream: LogStream, { name, nodeId, cr
     move.toNodeId === nodeId &&
     moved?.fromCreatedAt === stream.createdAt &&
     moved.toCreatedAt === createdAt &&
-    // its tasks have not started after it, so the user may have gone back to the old copy
+    // After a failed move the user may have reverted to the old copy.
     move.phase !== Phase.PHASE_FAILED
   );
 }
@@ -51,7 +52,7 @@ export function hasBase(view: StoreView, { id, chain }: LogStream): boolean {
   return view.of(BACKUP_RECORDS).get(id)?.last?.base?.chainId === chain.id;
 }
 
-/** The chain for which a backup of the holding is a base; without an id while it has none; undefined for an ordinary backup. */
+/** The chain that a new base backup belongs to. Its id is empty if no valid chain exists yet. Undefined for ordinary backups. */
 export function chainFor(view: StoreView, holding: Holding): LogChain | undefined {
   const wanted = continuousOf(holding.services, holding.name);
   if (!wanted) return undefined;
@@ -61,8 +62,8 @@ export function chainFor(view: StoreView, holding: Holding): LogChain | undefine
 }
 
 /**
- * The node that is to receive the log; empty if none can. The database's own does while no other one can, unless commits are to wait
- * for a second machine. `failing`: those that have not managed to, the last one at the end.
+ * Picks the node that receives the WAL, or "" if none can. Falls back to the database's own node, unless synchronous commits
+ * require a second machine. `failing` lists the receivers that have failed, most recent last.
  */
 export function receiverFor(
   view: StoreView,
@@ -90,7 +91,7 @@ export function receiverFor(
   return best?.id ?? (synchronous && others.length > 0 ? "" : nodeId);
 }
 
-/** The stream with another receiver, or none. The former one has to store what it has. */
+/** Changes or clears the receiver. The previous receiver is listed in `formers` until it has uploaded its WAL. */
 export function withReceiver(stream: LogStream, receiverId: string): LogStream {
   if (receiverId === stream.receiverId) return stream;
   const chainId = stream.chain.id;

@@ -1,4 +1,4 @@
-// What is wrong with a stream, by the reports of its nodes.
+// Detects problems of a WAL stream from its nodes' reports.
 import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
 import type { LogOffered, LogReceived, LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
@@ -8,12 +8,12 @@ import type { StoreView } from "../../../state/store/mod.ts";
 import { hasBase } from "./streams.ts";
 
 const REPOSITORY_LAG_MS = 60_000;
-/** Uploads may wait for so long for the cluster's own prune. */
+/** How long the cluster's own prune may block uploads before that is reported. */
 const PRUNE_MS = 3_600_000;
-/** A chain may be without a base backup for so long, such as after a restore. */
+/** How long a chain may lack a base backup, for example after a restore. */
 const BASE_LATE_MINUTES = 10;
 
-/** Empty unless the repository is behind the receiver. */
+/** Returns "" unless WAL uploads are failing or lagging. */
 export function unstoredText(view: StoreView, { unstoredFor, storeError }: LogReceived, now: Millis): string {
   const isPruning = operationsIn(view).some(
     ({ kind, phase, phaseSince }) =>
@@ -24,7 +24,7 @@ export function unstoredText(view: StoreView, { unstoredFor, storeError }: LogRe
   return unstoredFor > REPOSITORY_LAG_MS ? "the repository is more than a minute behind" : "";
 }
 
-/** Empty unless the base backup without which the log is of no use has waited or run for long. */
+/** Returns "" unless the base backup is overdue. WAL cannot be restored without it. */
 export function lateBaseText(view: StoreView, stream: LogStream, now: Millis): string {
   if (hasBase(view, stream)) return "";
   const backup = operationsIn(view).find(
@@ -35,7 +35,7 @@ export function lateBaseText(view: StoreView, stream: LogStream, now: Millis): s
     : "";
 }
 
-/** Whether the chain cannot go on, and with which gap; a new database has none. `report`: of the receiver, if it has answered. */
+/** Returns undefined if the chain can continue. Otherwise `gap` is the cause, or "" for a newly initialized database. */
 export function breakIn(
   { chain, stored }: LogStream,
   { layout, keepsChain, oldest, position }: LogOffered,
@@ -46,7 +46,7 @@ export function breakIn(
   const reached = Math.max(stored, report?.piece?.to ?? 0);
   if (!keepsChain || !isDeepStrictEqual({ ...layout }, { ...chain.layout }) || position < reached)
     return { gap: "the database's files were replaced, or its replication slot was dropped" };
-  // a receiver that is connected may be further than it has said
+  // A connected receiver may be ahead of its last report.
   if (report && !report.streaming && reached < oldest)
     return { gap: "the database dropped WAL that no receiver had, to keep its disk from filling up" };
   return undefined;

@@ -27,16 +27,16 @@ const METHODS: Record<string, string> = {
   idle: "while nothing wrote to it",
 };
 
-/** Carries out a backup, a verification or a prune, and records the result with the end of the operation. */
+/** Runs a backup, verification or prune, then stores the result and finishes the operation in one write. */
 export async function runAndRecord(work: Work): Promise<void> {
   const { kind, volumes, accept } = work.operation;
   const { clock } = work.context;
-  const holdings = holdingsOf(work);
+  const holdings = instancesOf(work);
   const ids = volumes.map(({ name }, i) => holdings[i]?.series ?? name);
   if (ids.length === 0) ids.push(kind === "prune" ? PRUNE_RECORD : STATE_SERIES);
   const found = holdings.filter((holding) => holding !== undefined);
   if (accept && isNonEmpty(found) && found.every(({ name, state }) => isFolder(name) && state !== "present"))
-    return await giveUp(work, found);
+    return await acceptLoss(work, found);
   const attempt = async (): Promise<Outcome> => {
     const gone = volumes.find((_, i) => !holdings[i]);
     if (gone) throw failure(`${holdingText(gone.name)} is gone`);
@@ -67,15 +67,15 @@ function failureOf({ context }: Work, error: unknown, before: Failure | undefine
 }
 
 /** The operation's volumes, which may have moved while it waited. */
-function holdingsOf({ operation, view }: Work): (Holding | undefined)[] {
+function instancesOf({ operation, view }: Work): (Holding | undefined)[] {
   return operation.volumes.map(({ name }) => {
     const holdings = holdingsNamed(view, name);
     return holdings.find(({ nodeId }) => holdings.length === 1 || nodeId === operation.fromNodeId);
   });
 }
 
-/** Forgets that lost folders have had data. Their backups stay in the repository. */
-async function giveUp(work: Work, holdings: NonEmpty<Holding>): Promise<void> {
+/** Deletes the backup records of lost directories. Their backups stay in the repository. */
+async function acceptLoss(work: Work, holdings: NonEmpty<Holding>): Promise<void> {
   const message = `the loss of its data on ${holdings[0].hostname} is accepted`;
   await work.update(
     (operation) => ended(operation, true, message, work.context.clock.now()),
@@ -98,7 +98,7 @@ async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome>
   const isDamaged = holdings.some((holding) => recordOf(holding)?.verifyFailure?.damaged);
   const mayRepair = isDamaged && !requireConfig(work.view).keepAll;
   const advice = mayRepair ? (await work.step(nodeId, { $case: "repair", value: {} })).message : "";
-  const { snapshots, message } = await store(work, holdings);
+  const { snapshots, message } = await createSnapshots(work, holdings);
   const records = new Map<string, Partial<BackupRecord>>();
   for (const [i, holding] of holdings.entries()) {
     const last = snapshots[i]!;
@@ -111,7 +111,7 @@ async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome>
     });
   }
   if (!isDamaged) return { records, message };
-  // restic stores nothing again that it takes to be there, so the new backup may have the same damage
+  // restic deduplicates against existing data, so the new backup may share the damage.
   try {
     const { records: verified, message: result } = await verify(work, holdings, snapshots);
     for (const [id, record] of records)
@@ -123,8 +123,8 @@ async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome>
   }
 }
 
-/** Has the node back the holdings up; the snapshots are in their order. */
-async function store(
+/** Backs up the instances on their node. Returns the snapshots in the same order. */
+async function createSnapshots(
   work: Work,
   holdings: NonEmpty<Holding>,
 ): Promise<{ snapshots: RepositorySnapshot[]; message: string }> {
@@ -155,7 +155,7 @@ async function store(
   };
 }
 
-/** Whether the new backup is nearly empty beside the last large one. A dump and files cannot be compared. */
+/** Detects a backup that is nearly empty compared with the last large one. Dump and file sizes are not comparable. */
 export function shrinkOf(record: BackupRecord | undefined, next: RepositorySnapshot): BackupRecord["shrink"] {
   const from = record?.shrink?.from ?? record?.last;
   if (!from || !hasSize(next) || (from.method === "dump") !== (next.method === "dump")) return record?.shrink;

@@ -1,4 +1,4 @@
-// The steps of each kind of operation, in their order, and what takes an operation from one to the next.
+// The ordered phases of each kind of volume operation, and the transitions between them.
 
 import { type Millis, messageOf } from "@creel/shared";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -14,7 +14,7 @@ import type { Work } from "./work.ts";
 
 type PhaseStep = { phase: Phase; text: string } & Step<OperationTurn, OperationProgress, Work>;
 
-/** For a step that the nodes do. It resolves with what it changes of the operation; the last one ends the operation itself. */
+/** Wraps a step that runs on nodes. `run` returns its changes to the operation; the last step finishes the operation itself. */
 const onNodes =
   (run: (work: Work) => Promise<Partial<Operation>> | Promise<void>) =>
   async (_: OperationTurn, work: Work): Promise<OperationProgress> => ({ data: (await run(work)) || {} });
@@ -29,7 +29,7 @@ const BACKUP: PhaseStep[] = [
   WAIT,
   { phase: Phase.PHASE_RUNNING, text: "begun", perform: onNodes(runAndRecord) },
 ];
-/** Tasks are stopped in a round of the loops, since only then the scheduler has no assignment under way. */
+/** Tasks are stopped from a control loop, the only time at which the scheduler has no assignment in flight. */
 const STOP: PhaseStep = { phase: Phase.PHASE_STOPPING, text: "stopping the tasks", advance: stop };
 const MOVE: PhaseStep[] = [
   WAIT,
@@ -66,7 +66,7 @@ function advanced(operation: Operation, { failure, data }: OperationProgress, no
   return { ...operation, ...data, phase, phaseSince: now, message: "" };
 }
 
-/** Operations on volumes. A cancellation ends the record itself, upon which the performer aborts its step. */
+/** The workflow of volume operations. Cancelling marks the record as finished, and the performer then aborts the running step. */
 export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
   turns: (view, { now }) =>
     view
@@ -83,7 +83,7 @@ export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
   },
 };
 
-/** The operation's current step, if the nodes do it. A failure ends a move or a restore, which lets the tasks start again. */
+/** The current step, if it runs on nodes. A failure terminates a move or restore, so that its tasks can start again. */
 export function stepOnNodes(operation: Operation): ((work: Work) => Promise<void>) | undefined {
   const [step, next] = stepsLeft(operation);
   if (!step || !("perform" in step)) return undefined;

@@ -1,4 +1,4 @@
-// The step of a promotion between the stop of the tasks and the switch.
+// Standby promotion: the final sync, after the tasks have stopped and before the switchover.
 
 import { isNonEmpty, messageOf } from "@creel/shared";
 import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
@@ -14,7 +14,7 @@ import { blankCopy, prepare, store, transfer } from "../standby-steps.ts";
 import { fill } from "./replacements.ts";
 import { failure, type Work } from "./work.ts";
 
-/** Fills the scratch volumes from a last copy, or else from what the restore was planned with. */
+/** Fills the scratch volumes from a final copy. If that fails and is optional, falls back to the planned source. */
 export async function promote(work: Work): Promise<void> {
   const { operation } = work;
   const holdings = allHoldings(work.view).filter(
@@ -38,7 +38,7 @@ export async function promote(work: Work): Promise<void> {
   await fill(work);
 }
 
-/** A database that has only its WAL elsewhere gets its first copy now. */
+/** Refreshes the standby copy, or creates it for a database that has only streamed WAL so far. */
 async function makeLastCopy(work: Work, holdings: Holding[]): Promise<StandbyCopy> {
   const { fromNodeId, toNodeId, volumes } = work.operation;
   const from = nodeName(work.view, fromNodeId);
@@ -49,7 +49,7 @@ async function makeLastCopy(work: Work, holdings: Holding[]): Promise<StandbyCop
     .of(STANDBY_COPIES)
     .list()
     .find((copy) => copy.nodeId === toNodeId && holdings.every((each) => isCopyOf(copy, each)));
-  // the new version ends a refresh that is still under way
+  // Bumping the record's version cancels any refresh in progress.
   const claimed = await store(context, existing ?? blankCopy(context, holdings), { nodeId: toNodeId });
   const { copy } = await prepare(context, claimed);
   return await store(context, copy, await transfer(context, copy, { last: true }));

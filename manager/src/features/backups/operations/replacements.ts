@@ -1,4 +1,5 @@
-// The operations that give volumes other content or another node: the steps of restores and moves that the nodes do.
+// The steps of restores and moves that run on nodes. Data is staged in scratch volumes and installed once the tasks have
+// stopped.
 
 import { type Clock, type Millis, messageOf } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
@@ -20,7 +21,7 @@ import type { Work } from "./work.ts";
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
 const SHORT_PASS_MS = 2_000;
 const MAX_PASSES = 6;
-/** A folder has no time of creation. */
+/** Stands in for `toCreatedAt`, since a directory has no creation time. */
 const INSTALLED_FOLDER = -1;
 
 /** Fills scratch volumes on the new node while the tasks run. */
@@ -48,20 +49,20 @@ export async function fill(work: Work): Promise<Partial<Operation>> {
 /** Copies data that is in use, until little is left for the last pass. */
 export async function repeatPasses(clock: Clock, copy: () => Promise<void>): Promise<void> {
   for (let passes = 0, before = Number.POSITIVE_INFINITY; passes < MAX_PASSES; passes++) {
-    const began = clock.now();
+    const startedAt = clock.now();
     await copy();
-    const took = clock.now() - began;
+    const took = clock.now() - startedAt;
     if (took < SHORT_PASS_MS || took > 0.7 * before) break;
     before = took;
   }
 }
 
-/** Ends the name of what keeps the data that was replaced at this time. */
+/** The name suffix of the volume or directory that retains the data replaced at `time`. */
 export function replacedAt(time: Millis): string {
   return `replaced-${timeText(time).slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`;
 }
 
-/** A preview's copy replaces no data, so it takes what can be reached. */
+/** Plans a preview's copy. It overwrites nothing, so a shortfall is acceptable. */
 async function plan(work: Work): Promise<void> {
   const { toNodeId, volumes } = work.operation;
   const plans = await planNewest(
@@ -78,7 +79,7 @@ async function plan(work: Work): Promise<void> {
   }));
 }
 
-/** Copies what has changed in each volume. */
+/** Copies each volume's changes since the previous pass. */
 export async function pass(work: Work, last: boolean): Promise<void> {
   const { fromNodeId, toNodeId, volumes } = work.operation;
   for (const { name: volume, fromCreatedAt: createdAt, copiedAt: changedSince } of volumes) {
@@ -106,7 +107,7 @@ export async function pass(work: Work, last: boolean): Promise<void> {
   }
 }
 
-/** A second operation on a volume within one second adds its number. */
+/** Appends the operation's id if an earlier operation on the volume used the same second. */
 function replacedSuffix(view: StoreView, operation: Operation): string {
   const timeOf = ({ meta }: Operation) => replacedAt(meta!.createdAt);
   const time = timeOf(operation);
@@ -120,7 +121,7 @@ function replacedSuffix(view: StoreView, operation: Operation): string {
   return `${time}${isTaken ? `-${operation.id}` : ""}`;
 }
 
-/** Makes the content of the scratch volumes that of the volumes. */
+/** Swaps the scratch volumes into place. */
 export async function install(work: Work): Promise<Partial<Operation>> {
   const { kind, toNodeId, volumes } = work.operation;
   const names = volumes.map(({ name }) => name);
@@ -150,8 +151,8 @@ export async function install(work: Work): Promise<Partial<Operation>> {
   };
 }
 
-/** The other volumes and folders of the same tasks, which are no longer of one moment with those of a restore. */
-function leftOut(view: StoreView, operation: Operation): string[] {
+/** The members of the restored volumes' consistency groups that were not restored with them. */
+function unrestoredGroupMembers(view: StoreView, operation: Operation): string[] {
   const restored = operation.volumes
     .flatMap(({ name }) => holdingsNamed(view, name))
     .filter(({ nodeId }) => nodeId === operation.toNodeId);
@@ -161,7 +162,7 @@ function leftOut(view: StoreView, operation: Operation): string[] {
     .filter((name) => !concerns(operation, name));
 }
 
-/** The data is in use at its new place, so nothing here is a failure. */
+/** Cleans up and completes the operation. The new data is already in use, so cleanup errors do not fail it. */
 export async function release(work: Work): Promise<void> {
   const { kind, fromNodeId, toNodeId, volumes, snapshot, kept } = work.operation;
   const [from, to] = [nodeName(work.view, fromNodeId), nodeName(work.view, toNodeId)];
@@ -171,7 +172,7 @@ export async function release(work: Work): Promise<void> {
   const left = nodeLeftBy(work.view, work.operation);
   const undone = kind === "restore" && volumes.find((each) => each.kept !== "");
   if (undone) notes.push(`creel backup undo ${left ? undone.kept : undone.name} brings that back`);
-  const others = snapshot ? leftOut(work.view, work.operation) : [];
+  const others = snapshot ? unrestoredGroupMembers(work.view, work.operation) : [];
   if (others.length > 0) notes.push(`its tasks also write to what was not restored: ${others.join(", ")}`);
   for (const { name, points } of volumes)
     if (points?.shortfall) notes.push(`${name} may lack newer data: ${points.shortfall}`);
@@ -201,7 +202,7 @@ export async function release(work: Work): Promise<void> {
   }));
 }
 
-/** Has a node remove what an operation that has ended has left there. */
+/** Deletes a finished operation's temporary data on a node. */
 export async function tidy(work: Work, nodeId: string): Promise<void> {
   const { id, kind, phase, volumes } = work.operation;
   const later = operationsIn(work.view).filter(

@@ -1,4 +1,4 @@
-// The work on the repository that a manager does: the backup of the cluster's state, and the removal of old backups.
+// Repository operations that run on a manager: backing up the cluster state and pruning old backups.
 
 import { CreelError, isCreelError } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -101,7 +101,7 @@ export async function prune(work: Work): Promise<Outcome> {
   return { records, message: "the repository does not allow deletes, so the retention is off", writes };
 }
 
-/** The same one each time, if possible: it has restic's cache, and the images. */
+/** Picks the oldest ready manager. A stable choice reuses restic's cache and the images. */
 export function aManager(view: StoreView): Node {
   const managers = view.nodes().filter((node) => node.manager && isReady(node));
   const [first] = managers.sort((a, b) => (a.meta?.createdAt ?? 0) - (b.meta?.createdAt ?? 0));

@@ -1,4 +1,4 @@
-// How operations plan volumes and have a node unpack them.
+// Plans the source of each volume and unpacks it into a scratch volume on a node.
 
 import {
   Copy,
@@ -15,7 +15,7 @@ import { planVolume, sourceOf, type VolumePlan } from "../plan/planner.ts";
 import type { Work } from "./work.ts";
 import { failure } from "./work.ts";
 
-/** The plans for the newest data of the volumes that these snapshots are of. */
+/** Plans a restore of the newest data for each snapshot's volume. */
 export async function planNewest(
   work: Work,
   nodeId: string,
@@ -43,7 +43,7 @@ export async function unpack(work: Work, nodeId: string, request: Omit<Unpack, "
   for (const receiver of request.replay?.tails ?? []) {
     const { offered, logReceived } = await nodes.offerTail(work.view, receiver, nodeId);
     const from = work.view.node(receiver.nodeId);
-    // it has stored its log meanwhile
+    // The receiver has uploaded its WAL in the meantime.
     if (!offered || !from) continue;
     const copy = Copy.fromPartial({
       volume: request.volume,

@@ -17,7 +17,10 @@ import { aManager, checkPassword } from "./repository.ts";
 import { planNewest, unpack } from "./unpack.ts";
 import { failure, type Outcome, type Work } from "./work.ts";
 
-/** Without holdings: the cluster's state. `given`: their snapshots, if not the recorded ones. */
+/**
+ * Test-restores backups into scratch volumes and, if safe, starts the service on them. With no instances, verifies the cluster
+ * state. `given` overrides the last recorded snapshots.
+ */
 export async function verify(
   work: Work,
   holdings: Holding[],
@@ -28,7 +31,7 @@ export async function verify(
   const snapshots = given ?? records.flatMap((record) => record?.last ?? []);
   if (snapshots.length < ids.length) throw failure("it has no backup");
   const home = holdings[0]?.nodeId ?? "";
-  // stored first, for the node to tidy up after a failure
+  // Record the node first, so that it is cleaned up after a failure.
   const toNodeId = work.operation.toNodeId || (isReady(work.view.node(home)) ? home : aManager(work.view).id);
   await work.update((operation) => ({ ...operation, toNodeId }));
   const planned = holdings.length > 0 ? await planNewest(work, toNodeId, snapshots) : undefined;
@@ -51,7 +54,7 @@ export async function verify(
   }
   const hadStarted = records.some((record) => record?.hasStarted);
   const trial =
-    holdings.length > 0 ? await tryService(work, toNodeId, holdings, hadStarted) : await tryState(work);
+    holdings.length > 0 ? await testServiceStartup(work, toNodeId, holdings, hadStarted) : await verifyState(work);
   await work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } });
   const record: Partial<BackupRecord> = {
     verifiedAt: work.context.clock.now(),
@@ -63,36 +66,39 @@ export async function verify(
   };
 }
 
-/** How far a backup was tried. */
-interface Trial {
+interface StartupTestResult {
   hasStarted: boolean;
   text: string;
 }
 
-const onlyFiles = (cause: string): Trial => ({
+const onlyFiles = (cause: string): StartupTestResult => ({
   hasStarted: false,
   text: `only its files were compared, as ${cause}`,
 });
 
-async function tryState(work: Work): Promise<Trial> {
+async function verifyState(work: Work): Promise<StartupTestResult> {
   await checkPassword(work);
   return { hasStarted: false, text: "the cluster state can be decrypted with the repository's password" };
 }
 
-/** A service that is not ready on empty volumes either needs something else, such as the network. */
-async function tryService(
+/**
+ * Starts the service on the restored data. If that fails, a control run uses empty volumes. If both fail, the service
+ * presumably needs something else, such as the network, and the backup passes, unless the unchanged service started in the last
+ * verification.
+ */
+async function testServiceStartup(
   work: Work,
   nodeId: string,
   holdings: Holding[],
   hadStarted: boolean,
-): Promise<Trial> {
+): Promise<StartupTestResult> {
   const { view } = work;
   const [service, other] = new Set(holdings.flatMap(({ name, services }) => writersOf(services, name)));
   if (!service) return onlyFiles("no service writes to it");
   if (other) return onlyFiles("several services write to it");
   const name = service.spec.name;
-  const obstacle = obstacleOf(service);
-  if (obstacle) return onlyFiles(`${name} ${obstacle}`);
+  const skipReason = startupTestSkipReason(service);
+  if (skipReason) return onlyFiles(`${name} ${skipReason}`);
   const container = service.spec.task.container;
   const keys = [
     ...container.secrets,
@@ -122,8 +128,8 @@ function lastVerified(view: StoreView, [first]: Holding[]): number {
   return view.of(BACKUP_RECORDS).get(first?.series ?? "")?.verifiedAt ?? 0;
 }
 
-/** Why a second container of the service cannot run beside the real one without a risk; empty if it can. */
-function obstacleOf(service: Service): string {
+/** Why a test container cannot safely run next to the real one, or "" if it can. */
+function startupTestSkipReason(service: Service): string {
   const { container, reservations } = service.spec.task;
   const { privileged, devices, pidMode, ipcMode, mounts, secrets } = container;
   if (policyOf(service.spec).backup.verify === "files") return "has the label creel.backup.verify=files";
@@ -138,14 +144,14 @@ function obstacleOf(service: Service): string {
   return secrets.some(({ fromDriver }) => fromDriver) ? "uses a secret from a plugin" : "";
 }
 
-/** A task like the one that has the data, so that templates give the same names. */
+/** Builds the test task with the slot of the data's owner, so that templates expand to the same names. */
 function taskOf(view: StoreView, { id, spec }: Service, holdings: Holding[], nodeId: string): Task {
   const users = holdings.flatMap(({ copy }) => Object.keys(copy?.users ?? {}));
   const slots = users.flatMap(
     (user) => (user.startsWith(`${spec.name}.`) && Number(user.split(".").at(-1))) || [],
   );
   const slot = slots[0] ?? view.recordsOfService(id)[0]?.slot ?? 1;
-  const about = {
+  const identity = {
     id: "trial",
     serviceId: id,
     serviceName: spec.name,
@@ -153,5 +159,5 @@ function taskOf(view: StoreView, { id, spec }: Service, holdings: Holding[], nod
     slot,
     nodeId,
   };
-  return { ...Task.fromPartial(about), spec: specWithHostname(view, { ...about, spec: spec.task }) };
+  return { ...Task.fromPartial(identity), spec: specWithHostname(view, { ...identity, spec: spec.task }) };
 }

@@ -26,15 +26,15 @@ import { stepOnNodes } from "./phases.ts";
 import { tidy } from "./replacements.ts";
 import { Work } from "./work.ts";
 
-/** Restores and moves at the same time. */
+/** Limit on concurrent restores and moves. */
 const MAX_REPLACEMENTS = 4;
-/** Operations that have ended are kept for an hour, and the last ones for longer. */
-const KEPT_MS = 3_600_000;
+/** Finished operations are retained for an hour, and the most recent ones for longer. */
+const RETENTION_MS = 3_600_000;
 const KEPT_OPERATIONS = 100;
-/** For the folders of new tasks, whose services may have schedules of their own. */
-const LOOK_MS = 5 * 60_000;
+/** Polling finds the directories of new tasks, whose services may have their own schedules. */
+const POLL_INTERVAL_MS = 5 * 60_000;
 
-/** Starts the regular backups, and carries the operations on volumes through. */
+/** Queues scheduled backups, and admits and executes volume operations. */
 export class VolumeController implements Controller {
   readonly #performer: Performer;
   #awaitsNodes = false;
@@ -56,9 +56,9 @@ export class VolumeController implements Controller {
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
     this.#isSetUp = configIn(context.view()) !== undefined;
-    const due = await startRegular(context);
+    const due = await queueScheduled(context);
     await admit(context, this.#performer);
-    await forgetOld(context);
+    await deleteExpired(context);
     this.#performer.reconcile(context);
     this.#awaitsNodes = operationsIn(context.view()).some(({ cleanupNodeIds }) => cleanupNodeIds.length > 0);
     return due.sort((a, b) => a - b)[0];
@@ -90,8 +90,8 @@ function jobFor(
   return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
 }
 
-/** Adds the operations that are due by a schedule, or after a failure; returns when the next ones are. */
-async function startRegular(context: ControllerContext): Promise<Millis[]> {
+/** Queues the scheduled operations and retries that are due. Returns the next due times. */
+async function queueScheduled(context: ControllerContext): Promise<Millis[]> {
   const view = context.view();
   const config = configIn(view);
   if (!config || isRehearsal(view)) return [];
@@ -109,7 +109,7 @@ async function startRegular(context: ControllerContext): Promise<Millis[]> {
     .map((holding) => ({ holding, at: extraTime(view, config, holding) ?? Number.POSITIVE_INFINITY }));
   const extra = extras.filter(({ at }) => at <= now).map(({ holding }) => holding);
   if (!backup && !verify && extra.length === 0)
-    return [due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), now + LOOK_MS].flat();
+    return [due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), now + POLL_INTERVAL_MS].flat();
   const isWanted = (holding: Holding) =>
     extra.includes(holding) || (backup && ownScheduleOf(holding.services, holding.name) === undefined);
   const drafts = [
@@ -131,7 +131,7 @@ async function startRegular(context: ControllerContext): Promise<Millis[]> {
   return [now];
 }
 
-/** Lets the waiting operations begin that no other one is in the way of. */
+/** Starts the queued operations that conflict with no running operation. */
 async function admit(context: ControllerContext, performer: Performer): Promise<void> {
   const all = operationsIn(context.view());
   const busy = all.filter(
@@ -146,7 +146,7 @@ async function admit(context: ControllerContext, performer: Performer): Promise<
     const postponed = { ...prune, phase: Phase.PHASE_WAITING, phaseSince: context.clock.now(), message: "" };
     return await context.propose([write([OPERATIONS.put(postponed, prune.meta?.version)])]);
   }
-  // somebody waits for a restore or a move
+  // Restores and moves go first, because a user is waiting for them.
   for (const operation of [
     ...waiting.filter(replacesData),
     ...waiting.filter((each) => !replacesData(each)),
@@ -180,10 +180,10 @@ export function excludes(next: Operation, other: Operation): boolean {
 
 function retentionOf(operation: Operation): number {
   const canBeUndone = operation.kind === "restore" && operation.kept;
-  return canBeUndone || leavesOriginals(operation) ? UNDO_MS : KEPT_MS;
+  return canBeUndone || leavesOriginals(operation) ? UNDO_MS : RETENTION_MS;
 }
 
-async function forgetOld({ view, clock, propose }: ControllerContext): Promise<void> {
+async function deleteExpired({ view, clock, propose }: ControllerContext): Promise<void> {
   const old = operationsIn(view())
     .slice(0, -KEPT_OPERATIONS)
     .filter((each) => !isActive(each) && each.phaseSince + retentionOf(each) < clock.now())

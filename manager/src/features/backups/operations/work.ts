@@ -22,7 +22,7 @@ import { requireConfig } from "../settings.ts";
 import { doStep } from "../steps.ts";
 import { valuesOfOperation } from "./hidden-values.ts";
 
-/** A creeld or an engine that restarts is back within these attempts. */
+/** Enough attempts to outlast a restart of creeld or the engine. */
 const ATTEMPTS = 8;
 const RETRY_MS = 3_000;
 const PROGRESS_MS = 3_000;
@@ -35,8 +35,8 @@ const NEED_REPOSITORY = [
   "removeKeys",
   "listSnapshots",
 ];
-/** The failures that another attempt would not mend. */
-const FINAL = [
+/** Error codes that are not retried. */
+const PERMANENT_ERROR_CODES = [
   "operation_failed",
   "backup_damaged",
   "repository_missing",
@@ -44,23 +44,23 @@ const FINAL = [
   "release_too_old",
 ] as const;
 
-/** How a backup, a verification or a prune has ended. */
+/** The result of a backup, verification or prune. */
 export interface Outcome {
   message: string;
-  /** What changes in the records, by their ids. */
+  /** Changes to backup records, by id. */
   records?: Map<string, Partial<BackupRecord>>;
-  /** It has failed, though it may have done a part. */
+  /** Set on failure, including partial failure. */
   error?: unknown;
-  /** Further writes. */
+  /** Additional writes to commit with the result. */
   writes?(): ObjectWrite[];
 }
 
-/** A failure that another attempt would not mend. */
+/** An error that is not retried. */
 export function failure(message: string): CreelError {
   return new CreelError("operation_failed", { message });
 }
 
-/** The leader's work on one operation in one phase. It ends when the operation leaves the phase, by whatever cause. */
+/** The leader's context for executing one phase of an operation. Aborted when the operation leaves that phase for any reason. */
 export class Work {
   readonly context: ControllerContext;
   readonly phase: Phase;
@@ -87,7 +87,7 @@ export class Work {
     return this.context.view();
   }
 
-  /** As it is now; throws once it has left the phase. */
+  /** The current record. Throws once the operation has left the phase. */
   get operation(): Operation {
     const operation = this.view.of(OPERATIONS).get(this.#id);
     if (operation?.phase !== this.phase)
@@ -113,12 +113,12 @@ export class Work {
     }
   }
 
-  /** Has a node do a step, once. `repository`: instead of the cluster's. */
+  /** Runs a step on a node, without retries. `repository` overrides the cluster's repository. */
   async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
     const node = await this.#awaitNode(nodeId);
     const { id, meta, volumes } = this.operation;
     const step = {
-      // numbers come again in a cluster that was restored
+      // Operation ids can repeat after a cluster restore, so add the creation time.
       operationId: `${id}-${(meta?.createdAt ?? 0).toString(36)}`,
       version: meta?.version ?? 0,
       repository:
@@ -135,13 +135,13 @@ export class Work {
     );
   }
 
-  /** Repeats `work` after failures that may pass, such as a lost connection. */
+  /** Retries `work` after transient errors, such as a lost connection. */
   async persist<T>(work: () => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await work();
       } catch (error) {
-        const isFinal = FINAL.some((code) => isCreelError(error, code));
+        const isFinal = PERMANENT_ERROR_CODES.some((code) => isCreelError(error, code));
         if (isFinal || attempt === ATTEMPTS || this.signal.aborted) throw error;
         this.context.logger.info(
           { operation: this.#id, error: messageOf(error) },
@@ -171,7 +171,7 @@ export class Work {
     const now = this.context.clock.now();
     if (now - this.#reportedAt < PROGRESS_MS) return;
     this.#reportedAt = now;
-    // only a message of progress, which the next one replaces
+    // Progress is best effort: the next message replaces this one.
     this.update((operation) => ({ ...operation, message })).catch(() => {});
   }
 }

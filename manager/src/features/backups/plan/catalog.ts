@@ -1,4 +1,4 @@
-// Collects what a restore can read, and the evidence of how new the data was.
+// Collects the snapshots and WAL available to a restore, and evidence of how recent the data was.
 import { type Clock, elapsed, isCreelError, type Millis, messageOf, sleep } from "@creel/shared";
 import { type Feature, nodesWithout } from "@creel/shared/features";
 import type { LogPiece, LogStream, Receiver } from "@creel/shared/gen/cluster/v1/continuous.ts";
@@ -12,7 +12,7 @@ import { writerOf } from "../recovery.ts";
 const UNREACHABLE_MS = 90_000;
 const TAILS: Feature = { what: "reading the WAL from its receiver", level: 4, everywhere: true };
 
-/** How a receiver has answered the request to store its log. */
+/** The result of requesting a WAL upload from a receiver. */
 export type ReceiverReport = { volume: string; receiver: Receiver } & (
   | { state: "stored" | "readable"; piece: LogPiece }
   | { state: "failed"; error: string }
@@ -26,9 +26,9 @@ export interface Listing {
   pieces: LogPiece[];
 }
 
-/** All that restores are planned from. */
+/** The input of the restore planner. */
 export interface Catalog extends Listing {
-  /** From before the listing, so the repository must have all that this has recorded. */
+  /** Taken before the listing, so every backup that it records must be in the listing. */
   view: StoreView;
   receivers: ReceiverReport[];
 }
@@ -41,7 +41,7 @@ export interface CatalogSources {
   list(): Promise<Listing>;
 }
 
-/** Has the receivers of these volumes store their logs, up to `until` if the database still runs, and lists the repository. */
+/** Flushes the volumes' WAL receivers, up to `until` if the database is still running, then lists the repository. */
 export async function readCatalog(
   sources: CatalogSources,
   volumes: string[],
@@ -69,7 +69,7 @@ async function flush(
 ): Promise<ReceiverReport> {
   const about = { volume: stream.volume, receiver };
   const isInherited = (view().of(BACKUP_RECORDS).get(stream.id)?.last?.writer ?? "") !== writerOf(view());
-  // a node that does not answer either comes back, or counts as down
+  // Retry an unreachable node until it responds or is marked down.
   for (const end = elapsed(clock) + UNREACHABLE_MS; ; await sleep(clock, 1_000)) {
     const node = view().node(receiver.nodeId);
     const isLostToo = isInherited || receiver.nodeId === stream.nodeId;
@@ -85,7 +85,7 @@ async function flush(
       if (isCreelError(error, "remote_unreachable") && elapsed(clock) < end) continue;
       const failed = { ...about, state: "failed", error: messageOf(error) } as const;
       if (nodesWithout(TAILS, view().nodes()).length > 0) return failed;
-      // a repository that is locked or full can still be read
+      // The upload failed, perhaps on a locked or full repository. A restore can still read the WAL from the receiver.
       return await nodes.ask(view(), receiver, "look").then(
         ({ piece }): ReceiverReport => (piece ? { ...about, state: "readable", piece } : failed),
         () => failed,

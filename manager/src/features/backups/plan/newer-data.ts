@@ -13,31 +13,31 @@ import { isOwn, recoveryIn, writerOf } from "../recovery.ts";
 import type { Catalog } from "./catalog.ts";
 
 /** The newest point that can be restored. */
-interface Reach {
+interface RestorablePoint {
   snapshot: RepositorySnapshot;
   replay: Replay | undefined;
   at: Millis;
 }
 
-/** Data that is out of reach. */
-interface Newer {
+/** Evidence of data that cannot be restored. */
+interface UnreachableData {
   /** 0: unknown. */
   at: Millis;
   cause: string;
 }
 
-const MISSING_LOG = "the repository lacks a part of its WAL";
+const MISSING_WAL = "the repository lacks a part of its WAL";
 
 /** Empty if nothing newer is known. */
-export function newerData(catalog: Catalog, reach: Reach): Newer[] {
-  return [missingBackup, missingLog, silentReceivers, laterVolumes, laterStandby].flatMap((find) =>
+export function newerData(catalog: Catalog, reach: RestorablePoint): UnreachableData[] {
+  return [missingBackup, missingWal, unavailableReceivers, laterVolumes, laterStandby].flatMap((find) =>
     find(catalog, reach),
   );
 }
 
 /**
- * Whether the lost cluster used the snapshot's volume after the recovered state, in which no service does, and it is not restored yet.
- * `until`: the end of the snapshot's log.
+ * Whether the lost cluster wrote to this volume after the recovered state was backed up, while no recovered service uses it and
+ * it is not restored yet. `until` is the end of the snapshot's WAL.
  */
 export function isAfterState(view: StoreView, snapshot: RepositorySnapshot, until: Millis = 0): boolean {
   const { volume, writer, time } = snapshot;
@@ -49,20 +49,20 @@ export function isAfterState(view: StoreView, snapshot: RepositorySnapshot, unti
   );
 }
 
-function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: Reach): Newer[] {
+function missingBackup({ view, snapshots }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
   const last = view.of(BACKUP_RECORDS).get(snapshot.series)?.last;
   if (!last || last.time <= at || snapshots.some(({ id }) => id.startsWith(last.id))) return [];
   return [{ at: last.time, cause: `its backup ${last.id.slice(0, 8)} is missing in the repository` }];
 }
 
-function missingLog({ view, pieces, receivers }: Catalog, { snapshot, replay, at }: Reach): Newer[] {
+function missingWal({ view, pieces, receivers }: Catalog, { snapshot, replay, at }: RestorablePoint): UnreachableData[] {
   const { base, volume, series } = snapshot;
   const stream = view.of(LOG_STREAMS).get(series);
   // positions are exact, but can be compared only within a chain
   const beyond = (
     { chainId, to, until }: Pick<LogPiece, "chainId" | "to" | "until">,
     cause: string,
-  ): Newer[] => {
+  ): UnreachableData[] => {
     if (chainId === base?.chainId) return to > (replay?.to ?? base.end) ? [{ at: until, cause }] : [];
     return until > at ? [{ at: until, cause: "its later WAL has no base backup" }] : [];
   };
@@ -75,19 +75,19 @@ function missingLog({ view, pieces, receivers }: Catalog, { snapshot, replay, at
   ];
   const isBare = base?.chainId && !replay && !pieces.some(({ chainId }) => chainId === base.chainId);
   return [
-    ...stored.flatMap((piece) => beyond(piece, MISSING_LOG)),
+    ...stored.flatMap((piece) => beyond(piece, MISSING_WAL)),
     ...(stream?.seen ? beyond(stream.seen, "no node has received the end of its WAL") : []),
-    ...(isBare ? [{ at: 0, cause: MISSING_LOG }] : []),
+    ...(isBare ? [{ at: 0, cause: MISSING_WAL }] : []),
   ];
 }
 
-function silentReceivers({ view, receivers }: Catalog, { snapshot, at }: Reach): Newer[] {
+function unavailableReceivers({ view, receivers }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
   return receivers.flatMap((report) => {
     if (report.receiver.chainId !== snapshot.base?.chainId) return [];
     const node = nodeName(view, report.receiver.nodeId);
     if (report.state === "failed")
       return { at: 0, cause: `${node} cannot upload the end of its WAL (${report.error})` };
-    // a receiver that has taken over has all that the former one had
+    // A successor has all WAL of the former receiver, so data past the outage means nothing is missing.
     return report.state === "down" && at < report.since
       ? { at: 0, cause: `the end of its WAL is on ${node}, which is down` }
       : [];
@@ -95,7 +95,7 @@ function silentReceivers({ view, receivers }: Catalog, { snapshot, at }: Reach):
 }
 
 /** A stream that ends before that of an unused volume suggests that the service had switched to that volume. */
-function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: Reach): Newer[] {
+function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
   if (!snapshot.base || snapshot.writer === writerOf(view) || isAfterState(view, snapshot, at)) return [];
   const byChain = Map.groupBy(pieces, ({ chainId }) => chainId);
   return snapshots.flatMap((each) => {
@@ -109,8 +109,8 @@ function laterVolumes({ view, snapshots, pieces }: Catalog, { snapshot, at }: Re
   });
 }
 
-/** After a recovery, the standby's node is lost too. */
-function laterStandby({ view }: Catalog, { snapshot, at }: Reach): Newer[] {
+/** Ignores standby copies from before a cluster recovery, since their nodes are lost too. */
+function laterStandby({ view }: Catalog, { snapshot, at }: RestorablePoint): UnreachableData[] {
   const lost = holdingsNamed(view, snapshot.volume).find(
     ({ series, state }) => series === snapshot.series && state !== "present",
   );

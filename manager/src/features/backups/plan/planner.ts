@@ -13,7 +13,7 @@ import { refusal } from "../requests.ts";
 import type { Catalog } from "./catalog.ts";
 import { newerData } from "./newer-data.ts";
 
-/** What a volume is restored from, and how new that is. */
+/** The source of a volume's restore, and how recent its data is. */
 export interface VolumePlan {
   snapshot: RepositorySnapshot;
   replay: Replay | undefined;
@@ -22,12 +22,12 @@ export interface VolumePlan {
 
 /** The plan for the request's snapshot, for a time, or else for the newest data. */
 export function planVolume(catalog: Catalog, request: RestoreVolumeRequest, time: Millis = 0): VolumePlan {
-  const wanted = choose(catalog, request, time);
-  const isChosen = Boolean(request.Snapshot || time);
-  const best = isChosen ? choose(catalog, sourceOf(wanted.snapshot), 0) : wanted;
+  const wanted = chooseSource(catalog, request, time);
+  const isExplicit = Boolean(request.Snapshot || time);
+  const best = isExplicit ? chooseSource(catalog, sourceOf(wanted.snapshot), 0) : wanted;
   const newer = newerData(catalog, best).sort((a, b) => b.at - a.at);
   const newest = maxOf([wanted, best, ...newer].map(({ at }) => at));
-  const shortfall = isChosen ? "" : [...new Set(newer.map(({ cause }) => cause))].join(", and ");
+  const shortfall = isExplicit ? "" : [...new Set(newer.map(({ cause }) => cause))].join(", and ");
   return {
     snapshot: wanted.snapshot,
     replay: wanted.replay,
@@ -35,7 +35,7 @@ export function planVolume(catalog: Catalog, request: RestoreVolumeRequest, time
   };
 }
 
-/** The request for the newest data of the volume that a snapshot is of. */
+/** A request for the newest data of the snapshot's volume. */
 export function sourceOf({ volume, series, hostname }: RepositorySnapshot): RestoreVolumeRequest {
   return { Volume: volume, From: series === volume ? undefined : hostname };
 }
@@ -51,12 +51,12 @@ export function requireNewest(plans: VolumePlan[], advice = ""): void {
   if (texts.length > 0) throw refusal([...texts, advice].filter(Boolean).join("; "));
 }
 
-function choose(
+function chooseSource(
   { view, snapshots, pieces, receivers }: Catalog,
   request: RestoreVolumeRequest,
   time: Millis,
 ): Omit<VolumePlan, "points"> & { at: Millis } {
-  // of a stored log, a receiver knows only better for how long nothing followed it
+  // For uploaded WAL, the receiver only contributes how long the database was idle afterwards.
   const received = receivers.flatMap((each) =>
     each.state === "readable"
       ? each.piece
@@ -68,7 +68,7 @@ function choose(
     pieces: [...pieces, ...recordedPieces(view), ...received],
     time,
   });
-  // also with a point, since it refuses a name that several nodes have had
+  // Called even with a recovery point, because it rejects a name that is ambiguous between nodes.
   const last = snapshotFor(view, request, snapshots);
   if (!point) return { snapshot: last, replay: undefined, at: last.time };
   const ofChain = receivers.filter(({ receiver }) => receiver.chainId === point.snapshot.base?.chainId);
@@ -78,7 +78,7 @@ function choose(
   return { snapshot: point.snapshot, replay: { ...point.replay, tails, note }, at: point.replay.until };
 }
 
-/** The snapshot with the requested id, or else the volume's last one; of this cluster if it has made any. */
+/** The requested snapshot, or else the volume's latest, preferring this cluster's own backups. */
 function snapshotFor(
   view: StoreView,
   request: RestoreVolumeRequest,

@@ -18,7 +18,7 @@ import { planVolume, sourceOf, type VolumePlan } from "./planner.ts";
 export interface StandbySource {
   copy: StandbyCopy;
   holdings: Holding[];
-  /** Those for which the repository or a WAL receiver may have newer data. */
+  /** Names of the volumes for which the repository or a WAL receiver may have newer data. */
   contested: string[];
 }
 
@@ -39,7 +39,7 @@ export function standbyFor(
   const all = allHoldings(view).filter((each) => isCopyOf(copy, each));
   const holdings = all.filter((each) => !request.Only || each.name === name);
   if (isChosen) return { copy, holdings, contested: [] };
-  // the others would have to leave their node, and lose their newer data
+  // Intact volumes in the same copy would have to move too, and lose their newer data.
   if (!all.every((each) => isLost(view, each))) return undefined;
   const mayBeNewer = ({ series, included }: Holding): boolean => {
     const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
