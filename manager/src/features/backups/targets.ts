@@ -1,4 +1,4 @@
-// Which nodes can get a volume.
+// Chooses and validates the target node of a volume move or restore.
 
 import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
 import { isTooOld } from "@creel/shared/features";
@@ -13,33 +13,33 @@ import { placeBlockingRestore } from "../../state/locations/places.ts";
 import { acceptsTasks, isLive, isReady, type StoreView } from "../../state/store/mod.ts";
 import type { Holding } from "./holding.ts";
 
-type Needs = Pick<Holding, "name" | "services" | "nodeId">;
+type VolumeRequirements = Pick<Holding, "name" | "services" | "nodeId">;
 
 /** Throws unless the node can get these volumes, and run their services. */
-export function requireTarget(view: StoreView, nodeId: string, volumes: NonEmpty<Needs>, now: Millis): void {
+export function requireTarget(view: StoreView, nodeId: string, volumes: NonEmpty<VolumeRequirements>, now: Millis): void {
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
-  const message = obstacle(view, node, volumes, now);
+  const message = rejectionReason(view, node, volumes, now);
   if (message) throw new CreelError("conflict", { message });
 }
 
-/** Of the other nodes that can get these volumes, the one with the least to do. */
-export function chooseTarget(view: StoreView, volumes: NonEmpty<Needs>, now: Millis): string {
+/** Picks the least loaded other node that can host these volumes. */
+export function chooseTarget(view: StoreView, volumes: NonEmpty<VolumeRequirements>, now: Millis): string {
   const arriving = operationsIn(view).filter(isActive);
   const load = ({ id }: Node) =>
     view.recordsOnNode(id).filter(isLive).length + arriving.filter(({ toNodeId }) => toNodeId === id).length;
   const nodes = view.nodes().filter((node) => acceptsTasks(node) && node.id !== volumes[0].nodeId);
-  const obstacles: string[] = [];
+  const reasons: string[] = [];
   for (const node of nodes.sort((a, b) => load(a) - load(b))) {
-    const text = obstacle(view, node, volumes, now);
+    const text = rejectionReason(view, node, volumes, now);
     if (!text) return node.id;
-    obstacles.push(text);
+    reasons.push(text);
   }
-  const cause = obstacles.slice(0, 3).join("; ") || "no other node is active";
+  const cause = reasons.slice(0, 3).join("; ") || "no other node is active";
   throw new CreelError("conflict", { message: `no node can get volume ${volumes[0].name}: ${cause}` });
 }
 
-function obstacle(view: StoreView, node: Node, volumes: NonEmpty<Needs>, now: Millis): string | undefined {
+function rejectionReason(view: StoreView, node: Node, volumes: NonEmpty<VolumeRequirements>, now: Millis): string | undefined {
   const name = hostnameOf(node);
   if (!isReady(node)) return `${name} is down`;
   if (isTooOld(node)) return `${name} needs a newer release of Creel`;
@@ -52,13 +52,13 @@ function obstacle(view: StoreView, node: Node, volumes: NonEmpty<Needs>, now: Mi
   );
   if (taken) return `${name} has a volume ${taken.name} with the data of other tasks`;
   const services = new Set(volumes.flatMap((volume) => volume.services));
-  const staysAway = (other: Service | undefined) =>
+  const runsElsewhere = (other: Service | undefined) =>
     other &&
     !services.has(other) &&
     !view.recordsOfService(other.id).some((task) => isLive(task) && task.nodeId === node.id);
   for (const { id, spec, ports } of services) {
-    const joined = joinedServices(spec.task?.container).find((other) => staysAway(view.serviceByName(other)));
-    // of a node that is gone, the other service moves by itself
+    const joined = joinedServices(spec.task?.container).find((other) => runsElsewhere(view.serviceByName(other)));
+    // If the source node is down, the other service is rescheduled anyway.
     if (joined && isReady(view.node(volumes[0].nodeId)))
       return `service ${spec.name} must run on the same node as ${joined}, which is not on ${name}`;
     if (!acceptsTasks(node))

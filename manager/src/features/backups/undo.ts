@@ -7,8 +7,8 @@ import { holdingsNamed } from "./inventory.ts";
 import { refusal, requireIdle } from "./requests.ts";
 
 /**
- * The operation that gives the volumes of a restore back what they had before it. `name` is one of them, which means its last
- * restore, or the place where a certain restore has kept what it replaced.
+ * Builds the operation that reverts a restore. `name` is either a restored volume, which selects its last restore, or the
+ * volume in which a particular restore retained the replaced data.
  */
 export function undoOf(view: StoreView, name: string): Operation {
   requireIdle(view, name);
@@ -19,7 +19,7 @@ export function undoOf(view: StoreView, name: string): Operation {
     restores.findLast((each) => concerns(each, name)) ??
     restores.findLast(({ volumes }) => volumes.some(({ kept }) => kept === name));
   if (!last) throw refusal(`there is no restore of ${holdingText(name)} to undo`);
-  if (takenIn(restores).has(name)) throw refusal(`${holdingText(name)} has been brought back already`);
+  if (reinstatedNames(restores).has(name)) throw refusal(`${holdingText(name)} has been brought back already`);
   const { toNodeId } = last;
   const kept = last.volumes.filter((volume) => volume.kept !== "");
   const [node, left] = [nodeName(view, toNodeId), nodeLeftBy(view, last)];
@@ -39,24 +39,24 @@ export function nodeLeftBy(view: StoreView, { fromNodeId, toNodeId }: Operation)
   return fromNodeId !== toNodeId && view.node(fromNodeId) ? nodeName(view, fromNodeId) : undefined;
 }
 
-/** Where the restore before the one that `undo` undoes has kept the volume's data, unless that has been brought back. */
+/** The data retained by the restore preceding the one that `undo` reverts, unless it has been reinstated. */
 export function keptEarlier(view: StoreView, undo: Operation): string | undefined {
   const [{ name = "", take = "" } = {}] = undo.volumes;
   const operations = operationsIn(view).filter(({ toNodeId }) => toNodeId === undo.toNodeId);
   const kept = operations.flatMap(({ kind, volumes }) =>
     volumes.flatMap((each) => (kind === "restore" && each.name === name && each.kept ? each.kept : [])),
   );
-  const taken = takenIn(operations);
+  const taken = reinstatedNames(operations);
   return kept.slice(0, Math.max(0, kept.indexOf(take))).findLast((each) => !taken.has(each));
 }
 
-function takenIn(operations: Operation[]): Set<string> {
+function reinstatedNames(operations: Operation[]): Set<string> {
   return new Set(
     operations.flatMap(({ volumes }) => volumes.filter(isInstalled).flatMap(({ take }) => take || [])),
   );
 }
 
-/** Throws unless the node still has each volume, and a restore has kept there what the undo takes. */
+/** Throws unless each volume is still on the node, and a restore retained the data to reinstate there. */
 export function checkUndo(view: StoreView, { volumes, toNodeId }: Operation): void {
   const node = nodeName(view, toNodeId);
   const restored = operationsIn(view).flatMap((each) => (each.toNodeId === toNodeId ? each.volumes : []));

@@ -1,4 +1,5 @@
-// The steps of a move or a restore that concern tasks.
+// The control loop steps of a move or restore: stop the tasks, record the volumes' new location, and wait for the tasks to
+// start.
 
 import type { Millis } from "@creel/shared";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -43,22 +44,22 @@ import { switchFolders } from "./switch-folders.ts";
 
 /** For the tasks to stop, and to start again. */
 const PHASE_TIMEOUT_MS = 15 * 60_000;
-/** How often services that start are looked at. */
+/** Poll interval while services start. */
 const TICK_MS = 250;
-/** A task without a health check has to run for so long before a move gives up the old copy. */
+/** How long a task without a health check must run before a move deletes the old copy. */
 const STEADY_MS = 2_000;
 const MAX_FAILURES = 3;
-/** After a node is back, its tasks may still say that they wait for it. */
+/** Grace period after a node returns, during which its tasks may still report waiting for it. */
 const RETURN_MS = 10_000;
 
-/** What a step of an operation works with. */
+/** The input of one evaluation of an operation's step. */
 export interface OperationTurn {
   view: StoreView;
   operation: Operation;
   now: Millis;
 }
 
-/** `data`: what a step that is done changes of the operation. */
+/** `data` holds a completed step's changes to the operation. */
 export type OperationProgress = StepProgress & { data?: Partial<Operation> };
 
 /** Stops the tasks that use the volumes. */
@@ -84,10 +85,10 @@ export function stop({ view, operation, now }: OperationTurn): OperationProgress
         .filter((task) => occupiesNode(task) && mountsFolder(task, name));
     return locations.tasksOf(name).filter((task) => occupiesNode(task) && nodes.includes(task.nodeId));
   });
-  // a restore is often what brings the missing members back
+  // Only moves wait for missing members: a restore is often needed to bring them back.
   const held = kind === "move" ? tasks.find((task) => memberWait(view, task, now)) : undefined;
-  const message = held ? heldText(view, held) : "";
-  // the time that the tasks have to stop, and for which they stand still, begins when they may
+  const message = held ? describeMemberWait(view, held) : "";
+  // The stop timeout and the downtime count from when the tasks are allowed to stop.
   const changed = { ...operation, message, phaseSince: now, stoppedAt: now };
   const noted =
     message === operation.message ? [] : [write([OPERATIONS.put(changed, operation.meta?.version)])];
@@ -100,7 +101,9 @@ export function stop({ view, operation, now }: OperationTurn): OperationProgress
   return { failure: "its tasks did not stop within 15 minutes; the data is unchanged" };
 }
 
-/** For a task that has not reported its end. A promotion waits for a lease that is about to expire. */
+/**
+ * Whether a task that has not reported its exit may be assumed stopped. A promotion waits for a lease that is about to expire.
+ */
 function countsAsStopped(
   view: StoreView,
   { id, lastCopy }: Operation,
@@ -125,13 +128,13 @@ function awaitNode(
   return now < wakeAt ? { wakeAt } : { failure };
 }
 
-function heldText(view: StoreView, member: TaskRecord): string {
+function describeMemberWait(view: StoreView, member: TaskRecord): string {
   const service = view.service(member.serviceId);
   const wait = service && memberWaits(view, service).find(({ task }) => task === member);
   return wait?.text ?? "waiting for a member that has only just started";
 }
 
-/** Records the new place of the volumes. */
+/** Records the volumes' new location. */
 export function switchOver({ view, operation, now }: OperationTurn): OperationProgress {
   const node = view.node(operation.toNodeId);
   const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
@@ -139,12 +142,12 @@ export function switchOver({ view, operation, now }: OperationTurn): OperationPr
     copiesOf(name).some((copy) => copy.nodeId === node?.id && copy.settled && copy.createdAt === toCreatedAt);
   const volumes = operation.volumes.filter(({ name }) => !isFolder(name));
   const rest = volumes.filter((volume) => !isSwitched(volume));
-  const ofFolders = node && rest.length === 0 ? switchFolders(view, operation, node) : [];
-  if (ofFolders.length > 0) return { actions: ofFolders };
+  const directoryActions = node && rest.length === 0 ? switchFolders(view, operation, node) : [];
+  if (directoryActions.length > 0) return { actions: directoryActions };
   if (rest.length === 0) return {};
   const isReported = ({ name, toCreatedAt }: OperationVolume) =>
     node && (createdOn(node, name) === toCreatedAt || hasUnreportedVolumes(node));
-  // the volumes of one operation stay together
+  // Once one volume has switched, the rest must follow, so that they stay on one node.
   const hasBegun = rest.length < volumes.length;
   if (!node || (!hasBegun && isDown(node))) return awaitNode(view, operation, operation.toNodeId, now);
   if (!hasBegun && !rest.every(isReported)) {
@@ -167,7 +170,7 @@ export function switchOver({ view, operation, now }: OperationTurn): OperationPr
   return { actions };
 }
 
-/** Sees the tasks start on the new node. */
+/** Waits until the tasks are ready on the new node. */
 export function awaitStart({ view, operation, now }: OperationTurn): OperationProgress {
   const { toNodeId, phaseSince } = operation;
   if (isDown(view.node(toNodeId)))
@@ -202,7 +205,7 @@ function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[
   const waiting = [TaskState.TASK_STATE_NEW, TaskState.TASK_STATE_PENDING].flatMap((state) =>
     view.recordsInState(state),
   );
-  // another replica, or a task with a further volume, waits for a restore of its own
+  // Ignore tasks that need another lost volume, which has its own restore.
   const lost = allHoldings(view).filter((each) => isLost(view, each));
   const awaitsOther = (task: TaskRecord) => {
     const service = view.service(task.serviceId);

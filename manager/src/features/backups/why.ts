@@ -9,13 +9,16 @@ import type { Holding } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";
 import { failures } from "./problems.ts";
 
-/** Of the volumes that `isMeant` accepts: moves and restores under way, failed backups, and the backups of those that are lost. */
+/**
+ * Causes for `creel why` on the matching volumes: moves and restores in progress, restore advice for lost data, and failed
+ * backups.
+ */
 export function volumeCauses(
   view: StoreView,
-  isMeant: (holding: Holding | undefined) => boolean,
+  matches: (holding: Holding | undefined) => boolean,
 ): WhyCause[] {
   if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size + view.of(LOG_STREAMS).size === 0) return [];
-  const holdings = allHoldings(view).filter(isMeant);
+  const holdings = allHoldings(view).filter(matches);
   const operations = new Set(holdings.flatMap(({ name }) => replacementOf(view, name) ?? []));
   const lost = holdings.filter(
     ({ name, state }) => state !== "present" && state !== "unknown" && !replacementOf(view, name),
@@ -32,7 +35,7 @@ export function volumeCauses(
         : [];
     }),
     ...[...failures(view), ...streamProblems(view)]
-      .filter(({ holding }) => isMeant(holding))
+      .filter(({ holding }) => matches(holding))
       .map(({ at, text }) => newCause("backup-failed", at, text)),
   ];
 }

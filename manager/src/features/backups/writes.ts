@@ -12,7 +12,7 @@ import { checkRestore } from "./restore.ts";
 import { checkSchedules, requireConfig } from "./settings.ts";
 import { checkUndo } from "./undo.ts";
 
-/** What `VolumeAdmin` may store, which runs on any manager. */
+/** The leader's validation of the writes that `VolumeAdmin` proposes from any manager. */
 export const BACKUP_WRITES: WriteCheck[] = [
   writable(BACKUP_CONFIGS, (next, stored, { view, clock }) => {
     if (next.repository && !isDeepStrictEqual(next.repository, stored?.repository)) {
@@ -28,7 +28,7 @@ export const BACKUP_WRITES: WriteCheck[] = [
   }),
   writable(OPERATIONS, (next, stored, { view, clock }) => {
     const isNew = next.phase === Phase.PHASE_WAITING;
-    // another request has taken the number
+    // A concurrent request took this id.
     if (isNew && stored) throw new CreelError("out_of_sequence");
     if (stored && next.phase === Phase.PHASE_FAILED) return checkCancel(stored);
     if (!isNew) throw invalid("a request can only start or cancel an operation");
@@ -45,9 +45,9 @@ function checkReplacement(view: StoreView, operation: Operation, now: Millis): v
   if (!volumes[0]) throw invalid(`a ${kind} needs a volume`);
   for (const { name } of volumes) requireIdle(view, name);
   if (kind === "move") {
-    const due = moveOf(view, volumes[0].name, { from: fromNodeId, toNodeId }, now);
-    // the volumes have changed since the other manager looked, which then looks again
-    if (!isDeepStrictEqual(sourcesOf(due), sourcesOf(operation))) throw new CreelError("out_of_sequence");
+    const expected = moveOf(view, volumes[0].name, { from: fromNodeId, toNodeId }, now);
+    // The volumes changed after the proposing manager read them. This error makes it retry.
+    if (!isDeepStrictEqual(sourcesOf(expected), sourcesOf(operation))) throw new CreelError("out_of_sequence");
   } else if (snapshot) checkRestore(view, operation, snapshot, now);
   else checkUndo(view, operation);
 }
