@@ -1,3 +1,5 @@
+// User-facing descriptions of connectivity problems, with advice.
+
 import { isIPv4 } from "node:net";
 import type { WhyCause } from "@creel/shared";
 import { PING_ADVICE, ufwNodeRules } from "@creel/shared/firewall";
@@ -25,16 +27,16 @@ const INBOUND_SYMPTOMS: SymptomKind[] = [
 
 const portOf = (address: string): number => Number(address.split(":").at(-1));
 
-/** What is wrong with a node that is only half there, and what others see of one that the leader has lost. */
+/** Explains why a node is only partly reachable, or how its peers see a node that the leader marked down. */
 export function troubleCauses(view: StoreView, node: Node): WhyCause[] {
-  const trouble = view.of(NODE_TROUBLES).get(node.id);
-  if (!trouble) return [];
+  const problem = view.of(NODE_TROUBLES).get(node.id);
+  if (!problem) return [];
   const isShown = ({ kind }: Symptom): boolean => {
     if (kind === SymptomKind.SYMPTOM_CUT_OFF) return !isReady(node);
-    return trouble.confirmed || (kind === SymptomKind.SYMPTOM_ENGINE && !isReady(node));
+    return problem.confirmed || (kind === SymptomKind.SYMPTOM_ENGINE && !isReady(node));
   };
-  const texts = trouble.symptoms.filter(isShown).map((symptom) => symptomText(view, node, symptom));
-  return [...unmanagedText(view, node), ...texts].map((text) => newCause("half-there", trouble.since, text));
+  const texts = problem.symptoms.filter(isShown).map((symptom) => symptomText(view, node, symptom));
+  return [...unmanagedText(view, node), ...texts].map((text) => newCause("half-there", problem.since, text));
 }
 
 function unmanagedText(view: StoreView, node: Node): string[] {
@@ -106,8 +108,8 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds, seconds = 0 }
 
 /** How to open a node's ports. It names all of them, because a closed port is only detected once it is in use. */
 export function openPortsAdvice(view: StoreView, node: Node): string[] {
-  const trouble = view.of(NODE_TROUBLES).get(node.id);
-  if (!trouble?.confirmed || !trouble.symptoms.some(({ kind }) => INBOUND_SYMPTOMS.includes(kind))) return [];
+  const problem = view.of(NODE_TROUBLES).get(node.id);
+  if (!problem?.confirmed || !problem.symptoms.some(({ kind }) => INBOUND_SYMPTOMS.includes(kind))) return [];
   const name = hostnameOf(node);
   const overlayPort = view.cluster().dataPathPort || DEFAULT_DATA_PATH_PORT;
   const tcp = [nodeAddress(node), proxyAddress(nodeAddress(node))].map(portOf);
@@ -128,7 +130,10 @@ function offsetText(seconds: number): string {
   return `${amount < 120 ? `${amount} s` : `${Math.round(amount / 60)} minutes`} ${seconds > 0 ? "ahead of" : "behind"}`;
 }
 
-/** Raft may not miss a manager with a closed port while its old connections last, but it could not take part in an election. */
+/**
+ * Warns if one more failure would lose quorum. A manager with a closed port counts as unhealthy: its existing Raft connections
+ * may still work, but it could not take part in an election.
+ */
 export function quorumWarning(view: StoreView, node: Node): string[] {
   const { SYMPTOM_CLUSTER_PORT_IN, SYMPTOM_CLUSTER_PORT_OUT, SYMPTOM_RAFT } = SymptomKind;
   const kinds: SymptomKind[] = [SYMPTOM_CLUSTER_PORT_IN, SYMPTOM_CLUSTER_PORT_OUT, SYMPTOM_RAFT];

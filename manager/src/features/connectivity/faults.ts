@@ -1,4 +1,4 @@
-// From the nodes' reports to faults, and from faults to the nodes that are to blame.
+// Derives failures from the nodes' probe reports, attributes them to nodes, and finds a better-connected leader.
 
 import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -9,7 +9,7 @@ import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { claimsOf } from "../sites/claims.ts";
 import type { Report, Survey } from "./survey.ts";
 
-/** Something that has failed once: a path to `nodeId` from `peerId`, or without a peer the node itself. */
+/** One failed probe from `peerId` to `nodeId` or, without a peer, a failure of the node itself. */
 export interface Fault {
   kind: SymptomKind;
   nodeId: string;
@@ -18,12 +18,12 @@ export interface Fault {
   seconds?: number | undefined;
 }
 
-/** More than a report can be under way. */
+/** Larger than any offset that a report's transit time could explain. */
 const MAX_CLOCK_OFFSET_MS = 30_000;
-/** Managers adapt to shorter stalls without a word. */
+/** Managers adapt to shorter stalls without reporting them. */
 const REPORTED_STALL_MS = 1_500;
 
-/** The same fault as the node at the other end of the path has it. */
+/** The same symptom as seen from the other end of the connection. */
 const REVERSED: Partial<Record<SymptomKind, SymptomKind>> = {
   [SymptomKind.SYMPTOM_CLUSTER_PORT_IN]: SymptomKind.SYMPTOM_CLUSTER_PORT_OUT,
   [SymptomKind.SYMPTOM_PROXY_PORT_IN]: SymptomKind.SYMPTOM_PROXY_PORT_OUT,
@@ -34,24 +34,24 @@ export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderI
   const from = (peerId: string, kind: SymptomKind, nodeIds: string[]) =>
     nodeIds.map((nodeId): Fault => ({ kind, nodeId, peerId }));
   // behind NAT, a node need not reach its own address
-  const unanswered = silent.filter((id) => id !== leaderId);
-  // the kernel accepts connections for a process that does not get to run
+  const unresponsive = silent.filter((id) => id !== leaderId);
+  // An open port without a response indicates CPU starvation: the kernel still accepts connections.
   const isOpen = (id: string): boolean =>
     reports.some(({ connected }) => connected.includes(id)) &&
     !reports.some(({ unconnected }) => unconnected.includes(id));
-  const isLeaderStarved = unanswered.length > 0 && reports.length === 0 && silent.includes(leaderId);
+  const isLeaderStarved = unresponsive.length > 0 && reports.length === 0 && silent.includes(leaderId);
   const tunnels = new Map(reports.map(({ nodeId, encrypted }) => [nodeId, encrypted]));
-  // a node accepts nothing from one that has no container on its encrypted networks
-  const knowing = (nodeId: string, ids: string[]) => ids.filter((id) => tunnels.get(id)?.includes(nodeId));
+  // A blocked tunnel counts only if the peer also knows of a shared encrypted network. Otherwise it drops packets by design.
+  const mutualTunnelPeers = (nodeId: string, ids: string[]) => ids.filter((id) => tunnels.get(id)?.includes(nodeId));
   return [
-    ...(isLeaderStarved ? [leaderId] : unanswered.filter(isOpen)).map((nodeId) => ({
+    ...(isLeaderStarved ? [leaderId] : unresponsive.filter(isOpen)).map((nodeId) => ({
       kind: SymptomKind.SYMPTOM_STARVED,
       nodeId,
     })),
     ...from(
       leaderId,
       SymptomKind.SYMPTOM_CLUSTER_PORT_IN,
-      isLeaderStarved ? [] : unanswered.filter((id) => !isOpen(id)),
+      isLeaderStarved ? [] : unresponsive.filter((id) => !isOpen(id)),
     ),
     ...reports.flatMap(({ nodeId, clockOffsetMs = 0 }) =>
       nodeId !== leaderId && Math.abs(clockOffsetMs) >= MAX_CLOCK_OFFSET_MS
@@ -67,7 +67,7 @@ export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderI
       ...from(nodeId, SymptomKind.SYMPTOM_OVERLAY, report.overlayBlocked),
       ...from(nodeId, SymptomKind.SYMPTOM_LARGE_PACKETS, report.largeLost),
       ...from(nodeId, SymptomKind.SYMPTOM_PINGS, report.pingsLost),
-      ...from(nodeId, SymptomKind.SYMPTOM_ENCRYPTED, knowing(nodeId, report.encryptedBlocked)),
+      ...from(nodeId, SymptomKind.SYMPTOM_ENCRYPTED, mutualTunnelPeers(nodeId, report.encryptedBlocked)),
       ...(report.lacksEngine ? [{ kind: SymptomKind.SYMPTOM_ENGINE, nodeId }] : []),
       ...from(nodeId, SymptomKind.SYMPTOM_CLUSTER_PORT_IN, report.unconnected),
       ...from(nodeId, SymptomKind.SYMPTOM_PROXY_PORT_IN, hasRoutes ? report.proxyBlocked : []),
@@ -75,7 +75,7 @@ export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderI
   ];
 }
 
-/** Nodes whose part in the Raft group is not what their role asks for. `earlierCommit`: what every member should have by now. */
+/** Nodes whose Raft membership does not match their role, or that have not replicated up to `earlierCommit`. */
 export function raftFaults(view: StoreView, raft: RaftStatus, earlierCommit: number): Fault[] {
   const keepsUp = (raftId: number) =>
     raftId === raft.id ||
@@ -95,14 +95,14 @@ export function stallFaults(view: StoreView, stalls: ReturnType<RaftServer["stal
   return stalls.flatMap(({ id, diskMs, cpuMs }): Fault[] => {
     const nodeId = view.nodeOfMember(id)?.id;
     if (!nodeId || Math.max(diskMs, cpuMs) < REPORTED_STALL_MS) return [];
-    // Each delays the other too. A starved process measures long writes, and a few small files are synced on the main thread.
+    // Disk and CPU stalls inflate each other: a starved process measures slow writes, and a few fsyncs block the main thread.
     return 2 * diskMs >= cpuMs && diskMs >= REPORTED_STALL_MS
       ? [{ kind: SymptomKind.SYMPTOM_SLOW_DISK, nodeId, seconds: Math.round(diskMs / 1000) }]
       : [{ kind: SymptomKind.SYMPTOM_STARVED, nodeId }];
   });
 }
 
-/** A manager without any trouble, by its Raft id, if the leader is slow or has a wrong clock. */
+/** The Raft id of a manager without problems, if the leader is slow or has a wrong clock. */
 export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: string): number | undefined {
   const troubles = view.of(NODE_TROUBLES);
   const own = troubles.get(leaderId);
@@ -113,7 +113,7 @@ export function healthierLeader(view: StoreView, raft: RaftStatus, leaderId: str
   });
 }
 
-/** Nodes that the leader has lost, with each node that still connects to them; and those that it loses for their engine. */
+/** Nodes that have lost the leader but still accept connections from peers, and nodes whose engine does not respond. */
 export function cutOffNodes(view: StoreView, { reports, silent }: Survey): Fault[] {
   const lackingEngine = reports.flatMap(({ nodeId, lacksEngine }) => (lacksEngine ? nodeId : []));
   return [
@@ -127,38 +127,38 @@ export function cutOffNodes(view: StoreView, { reports, silent }: Survey): Fault
 }
 
 /**
- * Gives each fault to one end of its path, so that few nodes explain all: first the node with most faulty paths. Of equals,
- * `preference` decides, and then which one could not be reached.
+ * Attributes each failure to one end of its connection, so that few nodes explain all failures. Greedily picks the node with
+ * the most failing peers. Ties go to the higher `preference`, then to the node that was unreachable.
  */
 export function blame<F extends Fault>(
-  faults: F[],
+  failures: F[],
   preference: (nodeId: string) => number,
 ): Map<string, F[]> {
   const blamed = new Map<string, F[]>();
-  for (let rest = faults; rest.length > 0; ) {
+  for (let rest = failures; rest.length > 0; ) {
     const [culprit = ""] = suspects(rest, preference);
     const isOwn = ({ nodeId, peerId }: Fault) => nodeId === culprit || peerId === culprit;
-    const turned = (fault: F): F =>
-      fault.nodeId === culprit
-        ? fault
+    const fromCulpritSide = (failure: F): F =>
+      failure.nodeId === culprit
+        ? failure
         : {
-            ...fault,
-            kind: REVERSED[fault.kind] ?? fault.kind,
+            ...failure,
+            kind: REVERSED[failure.kind] ?? failure.kind,
             nodeId: culprit,
-            peerId: fault.nodeId,
-            ...(fault.seconds && { seconds: -fault.seconds }),
+            peerId: failure.nodeId,
+            ...(failure.seconds && { seconds: -failure.seconds }),
           };
-    blamed.set(culprit, rest.filter(isOwn).map(turned));
-    rest = rest.filter((fault) => !isOwn(fault));
+    blamed.set(culprit, rest.filter(isOwn).map(fromCulpritSide));
+    rest = rest.filter((failure) => !isOwn(failure));
   }
   return blamed;
 }
 
-function suspects(faults: Fault[], preference: (nodeId: string) => number): string[] {
+function suspects(failures: Fault[], preference: (nodeId: string) => number): string[] {
   const peers = new Map<string, Set<string>>();
   const unreached = new Set<string>();
   const add = (id: string, peerId: string) => peers.set(id, (peers.get(id) ?? new Set<string>()).add(peerId));
-  for (const { kind, nodeId, peerId } of faults) {
+  for (const { kind, nodeId, peerId } of failures) {
     add(nodeId, peerId ?? nodeId);
     if (peerId !== undefined) add(peerId, nodeId);
     if (REVERSED[kind] !== undefined) unreached.add(nodeId);
@@ -174,10 +174,7 @@ function suspects(faults: Fault[], preference: (nodeId: string) => number): stri
     .map(([id]) => id);
 }
 
-/**
- * A manager that should lead instead, by its Raft id: the leader has no connection to or from a node that runs, and this manager has
- * all of them.
- */
+/** The Raft id of a fully connected manager, if the leader has a broken connection to or from a running node. */
 export function betterLeader(
   view: StoreView,
   reports: Report[],

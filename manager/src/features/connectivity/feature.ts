@@ -10,16 +10,19 @@ import { PathController } from "./controller.ts";
 import { openPortsAdvice, quorumWarning, troubleCauses } from "./describe.ts";
 import { tryPaths } from "./try.ts";
 
-/** The network paths between the nodes. */
+/** Monitors network connectivity between the nodes. */
 export const paths = {
   controllers: ({ peers, raft }) => ({ paths: new PathController(peers, raft) }),
   nodeCauses: troubleCauses,
-  firstFindings: halfThereFindings,
+  firstFindings: partialReachabilityProblems,
   serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),
 } satisfies ManagerFeature;
 
-/** Nodes that are ready, but only half there. The id is that of a node that is down: one turning into the other is no new alert. */
-function halfThereFindings({ view }: Facts): Finding[] {
+/**
+ * Ready but partly reachable nodes. Shares its id with the node-down problem, so that a change between the two raises no new
+ * alert.
+ */
+function partialReachabilityProblems({ view }: Facts): Finding[] {
   return view
     .of(NODE_TROUBLES)
     .list()

@@ -1,4 +1,4 @@
-// Tells a machine that has failed from one that has only lost its creeld, or its connection to the leader.
+// Distinguishes a failed machine from one that has only lost its creeld or its connection to the leader.
 import type { Millis } from "@creel/shared";
 import { NodeTrouble } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -8,17 +8,17 @@ import type { Survey } from "./survey.ts";
 
 /** Adds to the records whether each lost node responds to pings. `view` is from the start of the survey, at time `at`. */
 export function withReachability(
-  troubles: NodeTrouble[],
+  problems: NodeTrouble[],
   view: StoreView,
   survey: Survey,
   at: Millis,
 ): NodeTrouble[] {
-  const byId = new Map(troubles.map((trouble) => [trouble.id, trouble]));
+  const byId = new Map(problems.map((problem) => [problem.id, problem]));
   for (const node of view.nodes()) {
     const result = pingResult(view, node, survey);
     if (result === undefined) continue;
-    const trouble = byId.get(node.id) ?? NodeTrouble.fromPartial({ id: node.id, since: at });
-    byId.set(node.id, { ...trouble, answersPings: result, testedStatus: node.status?.since });
+    const problem = byId.get(node.id) ?? NodeTrouble.fromPartial({ id: node.id, since: at });
+    byId.set(node.id, { ...problem, answersPings: result, testedStatus: node.status?.since });
   }
   return [...byId.values()];
 }

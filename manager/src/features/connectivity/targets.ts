@@ -22,7 +22,10 @@ export class ProbeTargets {
     for (const toId of toIds) this.#failures.set(`${fromId} ${toId}`, this.#round);
   }
 
-  /** Paths from and to managers decide who leads, and those to lost nodes explain the loss: these are tested in every round. */
+  /**
+   * Connections to and from managers affect leadership, and those to down nodes explain outages, so both are tested in every
+   * round.
+   */
   of(from: Node, others: Node[]): Node[] {
     if (from.manager) return others;
     const hasTurn = (index: number): boolean => (index + this.#round * PER_ROUND) % others.length < PER_ROUND;

@@ -1,3 +1,5 @@
+// The on-demand connectivity test of `creel doctor --cluster`.
+
 import {
   type Clock,
   createPromiseClient,
@@ -24,10 +26,9 @@ import type { StoreView } from "../../state/store/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
 const TIMEOUT_MS = 15_000;
-/** Nodes that try their paths at the same time. */
-const AT_ONCE = 32;
+const CONCURRENCY = 32;
 
-/** Has each node try its paths to the others that are not down. */
+/** Probes connectivity between all nodes that are not down. */
 export async function tryPaths(
   view: StoreView,
   identity: IdentitySource,
@@ -39,11 +40,11 @@ export async function tryPaths(
   );
   const port = view.cluster().dataPathPort || 4789;
   const isEncrypted = view.ingressNetwork()?.encrypted;
-  const turns = new Semaphore(AT_ONCE);
+  const semaphore = new Semaphore(CONCURRENCY);
 
   const replies = new Map<string, TryPathsReply>();
 
-  async function ask(node: Node): Promise<Partial<NodeCheck>> {
+  async function probeFrom(node: Node): Promise<Partial<NodeCheck>> {
     const addr = nodeAddress(node);
     if (!up.includes(node)) return { Error: "it is down" };
     if (!(await isReachable(addr, CONNECT_TIMEOUT_MS)))
@@ -53,13 +54,13 @@ export async function tryPaths(
       const calls = createPromiseClient<NodePathsServer>(client, NodePathsService, addr, TIMEOUT_MS);
       const reply = await calls.try({ addrs: up.filter((other) => other !== node).map(nodeAddress) });
       if (reply.engineError !== undefined) return { Error: reply.engineError };
-      const asked = clock.now();
+      const requestedAt = clock.now();
       const { now } = await calls.clock({});
       replies.set(node.id, reply);
       return {
         BehindNAT: reply.behindNat,
         Addresses: reply.addresses,
-        ClockOffsetMs: Math.round(now - Math.min(Math.max(now, asked), clock.now())),
+        ClockOffsetMs: Math.round(now - Math.min(Math.max(now, requestedAt), clock.now())),
       };
     } catch (error) {
       const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
@@ -76,7 +77,7 @@ export async function tryPaths(
     SeenFrom: node.status?.addr ?? "",
     BehindNAT: false,
     Paths: [],
-    ...(await turns.run(() => ask(node))),
+    ...(await semaphore.run(() => probeFrom(node))),
   });
   const checks = await Promise.all(nodes.map(check));
   return checks.map((each) => {
@@ -87,7 +88,7 @@ export async function tryPaths(
   });
 }
 
-/** The path between two nodes, by the replies of both. */
+/** Combines the replies of two nodes into the result for one direction. */
 function pathCheck(
   [from, { overlay, encrypted, unreachable, proxyBlocked }]: [Node, TryPathsReply],
   [to, other]: [Node, TryPathsReply | undefined],
@@ -108,7 +109,7 @@ function pathCheck(
 }
 
 function pathTo(node: Node, paths: OverlayPath[] = []): OverlayPath | undefined {
-  // a former node at the same address does not answer
+  // Take the best result: a former node with the same address never responds.
   return paths
     .filter(({ dataPathAddr }) => dataPathAddr === node.dataPathAddr)
     .sort((a, b) => b.passed - a.passed)[0];
