@@ -1,4 +1,4 @@
-// Answers the REST API's questions about Docker.
+// Serves the REST API's Docker requests: conflict checks, project inspection and migration plans.
 
 import { CreelError, invalid } from "@creel/shared";
 import type { DockerProject } from "@creel/shared/api/docker";
@@ -34,12 +34,12 @@ import { keepsSite } from "./plan/traffic.ts";
 /** The plans of a migration's stacks, with their texts. */
 export interface PlannedMigration {
   drafts: Draft[];
-  /** What is connected to the first stack, whether or not it migrates too. */
+  /** Projects connected to the first stack, whether or not they migrate too. */
   connected: ConnectedProject[];
 }
 
 /** A stack that is to take over a project. */
-interface Wanted {
+interface StackMigrationRequest {
   stack: string;
   content: StackContent;
   source: FromDocker;
@@ -47,7 +47,6 @@ interface Wanted {
 
 type Source = Pick<FromDocker, "project" | "nodeId">;
 
-/** The feature's object on each manager. */
 export class DockerAdmin {
   readonly #parts: ManagerParts;
 
@@ -63,7 +62,7 @@ export class DockerAdmin {
     return this.#parts.replica.view();
   }
 
-  /** For a plain deployment. Throws if it would be the second writer of a database. */
+  /** Checks an ordinary deployment for conflicts with Docker. Throws if it would add a second writer to a database. */
   async check(stack: string, given: ServiceSpec[]): Promise<DockerNotices> {
     const specs = given.map((spec) => withDiscovery(spec, originOf(this.#view, stack)));
     const query = guardQuery(this.#view, stack, specs);
@@ -94,7 +93,7 @@ export class DockerAdmin {
     return { Replicas, Procedure, Migrated };
   }
 
-  async planMigration(wanted: Wanted[], checksSites: boolean): Promise<PlannedMigration> {
+  async planMigration(wanted: StackMigrationRequest[], checksSites: boolean): Promise<PlannedMigration> {
     const { peers, clock } = this.#parts;
     const drafts = await this.#drafts(wanted);
     for (const draft of drafts.map((each) => planMigration(each)))
@@ -119,18 +118,18 @@ export class DockerAdmin {
   async planReturn(
     stack: string,
     given: Source,
-    o: { withConnected: boolean; checksSites: boolean },
+    options: { withConnected: boolean; checksSites: boolean },
   ): Promise<PlannedMigration> {
     const first = this.#deployed(stack, given);
     if (first.content.services.length === 0)
       throw invalid(`stack ${stack} is not deployed: to take its data to Docker, first run creel up`);
     const companions = companionsOf(this.#view, stack);
-    const others = o.withConnected
+    const others = options.withConnected
       ? companions.map((each) => this.#deployed(each, { project: "", nodeId: "" }))
       : [];
     const drafts = (await this.#drafts([first, ...others])).map((each) => planReturn(each));
     planGroup(drafts);
-    const sites = (o.checksSites && originOf(this.#view, stack)?.sites) || [];
+    const sites = (options.checksSites && originOf(this.#view, stack)?.sites) || [];
     for (const [nodeId, known] of Map.groupBy(sites, (site) => site.nodeId))
       await this.#planSites(drafts, nodeId, { known });
     return {
@@ -139,7 +138,7 @@ export class DockerAdmin {
     };
   }
 
-  /** Adds the sites that work now. */
+  /** Records the sites that currently work, so that they can be checked after the migration. */
   async #planSites(drafts: Draft[], nodeId: string, search: Partial<SiteSearch>): Promise<void> {
     if (!drafts[0]?.surveys.byNode.has(nodeId)) return;
     const value = SiteSearch.fromPartial(search);
@@ -148,8 +147,8 @@ export class DockerAdmin {
       for (const { plan } of drafts) plan.sites.push({ ...site, nodeId });
   }
 
-  /** The project and node default to those that the stack has come from. */
-  #deployed(stack: string, given: Source): Wanted {
+  /** Describes a deployed stack. The project and node default to the ones it was migrated from. */
+  #deployed(stack: string, given: Source): StackMigrationRequest {
     const view = this.#view;
     const deployed = contentOf(view, deploymentsOf(view, stack).at(-1)?.content ?? "").services;
     const services = view
@@ -215,7 +214,7 @@ export class DockerAdmin {
     return node;
   }
 
-  async #drafts(all: Wanted[]): Promise<Draft[]> {
+  async #drafts(all: StackMigrationRequest[]): Promise<Draft[]> {
     const drafts: Draft[] = [];
     for (const wanted of all) {
       const others = all.filter((each) => each !== wanted);
@@ -225,7 +224,7 @@ export class DockerAdmin {
     return drafts;
   }
 
-  async #draft({ stack, content, source }: Wanted): Promise<Draft> {
+  async #draft({ stack, content, source }: StackMigrationRequest): Promise<Draft> {
     checkNotMigrating(this.#view, stack);
     const specs = content.services.map(({ spec }) => spec);
     const volumes = [

@@ -1,4 +1,4 @@
-// The certificates that a project's own reverse proxy serves.
+// Imports the TLS certificates that a project's own reverse proxy serves.
 
 import { backoff, type Millis } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
@@ -19,10 +19,10 @@ import { askDocker } from "./nodes.ts";
 import type { Draft } from "./plan/draft.ts";
 
 const TIMEOUT_MS = 120_000;
-/** The proxy may still be starting or ordering at first. Later, it only renews. */
-const LOOK_AGAIN_MS = { first: 2_000, longest: 3_600_000 };
+/** Poll often at first, while the proxy may be starting or ordering certificates. Later it only renews them. */
+const POLL_INTERVAL_MS = { first: 2_000, longest: 3_600_000 };
 
-/** By host, those that are valid and whose key was found. */
+/** The valid certificates whose private key was found, by host. */
 export async function servedCertificates(
   peers: NodeConnector,
   view: StoreView,
@@ -32,14 +32,14 @@ export async function servedCertificates(
   const found = new Map<string, SignedCertificate>();
   for (const [nodeId, value] of Object.entries(byNode)) {
     const node = view.node(nodeId);
-    const answer =
+    const response =
       node && (await askDocker(peers, node, { $case: "findCertificates", value }, { timeoutMs: TIMEOUT_MS }));
     for (const host of value.hosts) {
       try {
-        const signed = parseCertificate(answer?.certificates[host] ?? "", host);
+        const signed = parseCertificate(response?.certificates[host] ?? "", host);
         if (signed.notAfter > (found.get(host)?.notAfter ?? now)) found.set(host, signed);
       } catch {
-        // none, or a default certificate for another name; the plan says that the host has none
+        // No certificate, or a default one for another name. The plan reports the host as having none.
       }
     }
   }
@@ -51,13 +51,13 @@ export async function servedCertificates(
  * migrated hosts, and serves them once it gets the port.
  */
 export function adoptCertificates(peers: NodeConnector): Controller {
-  let looks = 0;
+  let polls = 0;
   return {
     concerns(changes) {
       const isDue =
         routesChanged(changes) ||
         changes.services.values().some(({ after }) => publishes(after?.spec, HTTPS_PORT));
-      if (isDue) looks = 0;
+      if (isDue) polls = 0;
       return isDue;
     },
     async run({ view, propose, clock }) {
@@ -77,12 +77,15 @@ export function adoptCertificates(peers: NodeConnector): Controller {
           : {};
       const writes = certificateWrites(await servedCertificates(peers, view(), search, clock.now()), view());
       if (writes.length > 0) await propose([write(writes)]);
-      return clock.now() + backoff(LOOK_AGAIN_MS.first, LOOK_AGAIN_MS.longest, ++looks);
+      return clock.now() + backoff(POLL_INTERVAL_MS.first, POLL_INTERVAL_MS.longest, ++polls);
     },
   };
 }
 
-/** They are stored as those of another CA, so ACME replaces them as soon as it can. They never replace one that Creel has ordered. */
+/**
+ * Imported certificates count as another CA's, so ACME replaces them as soon as it can. They never overwrite one that Creel
+ * ordered.
+ */
 export function certificateWrites(found: Map<string, SignedCertificate>, view: StoreView): ObjectWrite[] {
   return [...found].flatMap(([id, signed]) => {
     const stored = view.of(ACME_CERTIFICATES).get(id);
@@ -91,7 +94,7 @@ export function certificateWrites(found: Map<string, SignedCertificate>, view: S
   });
 }
 
-/** Says for each host which certificate it will have. */
+/** Adds each host's certificate, or the risk of having none, to the plan. */
 export function planCertificates(
   { view, plan, lines, risks, specs }: Draft,
   found: Map<string, SignedCertificate>,

@@ -20,7 +20,7 @@ import { MIGRATION } from "./migration/steps.ts";
 import { originOf, withDiscovery } from "./plan/discovery.ts";
 import { secondWriterFindings, watchSecondWriters } from "./second-writers.ts";
 
-function fitted(content: StackContent, plan: MigrationPlan | undefined): StackContent {
+function applyDiscovery(content: StackContent, plan: MigrationPlan | undefined): StackContent {
   return {
     ...content,
     services: content.services.map((each) => ({ ...each, spec: withDiscovery(each.spec, plan) })),
@@ -36,10 +36,13 @@ function proposeDeployment({ stack, plan, deploy }: Migrate, context: RequestCon
       message: `stack ${stack} is being deployed: see creel stack history ${stack}`,
     });
   if (!deploy?.content) return { actions: [], id: "", warnings: [] };
-  return stacks.requests.deploy.propose({ ...deploy, content: fitted(deploy.content, plan) }, context);
+  return stacks.requests.deploy.propose({ ...deploy, content: applyDiscovery(deploy.content, plan) }, context);
 }
 
-/** Stores the procedure together with its deployments, which wait for it. Without deployments, it is the way back. */
+/**
+ * Stores the procedure together with its deployments, which wait for it. A request without a deployment migrates back to
+ * Docker.
+ */
 function migrate(request: Migrate, context: RequestContext): Proposal {
   const { stack, deploy } = request;
   const all = [request, ...request.connected].map((each) => ({
@@ -65,7 +68,9 @@ function migrate(request: Migrate, context: RequestContext): Proposal {
   return withWrites(proposal, [PROCEDURES.put(procedure, ABSENT)]);
 }
 
-/** Once a stack runs on Creel again without a migration, its volumes are no longer the outdated ones. */
+/**
+ * Deletes the "returned to Docker" record of a stack that was redeployed without a migration: its volumes are no longer stale.
+ */
 const forgetReturns: Loop = (view) => ({
   actions: view
     .of(DOCKER_ORIGINS)
@@ -90,10 +95,10 @@ function awaitsDocker(view: StoreView, stack: string): boolean {
   );
 }
 
-/** Living beside a dockerd, and migrating its projects. */
+/** Coexistence with dockerd, and migration of its projects. */
 export const docker = {
   requests: { migrate: { propose: migrate, needs: MIGRATING, retries: true } },
-  fitDeployment: (content, { stack }, view) => fitted(content, originOf(view, stack)),
+  fitDeployment: (content, { stack }, view) => applyDiscovery(content, originOf(view, stack)),
   holdDeployment: awaitsDocker,
   loops: ({ planning, checks }) =>
     planning

@@ -1,4 +1,4 @@
-// Keeps a plain deployment from colliding with what Docker has on the same machines.
+// Detects conflicts between an ordinary deployment and Docker's containers and data on the same nodes.
 
 import { CreelError } from "@creel/shared";
 import type {
@@ -18,14 +18,13 @@ import { isDown, type StoreView } from "../../state/store/mod.ts";
 import { isSystemPath } from "../backups/folders.ts";
 import type { Surveys } from "./nodes.ts";
 
-/** What a deployment should know of Docker. */
 export interface DockerNotices {
-  /** Data that the deployment would not have. On a terminal, `creel up` asks about it. */
+  /** Warnings about Docker's data that the deployment would not get. On a terminal, `creel up` prompts for confirmation. */
   data: string[];
   warnings: string[];
 }
 
-/** The paths of nodes in which a service may keep a database. */
+/** The host paths in which a service may keep a database. */
 export function writtenPaths(spec: ServiceSpec, mounts: Mount[] = spec.task.container.mounts): string[] {
   if (policyOf(spec).data.isSharedWithDocker) return [];
   return mounts
@@ -45,7 +44,7 @@ export function writerTexts(
   ];
 }
 
-/** `status` watches the mounts that a service has already, so an everyday deployment asks no node. */
+/** Only new mounts are checked, so routine deployments query no nodes. `creel status` monitors the existing ones. */
 function newMounts(view: StoreView, { name, task }: ServiceSpec): Mount[] {
   const deployed = view.serviceByName(name)?.spec.task.container.mounts ?? [];
   return task.container.mounts.filter(
@@ -107,7 +106,7 @@ export function judgeDeployment(
   return { data: [...data], warnings: [...warnings] };
 }
 
-/** For a service that mounts the socket of a real dockerd. */
+/** The warning for a service that mounts dockerd's socket. */
 export function socketText(service: string, path: string, node: string): string {
   return `${service} mounts ${path}, which on ${node} is Docker's engine and shows none of Creel's containers. For Creel's API, replace the mount with use_api_socket: true`;
 }

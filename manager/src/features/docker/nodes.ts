@@ -1,4 +1,4 @@
-// Asks the nodes about the dockerd that runs beside them.
+// Queries the dockerd on each node.
 import { invalid, messageOf } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import {
@@ -13,18 +13,17 @@ import type { NodeConnector } from "@creel/shared/tls";
 import { isDown } from "../../state/store/mod.ts";
 import { doStep, type StepOptions } from "../backups/steps.ts";
 
-/** Details include the sizes of volumes. */
+/** A detailed survey measures volume sizes, which is slow. */
 const TIMEOUT_MS = { quick: 15_000, details: 15 * 60_000 };
 
-/** What the nodes have answered. */
 export interface Surveys {
-  /** By the ids of the nodes that have Docker. */
+  /** Results by node id. Nodes without Docker are omitted. */
   byNode: Map<string, DockerSurvey>;
-  /** By the ids of the nodes that could not tell: why. */
+  /** Error messages by node id. */
   errors: Map<string, string>;
 }
 
-/** Has a node do a step with its Docker. */
+/** Runs one Docker step on a node, without retries. */
 export async function askDocker(
   peers: NodeConnector,
   node: Node,
@@ -44,7 +43,7 @@ export async function surveyNodes(
 ): Promise<Surveys> {
   const errors = new Map<string, string>();
   const options = { signal, timeoutMs: query.details ? TIMEOUT_MS.details : TIMEOUT_MS.quick };
-  const ask = async (node: Node): Promise<[string, DockerSurvey][]> => {
+  const surveyNode = async (node: Node): Promise<[string, DockerSurvey][]> => {
     try {
       if (isDown(node)) throw invalid("it is down");
       const { survey } = await askDocker(
@@ -59,6 +58,6 @@ export async function surveyNodes(
       return [];
     }
   };
-  const answers = await Promise.all(nodes.filter((node) => levelOf(node) >= MIGRATING.level).map(ask));
-  return { byNode: new Map(answers.flat()), errors };
+  const responses = await Promise.all(nodes.filter((node) => levelOf(node) >= MIGRATING.level).map(surveyNode));
+  return { byNode: new Map(responses.flat()), errors };
 }

@@ -13,12 +13,12 @@ import { occupiesNode, type StoreView, stackOf } from "../../state/store/mod.ts"
 import { writerTexts, writtenPaths } from "./guard.ts";
 import { surveyNodes } from "./nodes.ts";
 
-const EVERY_MS = 20_000;
+const POLL_INTERVAL_MS = 20_000;
 
 const watched = (view: StoreView): Service[] =>
   view.services().filter(({ spec }) => writtenPaths(spec).length > 0);
 
-/** Asks only the nodes whose tasks write to a bind mount. */
+/** Polls only the nodes whose tasks write to a bind mount. */
 export function watchSecondWriters(peers: NodeConnector): Controller {
   let isWatching = false;
   return {
@@ -28,7 +28,7 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
       isWatching = services.length > 0;
       const stored = view().of(SECOND_WRITERS);
       const found = new Map<string, SecondWriter>();
-      const look = async (service: Service): Promise<void> => {
+      const checkService = async (service: Service): Promise<void> => {
         const ids = new Set(
           view()
             .recordsOfService(service.id)
@@ -55,7 +55,7 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
               found.set(id, { id, meta: undefined, serviceId: service.id, nodeId, writer });
           }
       };
-      await Promise.all(services.map(look));
+      await Promise.all(services.map(checkService));
       const writes = [
         ...stored.list().flatMap(({ id }) => (found.has(id) ? [] : SECOND_WRITERS.remove(id))),
         ...[...found.values()]
@@ -63,7 +63,7 @@ export function watchSecondWriters(peers: NodeConnector): Controller {
           .map((each) => SECOND_WRITERS.put(each)),
       ];
       if (writes.length > 0) await propose([write(writes)]);
-      return isWatching ? clock.now() + EVERY_MS : undefined;
+      return isWatching ? clock.now() + POLL_INTERVAL_MS : undefined;
     },
   };
 }

@@ -8,7 +8,7 @@ import { surveyNodes } from "../nodes.ts";
 import { replicasIn } from "../plan/draft.ts";
 import { allEnded, inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
 
-/** Groups of service keys, in the order of their start. What the stack lacks, such as a reverse proxy, comes last. */
+/** Groups the service keys by start order. Services that are not in the stack, such as a reverse proxy, come last. */
 function stagesOf({ containers, services, order }: MigrationPlan): string[][] {
   const keys = new Set([...containers, ...services].map(({ service }) => service));
   const stages = Map.groupBy(keys, (key) =>
@@ -64,7 +64,7 @@ export async function stopDocker(turn: MigrationTurn, io: StepIo): Promise<Migra
   return {};
 }
 
-/** One that does not start holds up no other. */
+/** Starts Docker's containers in dependency order. A container that fails to start does not block the others. */
 export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { plan } = turn.data;
   const errors: string[] = [];

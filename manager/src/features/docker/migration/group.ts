@@ -17,7 +17,7 @@ export const dependenciesFirst: Order = ({ data }, { procedure }) =>
 export const dependentsFirst: Order = (stack, other) => dependenciesFirst(other, stack);
 const oneByOne: Order = (stack, other) => other.procedure.subject < stack.procedure.subject;
 
-/** For each stack, the turn as if it migrated alone. */
+/** Splits the turn into one per stack, as if each migrated alone. */
 export function stackTurns(turn: MigrationTurn): MigrationTurn[] {
   return stacksOf(turn.procedure.subject, turn.data).map(({ stack, plan, deploymentId }) => ({
     ...turn,
@@ -41,7 +41,7 @@ export function performEach(perform: Perform, waitsFor: Order = oneByOne): Perfo
   };
 }
 
-/** The result of a stack that is done is stored only once all are, or it would be stored in every round. */
+/** A finished stack's result is stored only when all stacks are done. Otherwise it would be stored again in every round. */
 export function advanceEach(advance: Advance): Advance {
   return (turn) => {
     const results = stackTurns(turn).map(advance);

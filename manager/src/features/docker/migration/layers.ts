@@ -1,4 +1,4 @@
-// The nodes hand over the containers' writable layers: see worker/src/docker/layers.ts.
+// Transfers the containers' writable layers. See worker/src/docker/layers.ts.
 
 import { messageOf } from "@creel/shared";
 import type { LayerStep, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
@@ -9,7 +9,7 @@ import { allEnded, inDocker } from "./work.ts";
 const containersOf = (data: Migration) =>
   [data, ...data.connected].flatMap(({ plan }) => plan.containers.filter(({ layer }) => layer));
 
-/** The step that does this with all layers. */
+/** A step that applies `action` to every container's layer. */
 export function layerStep(
   action: LayerStep["action"],
   applies: (data: Migration) => boolean = () => true,

@@ -1,13 +1,13 @@
-// Requests the sites that worked before a migration.
+// Checks that the sites that worked before a migration still respond.
 
 import { type MigratedSite, SiteSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { StepIo } from "../../procedures/procedure.ts";
 import { inDocker, type MigrationProgress, type MigrationTurn } from "./work.ts";
 
 /** An application may take minutes to start. A proxy learns of a ready task within seconds. */
-const PATIENCE_MS = { starting: 180_000, refused: 30_000 };
+const TIMEOUT_MS = { starting: 180_000, refused: 30_000 };
 
-/** Fails unless all of them work again in time. */
+/** Waits for the sites to respond as before, and fails on timeout. */
 export async function checkSites(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { data, procedure, now } = turn;
   const broken: MigratedSite[] = [];
@@ -23,7 +23,7 @@ export async function checkSites(turn: MigrationTurn, io: StepIo): Promise<Migra
   const text = broken.map(({ url, status }) => `${url} (${status || "no response"})`).join(", ");
   const isRefused =
     data.direction === "forward" && broken.some(({ status }) => status >= 400 && status < 500);
-  if (now < procedure.stepSince + PATIENCE_MS[isRefused ? "refused" : "starting"])
+  if (now < procedure.stepSince + TIMEOUT_MS[isRefused ? "refused" : "starting"])
     return { waiting: `waiting for ${text}` };
   return {
     failure:

@@ -32,7 +32,7 @@ const servicesOf = (turn: MigrationTurn): Service[] =>
     view.services().filter((each) => stackOf(each) === procedure.subject),
   );
 
-/** One image in each turn. */
+/** Imports one image per call. */
 export async function importImages(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { plan } = turn.data;
   const [value, following] = plan.images.filter((each) => each.digest === "");
@@ -64,14 +64,14 @@ export function pinImages({ view, data }: MigrationTurn): MigrationProgress {
   };
 }
 
-/** Those of the proxy that routes replace. */
+/** Imports the certificates of the reverse proxy that Creel's routes replace. */
 export async function importCertificates(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { view, now, data } = turn;
   const found = await servedCertificates(io.peers, view, data.plan.certificates, now);
   return { writes: certificateWrites(found, view) };
 }
 
-/** Ties each replica to the node with its data, and waits until the nodes report Docker's ports as free. */
+/** Pins each replica to the node with its data, and waits until the nodes report Docker's ports as free. */
 export function recordPlaces({
   view,
   procedure,
@@ -94,7 +94,7 @@ export function recordPlaces({
   const taken = services
     .flatMap(({ spec }) => spec.endpoint?.ports ?? [])
     .find((port) => listenersOn(view, port).length > 0);
-  // after that, the deployment fails and names the program
+  // After the timeout, the deployment fails and names the process that holds the port.
   if (taken && now < procedure.stepSince + PORTS_FREE_MS)
     return { waiting: `waiting for port ${portName(taken)}` };
   const record = view.of(STACK_RECORDS).get(procedure.subject);
@@ -106,7 +106,8 @@ export function recordPlaces({
     return users.length > 0 ? { ...path, users: Object.fromEntries(users) } : path;
   });
   const writes = record && paths ? [STACK_RECORDS.put({ ...record, paths }, record.meta.version)] : [];
-  // the data may contain the host names of Docker's containers; a slot's running one comes last, and wins
+  // The data may contain the hostnames of Docker's containers, so tasks inherit them. A slot's running container sorts last and
+  // wins.
   const containers = plan.containers.toSorted((a, b) => Number(a.running) - Number(b.running));
   for (const [key, own] of Map.groupBy(containers, ({ service }) => service)) {
     const inherited = Object.fromEntries(
@@ -117,14 +118,14 @@ export function recordPlaces({
   return { writes };
 }
 
-/** Whether a task has run that anything outside its stack can reach. */
+/** Whether any task has been reachable from outside its stack, and so may have accepted writes. */
 export function hasServed(turn: MigrationTurn): boolean {
   const { view, data } = turn;
   return (
     data.hasWrites ||
     servicesOf(turn).some(({ id, spec }) => {
       const ports = spec.endpoint?.ports ?? [];
-      // these need no load balancer, which would wait until the task is ready
+      // Direct traffic bypasses the load balancer, so it can arrive before the task is ready.
       const isDirect =
         !ports.every(isIngress) ||
         spec.task.networks.some(({ target }) => stackOf(view.network(target)) !== stackOf({ spec }));
@@ -136,7 +137,7 @@ export function hasServed(turn: MigrationTurn): boolean {
   );
 }
 
-/** The deployments begin with this step. */
+/** Waits for the deployments, which are held until the migration reaches this step. */
 export function awaitDeployment(turn: MigrationTurn): MigrationProgress {
   const isDone = stackTurns(turn).every(
     ({ view, data }) => view.of(DEPLOYMENTS).get(data.deploymentId)?.state === "completed",
@@ -157,7 +158,7 @@ export function stopStacks(turn: MigrationTurn): MigrationProgress {
       waiting: "stopping Creel's tasks",
       data: { hasWrites: hasServed(turn), serviceIds: [...new Set([...data.serviceIds, ...ids])] },
       writes: open.map(({ id }) => DEPLOYMENTS.remove(id)),
-      // only once their ids are stored
+      // Remove services only after their ids are stored, so that their tasks can still be found.
       actions: ids
         .filter((id) => data.serviceIds.includes(id))
         .map((value): Action => ({ kind: { $case: "removeService", value } })),
@@ -179,7 +180,7 @@ export function stopStacks(turn: MigrationTurn): MigrationProgress {
     : {};
 }
 
-/** After a way back that has failed. */
+/** Redeploys the stack on Creel after a failed migration back to Docker. */
 export async function redeploy(
   { view, procedure: { subject: stack } }: MigrationTurn,
   { control }: StepIo,

@@ -1,4 +1,4 @@
-// The steps of a migration. The way back is both what a user can ask for and what follows a failure.
+// The steps of a migration. The BACK steps serve both a requested return to Docker and the rollback of a failed migration.
 
 import { messageOf } from "@creel/shared";
 import type { Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
@@ -65,11 +65,11 @@ const BACK: MigrationStep[] = [
 export const MIGRATION: ProcedureType<"migration"> = {
   field: "migration",
   steps: [
-    ...FORWARD.map((step) => directed("forward", step)),
-    ...BACK.map((step) => directed("back", step)),
+    ...FORWARD.map((step) => forDirection("forward", step)),
+    ...BACK.map((step) => forDirection("back", step)),
     layerStep("release"),
     { name: "clean-up", perform: removeScratch },
-    directed("abandoned", {
+    forDirection("abandoned", {
       name: "redeploy",
       applies: (data) => data.redeploys,
       perform: performEach(redeploy),
@@ -80,16 +80,16 @@ export const MIGRATION: ProcedureType<"migration"> = {
 };
 
 /** The step applies in one direction, and its failure changes the direction instead of ending the procedure. */
-function directed(direction: Migration["direction"], step: MigrationStep): MigrationStep {
+function forDirection(direction: Migration["direction"], step: MigrationStep): MigrationStep {
   const applies = (data: Migration): boolean =>
     data.direction === direction && (step.applies?.(data) ?? true);
-  const judged = (turn: MigrationTurn, { failure, ...rest }: MigrationProgress): MigrationProgress =>
+  const handleFailure = (turn: MigrationTurn, { failure, ...rest }: MigrationProgress): MigrationProgress =>
     failure === undefined ? rest : { ...rest, ...afterFailure(turn, failure) };
   if ("advance" in step)
     return {
       ...step,
       applies,
-      advance: (turn, checks) => judged(turn, deploymentFailure(turn) ?? step.advance(turn, checks)),
+      advance: (turn, checks) => handleFailure(turn, deploymentFailure(turn) ?? step.advance(turn, checks)),
     };
   return {
     ...step,
@@ -99,7 +99,7 @@ function directed(direction: Migration["direction"], step: MigrationStep): Migra
         deploymentFailure(turn) ??
         (await step.perform(turn, io).catch((error: unknown) => ({ failure: messageOf(error) })));
       io.signal.throwIfAborted();
-      return judged(turn, progress);
+      return handleFailure(turn, progress);
     },
   };
 }
@@ -114,7 +114,7 @@ function deploymentFailure(turn: MigrationTurn): MigrationProgress | undefined {
   return undefined;
 }
 
-/** Docker's images might not read what other images have written. */
+/** Whether a different image may have converted the data to a format that Docker's images cannot read. */
 function mayHaveConverted({ data: { plan }, procedure }: MigrationTurn, served: boolean): boolean {
   const isUpgrade = Object.entries(plan.source.services).some(
     ([name, key]) =>

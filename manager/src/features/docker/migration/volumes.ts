@@ -1,4 +1,5 @@
-// Copies volumes in either direction, with the steps of a volume move: passes while the application runs, a last one, and the exchange.
+// Copies volumes in either direction, like a volume move: incremental passes while the application runs, a final pass, then the
+// swap.
 
 import { messageOf } from "@creel/shared";
 import type { MigratedVolume, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
@@ -12,7 +13,7 @@ const targetOf = ({ direction }: Migration, { name, path }: MigratedVolume): str
   direction === "forward" ? name : path;
 const isSame = (a: MigratedVolume, b: MigratedVolume): boolean => a.nodeId === b.nodeId && a.name === b.name;
 
-/** Those of all stacks. One that they share is listed once. */
+/** The volumes of all migrating stacks, without duplicates. */
 function volumesOf({ data }: MigrationTurn): MigratedVolume[] {
   const all = [data, ...data.connected].flatMap(({ plan }) => plan.volumes);
   return all.filter((volume) => all.find((each) => isSame(each, volume)) === volume);
@@ -24,7 +25,7 @@ function withVolumes({ data }: MigrationTurn, copied: MigratedVolume[]): Migrati
   return { data: withPlans(data, (plan) => ({ ...plan, volumes: plan.volumes.map(current) })) };
 }
 
-async function pass(
+async function copyPass(
   turn: MigrationTurn,
   io: StepIo,
   volume: MigratedVolume,
@@ -47,14 +48,14 @@ async function pass(
   return { ...volume, copiedAt };
 }
 
-/** The first pass, for one volume in each turn. */
+/** Runs the first pass, for one volume per call. */
 export async function copyVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const volumes = volumesOf(turn);
   const [next, following] = volumes.filter(({ copiedAt }) => copiedAt === 0);
   if (!next) return {};
   if (turn.procedure.message === "") return { waiting: `copying volume ${next.name}` };
   return {
-    ...withVolumes(turn, [await pass(turn, io, next, volumes.indexOf(next), false)]),
+    ...withVolumes(turn, [await copyPass(turn, io, next, volumes.indexOf(next), false)]),
     notes: [
       `Copied volume ${next.name} on ${nodeName(turn.view, next.nodeId)}${turn.data.direction === "back" ? " to Docker" : ""}`,
     ],
@@ -66,7 +67,7 @@ export async function copyVolumes(turn: MigrationTurn, io: StepIo): Promise<Migr
 export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   let volumes = volumesOf(turn);
   await repeatPasses(io.clock, async () => {
-    volumes = await allEnded(volumes.map((volume, i) => pass(turn, io, volume, i, false)));
+    volumes = await allEnded(volumes.map((volume, i) => copyPass(turn, io, volume, i, false)));
   });
   return withVolumes(turn, volumes);
 }
@@ -75,11 +76,11 @@ export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<Migratio
 export async function lastPass(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   return withVolumes(
     turn,
-    await allEnded(volumesOf(turn).map((volume, i) => pass(turn, io, volume, i, true))),
+    await allEnded(volumesOf(turn).map((volume, i) => copyPass(turn, io, volume, i, true))),
   );
 }
 
-/** Puts the copies in place, and keeps what was there. */
+/** Swaps the copies into place, and retains the previous content. */
 export async function installVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
   const { data, procedure, view } = turn;
   const suffix = replacedAt(procedure.meta?.createdAt ?? 0);

@@ -1,4 +1,4 @@
-// How a migration's steps reach the nodes.
+// Helpers that run a migration's steps on nodes.
 import { CreelError, elapsed, isCreelError, sleep } from "@creel/shared";
 import {
   DockerResult,
@@ -10,15 +10,13 @@ import type { Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { doStep } from "../../backups/steps.ts";
 import type { Progress, StepIo, Turn } from "../../procedures/procedure.ts";
 
-/** A creeld or dockerd that restarts is back within this time. */
+/** Long enough to outlast a restart of creeld or dockerd. */
 const RETRIES = { forMs: 60_000, pauseMs: 500 };
 
-/** A turn of a migration. */
 export type MigrationTurn = Turn<Migration>;
-/** Its result. */
 export type MigrationProgress = Progress<Migration>;
 
-/** The data with each stack's plan changed. `index` is as in `stacksOf`. */
+/** Maps each stack's plan. `index` is as in `stacksOf`. */
 export function withPlans(
   { plan, connected }: Migration,
   change: (plan: MigrationPlan, index: number) => MigrationPlan,
@@ -29,7 +27,7 @@ export function withPlans(
   };
 }
 
-/** Has a node do a step, and repeats that after errors that may pass. Steps of one `lane` share their scratch volumes and never overlap. */
+/** Runs a step on a node, retrying transient errors. Steps in the same `lane` share scratch volumes and never overlap. */
 export async function onNode(
   { view, procedure }: MigrationTurn,
   { peers, signal, clock }: StepIo,
@@ -56,7 +54,7 @@ export async function onNode(
   }
 }
 
-/** The same for a step with Docker. */
+/** Like {@link runOnNode}, for a step that uses the node's dockerd. */
 export async function inDocker(
   turn: MigrationTurn,
   io: StepIo,
@@ -70,7 +68,7 @@ export async function inDocker(
   );
 }
 
-/** Like `Promise.all`, but nothing is still under way when it throws. */
+/** Like `Promise.all`, but waits for all promises to settle before it throws. */
 export async function allEnded<T>(work: Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(work);
   return await Promise.all(work);

@@ -1,4 +1,4 @@
-// Plans the way back to Docker.
+// Plans a migration back to Docker.
 
 import { isWithin } from "@creel/shared/data-files";
 import { MigratedContainer, type MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
@@ -16,18 +16,18 @@ import type { Draft } from "./draft.ts";
 import { checkSource, planOrder } from "./forward.ts";
 import { WEB_PORTS } from "./traffic.ts";
 
-/** The stacks that have come from Docker with this one, and have not gone back. */
+/** The stacks that were migrated from Docker together with this one, and are still on Creel. */
 export function companionsOf(view: StoreView, stack: string): string[] {
   return Object.keys(originOf(view, stack)?.source.together ?? {})
     .filter((other) => originOf(view, other))
     .sort();
 }
 
-function stays({ stack, plan }: Draft, service: Service): boolean {
+function staysOnCreel({ stack, plan }: Draft, service: Service): boolean {
   return ![stack, ...Object.keys(plan.source.together)].includes(stackOf(service) ?? "");
 }
 
-/** Completes the draft, whose content is what the stack runs. */
+/** Completes a draft whose content is the currently deployed stack. */
 export function planReturn(draft: Draft): Draft {
   const { view, plan, stack, blockers, risks, lines } = draft;
   const origin = view.of(DOCKER_ORIGINS).get(stack)?.plan;
@@ -56,7 +56,7 @@ export function planReturn(draft: Draft): Draft {
     risks.add(
       `stack ${stack} is no longer deployed, so Docker starts it with its volumes from before the migration`,
     );
-  checkPlaces(draft);
+  checkDataLocations(draft);
   planOrder(draft);
   planStart(draft, origin);
   for (const { name, task } of draft.specs) {
@@ -69,7 +69,7 @@ export function planReturn(draft: Draft): Draft {
         `Docker may have another image for ${name} than Creel runs: make sure that it can read the data`,
       );
   }
-  const routed = view.services().find((each) => stays(draft, each) && policyOf(each.spec).routes.length > 0);
+  const routed = view.services().find((each) => staysOnCreel(draft, each) && policyOf(each.spec).routes.length > 0);
   if (routed && origin?.ports.some((port) => WEB_PORTS.includes(port)))
     risks.add(
       `Creel keeps ports 80 and 443 for the routes of ${routed.spec.name}, so Docker's containers with these ports will not start`,
@@ -82,7 +82,10 @@ export function planReturn(draft: Draft): Draft {
   return draft;
 }
 
-/** Docker starts the replicas that Creel runs now, and otherwise what ran before. If nothing ran, that includes a replaced proxy. */
+/**
+ * Chooses the containers to start: the replicas that Creel runs now, or else those that ran before the migration. If none ran
+ * then, a proxy that routes replaced is started too.
+ */
 function planStart(draft: Draft, origin: MigrationPlan | undefined): void {
   const { plan } = draft;
   const wasStopped = !origin?.containers.some(({ running }) => running);
@@ -142,8 +145,8 @@ const uploadsOf = (draft: Draft, nodeId: string): string[] =>
     )
     .map(({ volume }) => volume);
 
-/** Data goes back on the node where Docker has it. */
-function checkPlaces(draft: Draft): void {
+/** Checks that each volume is on the node where Docker expects its data. */
+function checkDataLocations(draft: Draft): void {
   const { view, plan, blockers } = draft;
   const names = volumeNames(draft.specs);
   const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
@@ -168,7 +171,7 @@ function checkPlaces(draft: Draft): void {
   for (const volume of plan.volumes) {
     const other = Locations.of(view)
       .servicesOf(volume.name)
-      .find((each) => stays(draft, each));
+      .find((each) => staysOnCreel(draft, each));
     if (other) blockers.add(`service ${other.spec.name} uses volume ${volume.name} too`);
     checkOtherUsers(draft, volume);
     draft.lines.add(

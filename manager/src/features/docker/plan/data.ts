@@ -153,7 +153,7 @@ function add(draft: Draft, list: MigratedVolume[], fields: Partial<MigratedVolum
   else draft.blockers.add(`volume ${added.name} would need the data of both ${known.path} and ${added.path}`);
 }
 
-/** Names the data that would be left behind, replaced or written to by others. */
+/** Reports data that would be left behind, overwritten or written to by other containers. */
 export function checkData(draft: Draft): void {
   const { plan, view, lines, risks, blockers } = draft;
   for (const volume of plan.volumes) {
@@ -188,7 +188,7 @@ export function checkData(draft: Draft): void {
         isData &&
         hasContent &&
         !taken.some((each) => each.nodeId === nodeId && each.path === path) &&
-        !isJobs(draft, service, theirs)
+        !isJobScratchVolume(draft, service, theirs)
       )
         risks.add(
           `${name} on ${draft.hostname(nodeId)} has data at ${target} (${volume || path}) that no task of Creel would get`,
@@ -203,7 +203,7 @@ function isUploaded(draft: Draft, key: string, target: string): boolean {
 }
 
 /** The anonymous volumes of a job last for one run. */
-function isJobs({ specs, plan }: Draft, key: string, volume: DockerVolume | undefined): boolean {
+function isJobScratchVolume({ specs, plan }: Draft, key: string, volume: DockerVolume | undefined): boolean {
   return (
     Boolean(volume?.anonymous) &&
     specs.some((spec) => plan.source.services[spec.name] === key && isJob(Service.fromPartial({ spec })))
@@ -226,7 +226,7 @@ function checkReplaced(draft: Draft, { name }: MigratedVolume): void {
   }
 }
 
-/** Other containers would go on with the old copy. */
+/** Reports containers outside the project that would keep using the old copy. */
 export function checkOtherUsers(draft: Draft, { name, nodeId, path }: MigratedVolume): void {
   for (const other of draft.others.filter((each) => each.nodeId === nodeId))
     for (const { writable } of other.mounts.filter((each) => isWithin(path, each.path))) {

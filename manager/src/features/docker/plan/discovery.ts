@@ -1,4 +1,5 @@
-// A proxy that finds its sites through Docker's socket gets Creel's, in the migration and in all later deployments of the same files.
+// Points proxies that discover their sites through Docker's socket at Creel's socket, during the migration and in later
+// deployments.
 
 import type { MigrationPlan } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { Placement, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -44,15 +45,15 @@ export function planDiscovery(drafts: Draft[], isSupported: boolean): void {
         }
 }
 
-/** The plan by which the stack has come from Docker, unless it has gone back. */
+/** The plan that migrated the stack from Docker. Undefined if the stack has returned to Docker. */
 export function originOf(view: StoreView, stack: string): MigrationPlan | undefined {
   const origin = view.of(DOCKER_ORIGINS).get(stack);
   if (!origin?.plan || origin.returned) return undefined;
-  // nothing stays tied to a node that was removed
+  // Drop the pin if its node was removed.
   return { ...origin.plan, discoveryNodeId: view.node(origin.plan.discoveryNodeId ?? "")?.id };
 }
 
-/** The socket lists only the containers of its node, so the proxy and its sites stay there, unless they have constraints. */
+/** Swaps the socket mount. The socket lists only local containers, so unconstrained proxies and sites are pinned to its node. */
 export function withDiscovery(given: ServiceSpec, plan: MigrationPlan | undefined): ServiceSpec {
   if (!plan) return given;
   const spec = ServiceSpec.fromPartial(given);

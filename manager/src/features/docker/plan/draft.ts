@@ -1,4 +1,4 @@
-// What the parts of a migration's plan work on.
+// The mutable state that the migration planners share.
 
 import {
   type DockerContainer,
@@ -16,7 +16,10 @@ import type { Surveys } from "../nodes.ts";
 /** A container of Docker, with the node that has it. */
 export type Located = DockerContainer & { nodeId: string };
 
-/** The container that counts for each replica: the running one, or else the newest. Swarm keeps those of earlier tasks too. */
+/**
+ * The current container of each replica: the running one, or else the newest. Swarm also retains the containers of earlier
+ * tasks.
+ */
 export function replicasIn({ byNode }: Surveys): Located[] {
   const all = [...byNode].flatMap(([nodeId, { containers }]) =>
     containers.map((each) => ({ ...each, nodeId })),
@@ -39,7 +42,7 @@ export function replicasIn({ byNode }: Surveys): Located[] {
   });
 }
 
-/** A plan while it is made. */
+/** A migration plan under construction. */
 export class Draft {
   readonly view: StoreView;
   readonly stack: string;
@@ -48,9 +51,9 @@ export class Draft {
   readonly plan: MigrationPlan;
   readonly replicas: Located[];
   readonly swarm: DockerSwarm | undefined;
-  /** What will be done, for people. */
+  /** Human-readable descriptions of the planned actions. */
   readonly lines = new Set<string>();
-  /** What may break the application. The user has to accept these. */
+  /** Changes that may break the application, which the user must accept. */
   readonly risks = new Set<string>();
   readonly blockers = new Set<string>();
 
@@ -70,7 +73,7 @@ export class Draft {
     return this.content.services.map(({ spec }) => spec);
   }
 
-  /** The running containers that are no replicas of the project. */
+  /** Running containers outside the project. */
   get others(): Located[] {
     return [...this.surveys.byNode].flatMap(([nodeId, { containers }]) =>
       containers.flatMap((each) => (each.service ? [] : { ...each, nodeId })),
@@ -108,7 +111,7 @@ export class Draft {
 /** Rounded up. */
 export const megabytes = (bytes: number): string => `${Math.ceil(bytes / 1e6)} MB`;
 
-/** What Docker calls an object of the stack, if its project has another name. */
+/** Docker's name for an object of the stack, which differs if the project and stack names differ. */
 export function nameInDocker(name: string, stack: string, { project }: FromDocker): string {
   return name.startsWith(`${stack}_`) ? project + name.slice(stack.length) : name;
 }

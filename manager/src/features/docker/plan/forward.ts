@@ -35,7 +35,7 @@ export function planMigration(draft: Draft): Draft {
   return draft;
 }
 
-/** Blocks a migration unless it is clear which containers are meant, and all can be stopped. */
+/** Blocks the migration unless the source containers are unambiguous and can all be stopped. */
 export function checkSource(draft: Draft): void {
   const { surveys, replicas, swarm, blockers, plan } = draft;
   const { project } = plan.source;
@@ -106,14 +106,16 @@ function planContainers(draft: Draft): void {
   plan.services = (swarm?.services ?? []).map(
     (each) =>
       (each.nodeIds.length === 0 && origin?.services.find(({ id }) => id === each.id)) ||
-      withDataPlaces(draft, each),
+      withDataLocations(draft, each),
   );
   const names = [...new Set(replicas.filter(({ running }) => running).map(({ service }) => service))].sort();
   if (names.length > 0) draft.lines.add(`stop ${names.join(", ")} in Docker, and keep them from restarting`);
 }
 
-/** Swarm would start a service again on any node, and with new anonymous volumes. */
-function withDataPlaces(draft: Draft, service: SwarmService): SwarmService {
+/**
+ * Records the node and anonymous volumes for a rollback. Otherwise Swarm would restart the service anywhere, with new volumes.
+ */
+function withDataLocations(draft: Draft, service: SwarmService): SwarmService {
   const tasks = draft.replicas.filter((each) => each.service === service.service);
   const places = [...draft.plan.volumes, ...draft.plan.folders];
   const mounts = tasks.flatMap(({ nodeId, mounts: all }) =>

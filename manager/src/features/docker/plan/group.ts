@@ -1,4 +1,4 @@
-// What the plans of stacks that migrate together have to agree on.
+// Reconciles the plans of stacks that migrate together: shared volumes, networks, start order and disk space.
 
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { areRelated, policyOf } from "@creel/shared/policy";
@@ -13,7 +13,7 @@ export function planGroup(drafts: Draft[]): void {
     for (const other of drafts.filter((each) => each !== draft)) {
       shareVolumes(draft, other);
       checkRenamed(draft, other);
-      if (!needs(drafts, other, draft)) planNeeds(draft, other);
+      if (!needs(drafts, other, draft)) planDependencies(draft, other);
     }
 }
 
@@ -52,7 +52,7 @@ function shareVolumes({ plan, blockers }: Draft, other: Draft): void {
     }
 }
 
-/** A stack's networks are named after it, and the files of the others have the old names. */
+/** Blocks renaming a project if another stack refers to one of its networks by the old name. */
 function checkRenamed({ stack, plan, blockers }: Draft, other: Draft): void {
   const { project } = plan.source;
   const network = other.plan.networks.find((name) => name.startsWith(`${project}_`));
@@ -60,14 +60,17 @@ function checkRenamed({ stack, plan, blockers }: Draft, other: Draft): void {
     blockers.add(`${other.stack} uses the network ${network}, so the stack must keep the name ${project}`);
 }
 
-/** Directly or through other stacks. */
+/** Whether `draft` depends on `other`, directly or transitively. */
 function needs(drafts: Draft[], draft: Draft, other: Draft): boolean {
   const direct = drafts.filter(({ stack }) => Object.values(draft.plan.needs).includes(stack));
   return direct.some((each) => each === other || needs(drafts, each, other));
 }
 
-/** Compose has no `depends_on` across projects, so this goes by the hosts that a service names and its own stack lacks. */
-function planNeeds(draft: Draft, other: Draft): void {
+/**
+ * Compose has no `depends_on` across projects, so dependencies are inferred from hostnames that the stack itself does not
+ * provide.
+ */
+function planDependencies(draft: Draft, other: Draft): void {
   const own = new Set(draft.specs.flatMap((spec) => namesOf(draft, spec)));
   for (const spec of draft.specs) {
     const hosts = new Set(

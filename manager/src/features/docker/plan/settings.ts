@@ -14,7 +14,7 @@ import { type Draft, megabytes, nameInDocker } from "./draft.ts";
 
 const sha256 = (data: string | Buffer): string => createHash("sha256").update(data).digest("hex");
 
-/** Services keep the very image that they run, since a tag may mean a newer version by now. */
+/** Services keep the exact image that Docker runs, since its tag may now point to a newer version. */
 export function planImages(draft: Draft): void {
   const { plan } = draft;
   for (const spec of draft.specs) {

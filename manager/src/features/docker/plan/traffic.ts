@@ -1,4 +1,4 @@
-// How visitors and other containers reach the project, before and after.
+// Plans the ports, routes and networks of a migration.
 
 import type { MigratedSite } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { PREDEFINED_NETWORKS } from "@creel/shared/kinds/docker";
@@ -6,7 +6,7 @@ import { policyOf } from "@creel/shared/policy";
 import { portName } from "../../../state/store/mod.ts";
 import type { Draft, Located } from "./draft.ts";
 
-/** Those of Creel's proxy. */
+/** The ports of Creel's proxy. */
 export const WEB_PORTS = ["80/tcp", "443/tcp"];
 
 /** The ports that a container or its Swarm service publishes. */
@@ -14,7 +14,7 @@ function portsOf({ swarm }: Draft, { service, ports }: Located): string[] {
   return [...ports, ...(swarm?.services.find((each) => each.service === service)?.ports ?? [])];
 }
 
-/** Ports, and the services that Docker runs and the files lack. A reverse proxy may be replaced by routes. */
+/** Plans the port takeover, and reports Docker services missing from the compose files. Routes may replace a reverse proxy. */
 export function planPorts(draft: Draft): void {
   const { plan, lines, risks } = draft;
   const running = draft.replicas.filter((each) => each.running);
@@ -68,7 +68,9 @@ export function keepsSite(drafts: Draft[], { host, port }: MigratedSite): boolea
     );
 }
 
-/** Docker's networks and Creel's are not connected. */
+/**
+ * Plans missing external networks, and warns of containers that lose contact: Docker's and Creel's networks are not connected.
+ */
 export function planNetworks(draft: Draft): void {
   const { view, content, plan } = draft;
   const used = new Set(draft.specs.flatMap(({ task }) => task.networks.map(({ target }) => target)));
