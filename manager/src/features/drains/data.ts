@@ -1,4 +1,4 @@
-// The data that services have on a node, and the step that moves it away.
+// Finds the service data on a node, and moves its volumes to other nodes.
 
 import { isWithin } from "@creel/shared/data-files";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -20,7 +20,7 @@ export function movableVolumes(view: StoreView, nodeId: string): string[] {
     .map(({ name }) => name);
 }
 
-/** Names a service whose data is in a folder of the node. Creel does not move those. */
+/** Describes a service that a host directory pins to the node, if any. Creel does not move directories. */
 export function tiedFolder(view: StoreView, nodeId: string): string | undefined {
   for (const service of view.services()) {
     const { name, task } = service.spec;

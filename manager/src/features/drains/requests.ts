@@ -11,7 +11,7 @@ import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
 import { movableVolumes, tiedFolder } from "./data.ts";
 import { DRAIN, MAX_BALANCER_WAIT_MS } from "./steps.ts";
 
-/** Starts a drain or a retirement. Returns the one under way if it does the same. */
+/** Starts a drain or retirement. If an equivalent one is already running, returns its id instead. */
 export function drainNode(request: DrainNode, { view }: RequestContext): Proposal {
   const node = view.node(request.nodeId);
   if (!node) throw new CreelError("no_such_node", { id: request.nodeId });

@@ -1,4 +1,4 @@
-// The steps of a drain, and the further ones of a retirement.
+// The steps of a node drain. A retirement also demotes the node and removes it from the cluster.
 import { CreelError, messageOf } from "@creel/shared";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import { Availability, type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -11,23 +11,23 @@ import { isDown, isDrained, isReady, occupiesNode } from "../../state/store/mod.
 import type { ProcedureType, Progress, StepIo, Turn } from "../procedures/procedure.ts";
 import { cancelMove, movableVolumes, moveVolumes, tiedFolder } from "./data.ts";
 
-/** The longest time that a load balancer can be given. */
+/** Upper limit on the wait for an external load balancer. */
 export const MAX_BALANCER_WAIT_MS = 86_400_000;
 const ROLE_CHANGE_MS = 5 * 60_000;
 
 const retires = ({ request }: NodeDrain): boolean => request.retire;
 
-/** To act while the node still serves visitors, a feature holds the step `traffic`, which every drain has. */
+/** Every drain has the step `traffic`. A feature can hold it in order to act while the node still serves requests. */
 export const DRAIN: ProcedureType<"drain"> = {
   field: "drain",
   steps: [
-    // The node still takes tasks: after a move that fails, the service starts there again.
+    // Runs before the drain, so that a service can restart on this node if its move fails.
     {
       name: "volumes",
       applies: ({ request }) => request.moveVolumes || request.retire,
       advance: moveVolumes,
     },
-    { name: "traffic", advance: turnTrafficAway },
+    { name: "traffic", advance: drainTraffic },
     { name: "drain", advance: drain },
     { name: "tasks", applies: ({ request }) => request.wait || request.retire, advance: awaitTasks },
     // A deployment may have put data there meanwhile.
@@ -60,8 +60,8 @@ const reactivated = ({ procedure }: Turn<NodeDrain>): Progress<NodeDrain> => ({
   failure: `${procedure.subject} was made available again`,
 });
 
-/** Has the node tell load balancers that it is not ready, and gives them time to notice. */
-function turnTrafficAway(turn: Turn<NodeDrain>): Progress<NodeDrain> {
+/** Marks the node as not ready for external load balancers, and waits for them to notice. */
+function drainTraffic(turn: Turn<NodeDrain>): Progress<NodeDrain> {
   const { view, procedure, data, now } = turn;
   const node = nodeOf(turn);
   if (data.request.balancerWait === 0) return {};
@@ -70,7 +70,7 @@ function turnTrafficAway(turn: Turn<NodeDrain>): Progress<NodeDrain> {
     return {
       waiting,
       notes: [`Waiting for the load balancer to notice that ${procedure.subject} is not ready`],
-      // the procedure ends the pause, however long a later step is held
+      // The expiry is only a backstop: the procedure removes the pause itself.
       writes: [
         NODE_PAUSES.put({ id: node.id, meta: undefined, until: Math.round(now) + 2 * MAX_BALANCER_WAIT_MS }),
       ],
@@ -111,7 +111,7 @@ function verdictsOf({ view, now }: Turn<NodeDrain>, serviceIds: string[] = []): 
 function awaitTasks(turn: Turn<NodeDrain>): Progress<NodeDrain> {
   const { procedure, data, now } = turn;
   if (!isDrained(nodeOf(turn))) return reactivated(turn);
-  const problem = tasksLeft(turn) ?? weakenedService(turn);
+  const problem = tasksLeft(turn) ?? degradedService(turn);
   if (problem === undefined) return {};
   if (now <= procedure.stepSince + data.request.timeout) return { waiting: problem };
   const outcome = retires(data) ? "and stays in the cluster, because" : "but";
@@ -126,13 +126,13 @@ function tasksLeft(turn: Turn<NodeDrain>): string | undefined {
     turn,
     tasks.map(({ serviceId }) => serviceId),
   );
-  const needy = verdicts.find(({ MissingMembers }) => MissingMembers?.NodeIDs.includes(node.id));
-  return needy
-    ? `it has a member of ${needy.Name}, and ${needy.MissingMembers?.Text}: see creel why service ${needy.Name}`
+  const blockedService = verdicts.find(({ MissingMembers }) => MissingMembers?.NodeIDs.includes(node.id));
+  return blockedService
+    ? `it has a member of ${blockedService.Name}, and ${blockedService.MissingMembers?.Text}: see creel why service ${blockedService.Name}`
     : `tasks still run there: see creel node ps ${hostnameOf(node)}`;
 }
 
-function weakenedService(turn: Turn<NodeDrain>): string | undefined {
+function degradedService(turn: Turn<NodeDrain>): string | undefined {
   for (const was of turn.data.baseline)
     for (const { Name, State, Ready, Desired } of verdictsOf(turn, [was.id])) {
       const advice = `see creel why service ${Name}`;
@@ -143,7 +143,7 @@ function weakenedService(turn: Turn<NodeDrain>): string | undefined {
   return undefined;
 }
 
-/** Sends the request that a user would, which protects the quorum, and waits until Raft has followed. */
+/** Changes the role through the ordinary request, which protects the quorum, and waits for Raft membership to follow. */
 async function changeRole(
   turn: Turn<NodeDrain>,
   { control, raft }: StepIo,

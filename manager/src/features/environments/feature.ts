@@ -1,7 +1,7 @@
 import type { ManagerFeature } from "../../feature.ts";
 import { checkServiceIsolation } from "./isolation.ts";
 
-/** Keeps other stacks from what an environment has. */
+/** Isolates an environment's resources from other stacks. */
 export const environments = {
   checkService(spec, existing, { view }) {
     checkServiceIsolation(view, spec, existing?.spec);

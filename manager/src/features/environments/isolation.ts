@@ -1,4 +1,4 @@
-// Keeps a stack from beginning to use the volumes, paths, networks, secrets and configs of an environment.
+// Rejects a stack's new uses of another environment's volumes, paths, networks, secrets and configs.
 
 import { CreelError } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
@@ -30,7 +30,7 @@ export function checkServiceIsolation(
 ): void {
   const stack = stackOf({ spec });
   if (stack === undefined) return;
-  // a deployment was checked as a whole, and must be able to undo itself
+  // A deployment was already checked as a whole, and its rollback must not be rejected.
   const accepted = () =>
     deploymentsOf(view, stack)
       .filter((each) => !hasEnded(each) || each.displaced.length > 0)
@@ -81,7 +81,7 @@ function check(
       if (use.readOnly && !(isSibling && source?.environment)) return false;
       const owners = ownersOf(view, use);
       if (owners.includes(stack)) return false;
-      // Another project that calls it external has named it on purpose.
+      // An unrelated project that declares the resource as external uses it deliberately.
       if (owners.includes(other.id)) return isSibling || use.declared;
       return theirs.some((each) => overlap(use, each));
     });

@@ -1,4 +1,4 @@
-// Which environment a stack is. The cluster remembers that, since a checkout may be older than its creel.yaml.
+// Tracks which environment a stack belongs to. The cluster stores this, since a checkout may predate its creel.yaml.
 import { CreelError } from "@creel/shared";
 import type { StackTarget } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { StackSource } from "@creel/shared/gen/cluster/v1/stack_records.ts";
@@ -6,7 +6,7 @@ import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { recordOf } from "@creel/shared/kinds/stack-record";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** Refuses a request that reaches an environment by the name of a folder, or as another environment. */
+/** Rejects a request for an environment's stack if the name was inferred from a directory, or another environment was named. */
 export function checkTarget(view: StoreView, stack: string, target: StackTarget | undefined): void {
   const environment = recordOf(view, stack)?.source?.environment;
   if (!environment || !target) return;
@@ -15,7 +15,7 @@ export function checkTarget(view: StoreView, stack: string, target: StackTarget 
     throw new CreelError("other_environment", { stack, environment, named: target.environment ?? "" });
 }
 
-/** The stack's source after a deployment. One that names no environment leaves it in the one that it has. */
+/** The stack's source after a deployment. A deployment that names no environment keeps the current one. */
 export function sourceAfter(
   view: StoreView,
   { stack, record, resetEnvironment }: Deploy,

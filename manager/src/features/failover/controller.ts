@@ -51,7 +51,7 @@ export class FailoverController implements Controller {
   /** By lease. `nextAt` is infinite during an attempt. */
   readonly #attempts = new Map<string, { count: number; nextAt: number }>();
 
-  /** Since when each lease could not have led to a failover, on the monotonic clock. */
+  /** Per lease, the monotonic time since which a failover has been impossible. */
   readonly #uselessSince = new Map<string, number>();
 
   constructor(parts: ManagerParts) {
@@ -60,7 +60,7 @@ export class FailoverController implements Controller {
 
   concerns(changes: ChangeSet): boolean {
     const isLabelled = changes.services.values().some(({ after }) => after && policyOf(after.spec).failover);
-    // the operator may have removed the obstacle
+    // Retry immediately: the operator may have fixed the cause.
     if (isLabelled || changes.nodes.values().some(({ before, after }) => !isReady(before) && isReady(after)))
       for (const attempt of this.#attempts.values())
         if (attempt.nextAt < Infinity) attempt.nextAt = -Infinity;
@@ -71,10 +71,10 @@ export class FailoverController implements Controller {
     const { view, clock, random } = context;
     this.#grants ??= new Grants(this.#parts, context);
     const commit = async (writes: ObjectWrite[]): Promise<void> => {
-      // a node's report was faster: the next round looks again
+      // On a conflict with a node's report, the next round retries.
       if (writes.length > 0) await context.propose([write(writes)]).catch(unless("out_of_sequence"));
     };
-    // After all machines were off, one that boots slowly gets as long as for a reboot.
+    // After a full outage, give slow-booting nodes the same grace period as for a reboot.
     if (!this.#hasBegun && this.#parts.leadsAfterOutage())
       for (const lease of view().of(LEASES).list())
         if (lease.state === "held") await commit([changed(lease, { extended: true })]);
@@ -89,7 +89,7 @@ export class FailoverController implements Controller {
       view()
         .of(LEASES)
         .list()
-        .flatMap((lease) => this.#attend(context, lease, grants.hasExpired(lease)) ?? []),
+        .flatMap((lease) => this.#reconcileLease(context, lease, grants.hasExpired(lease)) ?? []),
     );
     const isInUse =
       view().of(LEASES).size + view().of(FAILOVERS).size > 0 ||
@@ -99,7 +99,7 @@ export class FailoverController implements Controller {
     return isInUse ? clock.now() + TICK_MS : undefined;
   }
 
-  /** A lease that cannot lead to a failover could only stop the service. */
+  /** A lease is dropped if no failover is possible, since its expiry would only stop the service. */
   #needsLease({ view, clock }: ControllerContext, grants: Grants, group: Protected): boolean {
     const [lease, blocker] = [leaseOf(view(), group), setupBlocker(view(), group)];
     const canFailOver = !blocker && hasRecentCopies(view(), group, clock.now());
@@ -108,12 +108,12 @@ export class FailoverController implements Controller {
       this.#uselessSince.delete(lease.id);
       return true;
     }
-    // only a later renewal shows that the node has outlived the cause
+    // Wait for a later renewal, which proves that the cause is not this node's own failure.
     const since = this.#uselessSince.getOrInsert(lease.id, elapsed(clock));
     return grants.lastAt(lease) <= since + (blocker ? 0 : STALE_COPY_MS);
   }
 
-  #attend(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite | undefined {
+  #reconcileLease(context: ControllerContext, lease: Lease, hasExpired: boolean): ObjectWrite | undefined {
     const [view, now] = [context.view(), context.clock.now()];
     const [node, restore] = [view.node(lease.nodeId), restoreUnder(view, lease)];
     if (!node || lease.recorded) return undefined;
@@ -160,9 +160,9 @@ export class FailoverController implements Controller {
       activeGroups(view()).find((group) => isLeaseOf(lease, group) && hasSourceFailed(view(), lease));
     const before = lostGroup();
     if (!before) return;
-    const bare = before.holdings.find((each) => !bestSource(view(), each, clock.now()));
-    if (bare)
-      throw invalid(`${holdingText(bare.name)} has no backup, and no standby copy on a node that is up`);
+    const withoutCopy = before.holdings.find((each) => !bestSource(view(), each, clock.now()));
+    if (withoutCopy)
+      throw invalid(`${holdingText(withoutCopy.name)} has no backup, and no standby copy on a node that is up`);
     const plan = await new VolumeAdmin(this.#parts).planRestore(requestFor(before));
     await retryOutOfSequence(async () => {
       const group = lostGroup();

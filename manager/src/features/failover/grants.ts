@@ -19,7 +19,7 @@ import { leasesOn } from "../../state/locations/mod.ts";
 import { isDown } from "../../state/store/mod.ts";
 import { changed } from "./records.ts";
 
-/** For the kill to take effect, and for clocks that run at different rates. */
+/** Safety margin for killing the containers, and for clock drift. */
 const MARGIN_MS = 5_000;
 /** A busy node may lose its session for a moment, and still renew its leases. */
 const DOWN_GRACE_MS = 30_000;
@@ -27,19 +27,19 @@ const DOWN_GRACE_MS = 30_000;
 const ACTIVE_MS = 15_000;
 const MAX_ERROR_LENGTH = 300;
 
-/** Renews the nodes' leases during one term of leadership, and knows when each has surely expired. */
+/** Renews the nodes' leases during one leadership term, and tracks when each is certain to have expired. */
 export class Grants {
   readonly #parts: ManagerParts;
   readonly #context: ControllerContext;
-  /** An earlier leader may have granted leases until then. */
-  readonly #since: number;
-  /** By lease. */
-  readonly #last = new Map<string, number>();
+  /** The start of this term. The previous leader may have granted leases until then. */
+  readonly #termStartedAt: number;
+  /** The monotonic time of the last grant, by lease id. */
+  readonly #lastGrantedAt = new Map<string, number>();
 
   constructor(parts: ManagerParts, context: ControllerContext) {
     this.#parts = parts;
     this.#context = context;
-    this.#since = elapsed(context.clock);
+    this.#termStartedAt = elapsed(context.clock);
     const { server, replica } = parts;
     const service: LeasesServer = {
       renew: unaryMethod(
@@ -52,14 +52,14 @@ export class Grants {
     context.signal.addEventListener("abort", () => server.remove(LeasesService));
   }
 
-  /** Whether no container can run under the lease any more. Only for a revoked one does that last. */
+  /** Whether no container can still run under the lease. Final only if the lease is revoked: otherwise it can be renewed. */
   hasExpired(lease: Lease): boolean {
     return elapsed(this.#context.clock) >= this.lastAt(lease) + leaseTermMs(lease.extended) + MARGIN_MS;
   }
 
   /** When the lease may last have been granted, on the monotonic clock. */
   lastAt({ id }: Lease): number {
-    return this.#last.get(id) ?? this.#since;
+    return this.#lastGrantedAt.get(id) ?? this.#termStartedAt;
   }
 
   async #renew(nodeId: string, { extend, reports }: RenewLeases): Promise<GrantedLeases> {
@@ -68,12 +68,12 @@ export class Grants {
       isGivenUp(view().node(nodeId), clock.now())
         ? []
         : leasesOn(view(), nodeId).filter(({ state }) => state !== "revoked");
-    // an older leader would leave the time as it is
+    // A leader of an older release would not update `activeUntil`, leaving it stale.
     const isRecorded = nodesWithout(PROMOTION, view().nodes()).length === 0;
     const activeUntil = isRecorded
       ? Math.floor(clock.now()) + (extend ? leaseTermMs(true) : ACTIVE_MS)
       : undefined;
-    // Also for one that is extended already: its new version voids the reports that are still on their way.
+    // Rewrite leases that are already extended too: the new version invalidates reports in flight.
     if (extend)
       await propose([write(open().map((lease) => changed(lease, { extended: true, activeUntil })))]);
     await this.#parts.replica.linearizableView();
@@ -81,8 +81,8 @@ export class Grants {
     signal.throwIfAborted();
 
     const granted = open().filter(({ extended }) => extended || !extend);
-    for (const id of this.#last.keys()) if (!view().of(LEASES).get(id)) this.#last.delete(id);
-    for (const { id } of granted) this.#last.set(id, elapsed(clock));
+    for (const id of this.#lastGrantedAt.keys()) if (!view().of(LEASES).get(id)) this.#lastGrantedAt.delete(id);
+    for (const { id } of granted) this.#lastGrantedAt.set(id, elapsed(clock));
     const writes = extend ? [] : granted.flatMap((lease) => renewed(lease, reports, activeUntil) ?? []);
     // a slow disk must not delay the grant
     if (writes.length > 0)

@@ -17,12 +17,12 @@ export interface Protected {
   nodeId: string;
   /** Sorted. */
   volumes: string[];
-  /** The one whose label allows the least loss. */
+  /** The service with the strictest data loss limit. */
   service: Service;
   maxLossMs: number;
 }
 
-/** With fewer managers, the loss of one would end all leases, and nobody could fail over. */
+/** With fewer than three, losing a manager loses quorum: all leases would expire, and no leader could fail over. */
 export function hasEnoughManagers(view: StoreView): boolean {
   return view.nodes().filter(({ manager }) => manager).length >= 3;
 }
@@ -32,7 +32,7 @@ export function isFailoverOn(view: StoreView): boolean {
   return hasEnoughManagers(view) && nodesWithout(FAILOVER, view.nodes()).length === 0;
 }
 
-/** Also those whose node is down. */
+/** All failover groups, including those whose node is down. */
 export function protectedIn(view: StoreView): Protected[] {
   if (!view.services().some(({ spec }) => policyOf(spec).failover)) return [];
   return sharingTasks(view).flatMap(({ holdings, services }) => {

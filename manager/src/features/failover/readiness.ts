@@ -1,4 +1,4 @@
-// What a restore would have if a node died now, and whether a failover would make it.
+// Checks whether a group could fail over if its node died now, and how much data it would lose.
 
 import type { Millis } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -25,13 +25,13 @@ import { hasEnoughManagers, isFailoverOn, leaseOf, type Protected } from "./poli
 
 /** docs/data/point-in-time-recovery.md */
 const WAL_LOSS_MS = { otherNode: 1_000, ownNode: 60_000 };
-/** What a refresh usually takes. If it takes longer, the copy's age shows that. */
+/** The typical duration of a standby refresh. A slower refresh shows in the copy's age. */
 const REFRESH_MS = 30_000;
 
 /** A copy that outlives a volume's node. */
 export interface Source {
   kind: "wal" | "standby" | "backup";
-  /** How much of the last writes it may lack. */
+  /** The maximum period of recent writes that the copy may lack. */
   lossMs: number;
 }
 
@@ -41,7 +41,7 @@ export interface Blocker {
   fix: string;
 }
 
-/** The one that loses the least. */
+/** The recovery source with the least data loss. */
 export function bestSource(view: StoreView, holding: Holding, now: Millis): Source | undefined {
   const { series, included, nodeId } = holding;
   const sources: Source[] = [];
@@ -59,13 +59,13 @@ export function bestSource(view: StoreView, holding: Holding, now: Millis): Sour
     });
   const last = included && view.of(BACKUP_RECORDS).get(series)?.last;
   if (last) sources.push({ kind: "backup", lossMs: Math.max(now - last.time, 0) });
-  // a backup that has only just been made says nothing about tonight
+  // Rank a fresh backup lower: unlike the other sources, it will not stay fresh.
   const rank = ({ kind, lossMs }: Source): number =>
     kind === "backup" ? Math.max(lossMs, 2 * intervalMs + WAL_LOSS_MS.ownNode) : lossMs;
   return sources.sort((a, b) => rank(a) - rank(b))[0];
 }
 
-/** What keeps a service with this spec from running on another node. */
+/** Why a service with this spec could not run on another node, if at all. */
 export function specBlocker(view: StoreView, spec: ServiceSpec): Blocker | undefined {
   if (view.nodes().filter((node) => fitsSpec(spec.task, node)).length < 2)
     return { cause: `no second node meets the placement constraints of ${spec.name}`, fix: "loosen them" };
@@ -74,7 +74,7 @@ export function specBlocker(view: StoreView, spec: ServiceSpec): Blocker | undef
   return undefined;
 }
 
-/** What keeps the managers from reacting to the next failure. */
+/** Why the managers could not handle the next node failure, if at all. */
 export function clusterBlocker(view: StoreView): Blocker | undefined {
   if (!hasEnoughManagers(view))
     return {
@@ -91,7 +91,7 @@ export function clusterBlocker(view: StoreView): Blocker | undefined {
   };
 }
 
-/** What rules a failover out, whatever the age of the copies. */
+/** A blocker that applies regardless of the age of the copies. */
 export function setupBlocker(view: StoreView, { holdings, service, nodeId }: Protected): Blocker | undefined {
   // a one-off task beside the service, such as a migration, need not run again
   const services = holdings

@@ -23,7 +23,7 @@ export function restoreUnder(view: StoreView, { operationId }: Lease): Operation
   return view.of(OPERATIONS).get(operationId);
 }
 
-/** The writes that are due. They belong in one entry, so that a node never sees a gap between a lease and its successor. */
+/** Commit these writes in one Raft entry, so that a node never sees a gap between a lease and its successor. */
 export function recordWrites(view: StoreView, groups: Protected[], newId: () => string): ObjectWrite[] {
   const writes: ObjectWrite[] = [];
   const kept: Lease[] = [];
@@ -45,7 +45,7 @@ export function recordWrites(view: StoreView, groups: Protected[], newId: () => 
     ...view
       .of(FAILOVERS)
       .list()
-      .flatMap((failover) => followKept(view, failover) ?? []),
+      .flatMap((failover) => trackRetainedData(view, failover) ?? []),
   ];
 }
 
@@ -62,7 +62,7 @@ function isStillNeeded(view: StoreView, lease: Lease, groups: Protected[]): bool
   );
 }
 
-/** Once the lease's restore has switched over, whether or not the tasks then start. */
+/** The failover record, once the lease's restore has switched over, whether or not the tasks then start. */
 function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
   const restore = restoreUnder(view, lease);
   if (
@@ -94,8 +94,11 @@ function failoverOf(view: StoreView, lease: Lease): Failover | undefined {
   );
 }
 
-/** When the data comes back to the old node, what was there gets another name. If the operator adopts that instead, the failover is undone. */
-function followKept(view: StoreView, failover: Failover): ObjectWrite | undefined {
+/**
+ * Tracks the old data, which is renamed when the volume returns to its original node. If the operator adopts the old data
+ * instead, the failover is undone and its record removed.
+ */
+function trackRetainedData(view: StoreView, failover: Failover): ObjectWrite | undefined {
   const arrivals = operationsIn(view)
     .filter(({ id, toNodeId }) => Number(id) > Number(failover.id) && toNodeId === failover.fromNodeId)
     .flatMap(({ volumes }) => volumes);

@@ -1,4 +1,4 @@
-// What users are told about failovers.
+// Failover status, problems and risks for the CLI and alerts.
 
 import { type Millis, minOf, type WhyCause } from "@creel/shared";
 import type { FailoverState, FailoverStatus } from "@creel/shared/api/failover";
@@ -66,7 +66,7 @@ function manualAdvice(view: StoreView, { nodeId }: Protected): string {
   return `wait for ${node}, or make sure that it is off and run: creel backup restore --lost`;
 }
 
-/** Failovers that have happened, and those that cannot. */
+/** Reports completed and blocked failovers. */
 export function failoverFindings(view: StoreView, now: Millis): Finding[] {
   const lost = protectedIn(view).filter((group) => hasSourceFailed(view, group));
   const blocked = lost.flatMap((group): Finding | [] => {
@@ -89,11 +89,11 @@ export function failoverFindings(view: StoreView, now: Millis): Finding[] {
     ...view
       .of(FAILOVERS)
       .list()
-      .map((each) => findingOf(view, each)),
+      .map((each) => completedFailoverProblem(view, each)),
   ];
 }
 
-function findingOf(
+function completedFailoverProblem(
   view: StoreView,
   { id, meta, serviceId, serviceName, fromNodeId, toNodeId, stoppedAt, volumes }: WithMeta<Failover>,
 ): Finding {

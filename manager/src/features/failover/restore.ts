@@ -1,4 +1,4 @@
-// The restore of a failover: that of `creel backup restore --lost`, within the loss that the label allows.
+// A failover restores like `creel backup restore --lost`, but only within the data loss limit of its label.
 
 import { invalid, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
@@ -18,12 +18,12 @@ import type { Protected } from "./policy.ts";
 /** If newer WAL exists but cannot be read, it is waited for this long. */
 const AWAIT_NEWER_MS = 120_000;
 
-/** What to ask the restore planner for. */
+/** The restore request of an automatic failover. */
 export function requestFor({ holdings: [{ name, series, hostname }] }: Protected): RestoreVolumeRequest {
   return { Volume: name, From: series === name ? undefined : hostname, OnlyIfLost: true, AcceptLoss: true };
 }
 
-/** The same for `creel failover promote`. */
+/** The restore request of `creel failover promote`. */
 export function promotionOf(view: StoreView, name: string, AcceptLoss: boolean): RestoreRequest {
   requireFeatures([PROMOTION], view.nodes());
   const [group, other] = groupsIn(view).filter(({ holdings }) =>

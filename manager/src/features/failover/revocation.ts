@@ -12,7 +12,7 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 
-/** How long a dead node usually counts as down before its lease has expired. One that still renewed it has written for longer. */
+/** The usual time from a dead node being marked down to its lease expiring. A node that kept renewing could write for longer. */
 const DOWN_TO_EXPIRY_MS = 30_000;
 
 /** The tasks that run under the lease, or did. */

@@ -1,4 +1,5 @@
-// A built image is in no registry. If only the dead node had it, the database would come back and its site would not.
+// Locally built images are in no registry. If only the failed node had one, the data would fail over but its service could not
+// start.
 
 import { compareIds, elapsed, messageOf } from "@creel/shared";
 import type { ContainerSpec, Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -14,8 +15,8 @@ import { protectedIn } from "./policy.ts";
 
 const COPIES = 2;
 const TICK_MS = 10_000;
-/** Someone may have pruned the image. */
-const AGAIN_MS = { fetched: 600_000, failed: 60_000 };
+/** Fetch again periodically, since the image may have been pruned. */
+const REFETCH_MS = { fetched: 600_000, failed: 60_000 };
 const FETCH_TIMEOUT_MS = 1_800_000;
 
 /** Keeps all images of a stack with failover on two nodes. */
@@ -39,14 +40,14 @@ export function spareImages(peers: NodeConnector): Controller {
             { kind: { $case: "standby", value } },
             { signal, timeoutMs: FETCH_TIMEOUT_MS },
           );
-          dueAt.set(key, elapsed(clock) + AGAIN_MS.fetched);
+          dueAt.set(key, elapsed(clock) + REFETCH_MS.fetched);
         } catch (error) {
           signal.throwIfAborted();
           logger.warn(
             { node: node.id, image: container.image, error: messageOf(error) },
             "cannot copy an image for a failover",
           );
-          dueAt.set(key, elapsed(clock) + AGAIN_MS.failed);
+          dueAt.set(key, elapsed(clock) + REFETCH_MS.failed);
         }
       }
       return view()

@@ -15,7 +15,7 @@ export function describeJobs(view: StoreView, now: Millis): Job[] {
   return jobs.map((job) => describeJob(view, job, now)).sort((a, b) => (a.Name < b.Name ? -1 : 1));
 }
 
-/** A job with its last runs. Of one without a schedule, only the current run is known. */
+/** A job with its recent runs. Unscheduled jobs have only their current run. */
 export function describeJob(view: StoreView, job: Service, now: Millis): Job {
   const { schedule } = policyOf(job.spec);
   const status = job.jobStatus!;

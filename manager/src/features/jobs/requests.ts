@@ -26,7 +26,7 @@ export function runJob(id: string, { view, clock }: RequestContext): Proposal {
   return { actions: [setJobStatus(job, status)], id: String(status.iteration), warnings: [] };
 }
 
-/** Has the times of a job's schedule begin no runs, or do so again. Those of the pause are not made up for. */
+/** Pauses or resumes a job's schedule. Runs missed during the pause are not caught up. */
 export function pauseJob(
   { id, paused }: { id: string; paused: boolean },
   { view, clock }: RequestContext,

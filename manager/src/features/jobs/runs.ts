@@ -8,7 +8,7 @@ import { endOfRun } from "../../orchestration/loops/jobs/run.ts";
 import { KEPT_RUNS } from "../../orchestration/loops/restart-policy.ts";
 import type { StoreView, TaskRecord } from "../../state/store/mod.ts";
 
-/** The run that has begun and not ended. */
+/** The run in progress, if any. */
 export function openRun(status: JobStatus): JobRun | undefined {
   return status.schedule?.runs.find(({ endedAt }) => endedAt === 0);
 }
@@ -20,13 +20,13 @@ export function withNewRun(status: JobStatus, scheduledAt: Millis, now: Millis):
   return withRun({ ...status, iteration, lastExecution: now }, run);
 }
 
-/** The status in which the open run has ended. */
+/** Records the result of the run in progress. */
 export function withEndedRun(status: JobStatus, result: JobResult, message: string, now: Millis): JobStatus {
   const open = openRun(status)!;
   return withRun(status, { ...open, endedAt: now, result, message }, open);
 }
 
-/** The status with a time at which the job did not run. Of several in a row, the last is kept. */
+/** Records a skipped or missed run. Consecutive entries with the same result collapse into the last. */
 export function withoutRun(
   status: JobStatus,
   { result, message, scheduledAt }: { result: JobResult; message: string; scheduledAt: Millis },
@@ -44,7 +44,7 @@ function withRun(status: JobStatus, run: JobRun, replaced?: JobRun): JobStatus {
   return { ...status, schedule: { ...status.schedule, runs: runs.slice(-KEPT_RUNS) } };
 }
 
-/** The result of the job's current run by its tasks; undefined while it goes on. */
+/** Derives the current run's result from its tasks. Undefined while it is in progress. */
 export function resultOfTasks(
   view: StoreView,
   job: Service,

@@ -10,19 +10,22 @@ import type { Loop } from "../../orchestration/loops/loop.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withoutRun } from "./runs.ts";
 
-/** After the clock was set back by less, a job waits for the time that it had reached. */
+/** If the clock is set back by less than this, a job waits for it to catch up. */
 const MAX_WAIT_MS = 5 * 60_000;
-/** After a larger step, jobs with at most this interval continue at once. Others do not repeat a run of the next day. */
+/**
+ * After a larger step back, jobs with at most this interval resume at once. Others do not repeat runs already made for the next
+ * 24 h.
+ */
 const FREQUENT_MS = 3_600_000;
 const DAY_MS = 24 * 3_600_000;
 const NOT_REPEATED = "the cluster was recovered from a backup, and may have completed this run before";
 
 /**
- * Begins the runs of jobs at the times of their schedules, and records how they end. One action marks a time as handled and begins
- * its run, so no time runs twice.
+ * Starts scheduled job runs and records their results. A single action both marks a scheduled time as handled and starts its
+ * run, so that no run is duplicated.
  */
 export function schedules(): Loop {
-  /** When each job with a schedule needs the loop, if nothing changes. */
+  /** The next wake-up time of each scheduled job. */
   const due = new Map<string, Millis>();
   return (view, changed, { now }) => {
     const ids = changedServices(view, changed);
@@ -44,7 +47,7 @@ export function schedules(): Loop {
   };
 }
 
-/** The status with the record of this schedule. The times of a new or changed one count from now on. */
+/** Syncs the status with the schedule. A new or changed schedule takes effect from now. */
 export function withSchedule(status: JobStatus, schedule: Schedule, now: Millis): JobStatus {
   const times = `${schedule.pattern} ${schedule.timeZone}`;
   const known = status.schedule;
@@ -57,7 +60,7 @@ export function withSchedule(status: JobStatus, schedule: Schedule, now: Millis)
   };
 }
 
-/** Until when the times count as handled, if a clock that was ahead may have handled them. */
+/** Corrects `handledUntil` after the clock was set back. */
 function afterClockStep({ handledUntil, runs }: JobSchedule, schedule: Schedule, now: Millis): Millis {
   if (handledUntil <= now + MAX_WAIT_MS) return handledUntil;
   const next = nextTime(schedule, now) ?? now;
@@ -69,7 +72,7 @@ function afterClockStep({ handledUntil, runs }: JobSchedule, schedule: Schedule,
   );
 }
 
-/** Whether the times of the job's schedule begin no runs: it is paused, or the cluster is a rehearsal. */
+/** Whether scheduled runs are suspended: the job is paused, or the cluster is a rehearsal. */
 export function isSuspended(view: StoreView, { schedule }: JobStatus): boolean {
   return schedule?.paused === true || view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.rehearsal === true;
 }
@@ -78,7 +81,7 @@ function isUnrecorded(job: Service): boolean {
   return isResting(job) && job.jobStatus?.restingIteration === undefined;
 }
 
-/** The status of a job without a valid schedule, which records whether it rests. */
+/** Clears the schedule record of a job without a valid schedule, and records whether the job is idle. */
 function withoutSchedule(job: Service): JobStatus {
   const status = job.jobStatus!;
   if (!status.schedule && !isUnrecorded(job)) return status;
@@ -99,7 +102,7 @@ function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis)
     status = withEndedRun(status, "timed out", "it took longer than creel.schedule.timeout allows", now);
   return isSuspended(view, status)
     ? status
-    : handleTimes(skipUntil(status, schedule, recoveredAt, now), schedule, now);
+    : startDueRun(skipUntil(status, schedule, recoveredAt, now), schedule, now);
 }
 
 /** Skips the times between the backup of a recovered cluster and its recovery. */
@@ -112,8 +115,8 @@ function skipUntil(status: JobStatus, schedule: Schedule, recoveredAt: Millis, n
   return withoutRun(handled, { result: "skipped", message: NOT_REPEATED, scheduledAt }, now);
 }
 
-/** Handles the times that have come. Several of them lead to one run. */
-function handleTimes(before: JobStatus, schedule: Schedule, now: Millis): JobStatus {
+/** Handles the scheduled times that are due, coalescing them into one run. */
+function startDueRun(before: JobStatus, schedule: Schedule, now: Millis): JobStatus {
   const record = before.schedule!;
   const { handledUntil } = record;
   const first = nextTime(schedule, handledUntil);

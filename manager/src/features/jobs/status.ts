@@ -14,7 +14,7 @@ import { whyService } from "../../diagnostics/why/service.ts";
 import { scheduleCauses } from "./describe.ts";
 import { openRun } from "./runs.ts";
 
-/** A failure lasts until a run succeeds. */
+/** The job's current problem, if any. A failure is reported until a run succeeds. */
 export function jobFinding(
   facts: Facts,
   job: Service,
@@ -22,7 +22,7 @@ export function jobFinding(
 ): Finding | undefined {
   const { view, now } = facts;
   const Subject = serviceSubject(job);
-  const finding = (what: string, since: Millis, causes: () => string[]): Finding => ({
+  const problem = (what: string, since: Millis, causes: () => string[]): Finding => ({
     ID: `service/${job.id}`,
     Kind: "job-failed",
     Severity: "warning",
@@ -32,33 +32,33 @@ export function jobFinding(
     alertDelay: 0,
     causes,
   });
-  // the user of a one-off task sees how it ends
+  // A one-off task's result is shown directly to the user who ran it.
   if (factsIn(job.spec.labels).runOf !== undefined || isResting(job)) return undefined;
   if (hasSchedule(job.spec)) {
     const [cause] = scheduleCauses(job);
-    if (cause) return finding(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);
+    if (cause) return problem(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);
     if (!isInRun(job)) return undefined;
   }
   const { desired, completed } = replicas;
   if (completed >= desired) return undefined;
   if (shortfall?.code === "failing") {
     const { task } = shortfall;
-    return finding(" has failed", task.updatedAt, () => [`${taskName(view, task)}: ${endText(view, task)}`]);
+    return problem(" has failed", task.updatedAt, () => [`${taskName(view, task)}: ${endText(view, task)}`]);
   }
   // a job's task may wait for its turn, or for its next attempt
   if (shortfall && now - shortfall.since >= START_MS) {
     const causes = () => causeLines(whyService(facts, job));
     const { since } = shortfall;
     const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
-    if (!lostNodeId) return finding(" does not start", since, causes);
-    return { ...finding(" waits for its node", since, causes), CausedBy: nodeDownId(lostNodeId) };
+    if (!lostNodeId) return problem(" does not start", since, causes);
+    return { ...problem(" waits for its node", since, causes), CausedBy: nodeDownId(lostNodeId) };
   }
   const progress = `: ${completed} of ${plural(desired, "task")} completed`;
-  return { ...finding(progress, job.jobStatus?.lastExecution ?? now, () => []), Severity: "pending" };
+  return { ...problem(progress, job.jobStatus?.lastExecution ?? now, () => []), Severity: "pending" };
 }
 
-export function jobState(job: Service, { desired, completed }: Replicas, finding?: Finding): ServiceState {
-  if (finding && finding.Severity !== "pending") return "failed";
+export function jobState(job: Service, { desired, completed }: Replicas, problem?: Finding): ServiceState {
+  if (problem && problem.Severity !== "pending") return "failed";
   if (hasSchedule(job.spec)) return isInRun(job) ? "running" : "scheduled";
   if (desired === 0 || isResting(job)) return "stopped";
   return completed >= desired ? "completed" : "running";

@@ -1,4 +1,4 @@
-// What `creel why` and `creel status` say about members.
+// Causes and problems of services whose replicas are members of their own cluster, for `creel why` and `creel status`.
 import { maxOf, type WhyCause } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Facts, type Finding, serviceSubject } from "../../diagnostics/causes/finding.ts";
@@ -8,10 +8,13 @@ import { memberNames, memberWaits, rosterOf } from "../../orchestration/loops/me
 import { addressedTasks } from "../../state/feature-state/mod.ts";
 import { hasMemberCheck, hasMembers, passingMembers, type StoreView } from "../../state/store/mod.ts";
 
-/** An election takes its time. */
+/** Allows time for the members to elect a primary. */
 const ALERT_DELAY_MS = 60_000;
 
-/** Which members wait, and which have the address. With `nodeId`, only the waits of those on that node. */
+/**
+ * Lists the members that are waiting, and those that serve the service's address. With `nodeId`, lists only the waits on that
+ * node.
+ */
 export function memberCauses(view: StoreView, service: Service, nodeId?: string): WhyCause[] {
   if (!hasMembers(service)) return [];
   const waits = memberWaits(view, service)
@@ -26,11 +29,11 @@ export function memberCauses(view: StoreView, service: Service, nodeId?: string)
     const text = `${memberNames(service, [task.slot])} on ${nodeName(view, task.nodeId)} has the service's address`;
     return newCause("member-address", task.updatedAt, text);
   });
-  const rivals = rivalsText(view, service);
+  const rivals = describeMultiplePrimaries(view, service);
   return [...waits, ...addressed, ...(rivals ? [newCause("member-address", 0, rivals)] : [])];
 }
 
-/** Changes that wait for a missing member, an address that leads nowhere, and several primaries. */
+/** Reports changes blocked by a missing member, a service address without a member, and multiple primaries. */
 export function memberFindings({ view }: Facts): Finding[] {
   return view
     .services()
@@ -39,23 +42,23 @@ export function memberFindings({ view }: Facts): Finding[] {
       const Subject = serviceSubject(service);
       const since = lastChange(view, service);
       const common = { Subject, since, alertDelay: ALERT_DELAY_MS };
-      const findings: Finding[] = [];
+      const problems: Finding[] = [];
       const waits = memberWaits(view, service);
       if (waits[0])
-        findings.push({
+        problems.push({
           ...common,
           ID: `members/${service.id}`,
           Kind: "member-waits",
-          // a member that stays away is a problem of its own
+          // A member that stays missing is reported separately.
           Severity: "pending",
           Summary: `${Subject.Name}: ${waits[0].text}`,
           causes: () => waits.slice(1).map(({ text }) => text),
         });
       const { healthy, missing } = rosterOf(view, service);
-      const rivals = rivalsText(view, service);
+      const rivals = describeMultiplePrimaries(view, service);
       const ofAddress = { ...common, ID: `address/${service.id}`, Kind: "member-address" } as const;
       if (lacksAddress(view, service) && healthy.length > 0)
-        findings.push({
+        problems.push({
           ...ofAddress,
           Severity: "critical",
           Summary: `the address of ${Subject.Name} points to no member`,
@@ -65,17 +68,17 @@ export function memberFindings({ view }: Facts): Finding[] {
           ],
         });
       else if (rivals)
-        findings.push({
+        problems.push({
           ...ofAddress,
           Severity: "warning",
           Summary: `${Subject.Name} has several primaries`,
           causes: () => [rivals],
         });
-      return findings;
+      return problems;
     });
 }
 
-function rivalsText(view: StoreView, service: Service): string | undefined {
+function describeMultiplePrimaries(view: StoreView, service: Service): string | undefined {
   const slots = passingMembers(view, service).map(({ slot }) => slot);
   return service.spec.task.members?.hasPrimary && slots.length > 1
     ? `${memberNames(service, slots)} pass the check for the primary; only the first of them gets connections`

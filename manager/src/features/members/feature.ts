@@ -5,7 +5,7 @@ import { rosterOf } from "../../orchestration/loops/member-turns.ts";
 import { hasMembers } from "../../state/store/mod.ts";
 import { memberCauses, memberFindings } from "./describe.ts";
 
-/** Brings a round when a member has settled, in which the next one has its turn. */
+/** Wakes the loops when a member has settled, so that the next member can be changed. */
 const turns: Loop = (view, _changed, { now }) => {
   const rosters = view
     .services()

@@ -3,7 +3,7 @@ import { invalid } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Issue, policyOf, sectionLabels } from "@creel/shared/policy";
 
-/** Refuses a spec with a new error in its labels. A service keeps, and can roll back to, what an earlier release has accepted. */
+/** Rejects a spec with a new label error. A service may keep, or roll back to, labels that an earlier release accepted. */
 export function admit(spec: ServiceSpec, existing?: Partial<Pick<Service, "spec" | "previousSpec">>): void {
   const earlier = [existing?.spec, existing?.previousSpec].filter((each) => each !== undefined);
   const isRefused = ({ kind, section }: Issue): boolean => {

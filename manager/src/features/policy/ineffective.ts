@@ -26,7 +26,7 @@ interface Named {
   labels: Labels;
 }
 
-const about = ({ name }: ServiceSpec, text: string): string =>
+const prefixWithService = ({ name }: ServiceSpec, text: string): string =>
   text.startsWith(`service ${name} `) ? text : `service ${name}: ${text}`;
 
 /** The warnings for a service that is created or updated. */
@@ -38,14 +38,14 @@ export function ineffectiveInService(
   return [...ownIssues(view, spec, inPreview), ...(inPreview ? [] : missingInCluster(view, spec))];
 }
 
-/** What `creel up` adds during an outage. `--strict` ignores it, so that a fix can still be deployed. */
+/** Warns that an outage has suspended failover. `--strict` ignores this, so that a fix can still be deployed. */
 export function suspendedInDeployment(view: StoreView, { content, preview }: Deploy): string[] {
   const blocker = !preview && hasEnoughManagers(view) && clusterBlocker(view);
   if (!blocker || !content?.services.some(({ spec }) => policyOf(spec).failover)) return [];
   return [`no service will fail over, because ${blocker.cause}: ${blocker.fix}`];
 }
 
-/** What `creel up` lists at its end. */
+/** The warnings that `creel up` prints when it finishes. */
 export function ineffectiveInDeployment(
   view: StoreView,
   { stack, content, preview, partial }: Deploy,
@@ -61,8 +61,8 @@ export function ineffectiveInDeployment(
     ...content.services.flatMap(({ spec, ignored }) => [
       ...ineffectiveInService(view, spec, inPreview),
       ...(inPreview || partial ? [] : missingServices(view, spec, names)),
-      ...(inPreview || partial || hasCopies || !policyOf(spec).failover ? [] : [about(spec, NO_COPY)]),
-      ...ignored.map((text) => about(spec, text)),
+      ...(inPreview || partial || hasCopies || !policyOf(spec).failover ? [] : [prefixWithService(spec, NO_COPY)]),
+      ...ignored.map((text) => prefixWithService(spec, text)),
     ]),
     ...content.networks.flatMap((spec) => objectIssues("network", spec)),
     ...content.secrets.flatMap(({ spec }) => objectIssues("secret", spec)),
@@ -70,7 +70,7 @@ export function ineffectiveInDeployment(
   ];
 }
 
-/** Without what the cluster lacks: backups, standby copies and failover report that themselves. */
+/** Omits missing cluster prerequisites: backups, standby copies and failover report those themselves. */
 export function ineffectiveRisks(view: StoreView): Risk[] {
   const risks: Risk[] = [];
   const add = (Subject: Subject, texts: string[]): void => {
@@ -81,7 +81,7 @@ export function ineffectiveRisks(view: StoreView): Risk[] {
     const ignored = new Map(deployedServices(view, stack).map((each) => [each.spec.name, each.ignored]));
     for (const service of services) {
       const { spec } = service;
-      const dropped = (ignored.get(spec.name) ?? []).map((text) => about(spec, text));
+      const dropped = (ignored.get(spec.name) ?? []).map((text) => prefixWithService(spec, text));
       const missing = isPreview(view, stack) ? [] : missingServices(view, spec, [...ignored.keys()]);
       add(serviceSubject(service), [
         ...missing,
@@ -109,15 +109,17 @@ function objectIssues(kind: "network" | "secret" | "config" | "node", { name, la
   return labelErrors(labels, kind).map((text) => `${kind} ${name}: ${text}`);
 }
 
-/** A preview lacks ports, backups and copies on purpose, so only its mistakes count. */
+/** A preview deliberately has no ports, backups or standby copies, so its unused settings are not reported. */
 function ownIssues(view: StoreView, spec: ServiceSpec, inPreview: boolean): string[] {
   const issues = policyOf(spec).issues.filter(({ kind }) => !inPreview || kind !== "unused");
   return [...issues.map(({ text }) => text), ...(inPreview ? [] : foreignData(view, spec))].map((text) =>
-    about(spec, text),
+    prefixWithService(spec, text),
   );
 }
 
-/** Labels that would apply to data of another owner. Those of a service with data of its own are taken to be meant for that. */
+/**
+ * Reports labels that would apply to another stack's data. If the service has its own data, service-wide labels refer to that.
+ */
 function foreignData(view: StoreView, spec: ServiceSpec): string[] {
   const { data, backup, standby, failover } = policyOf(spec);
   const isForAll = data.written.length === 0 && (standby || failover || backup.schedule);
@@ -136,7 +138,7 @@ function missingServices(view: StoreView, spec: ServiceSpec, planned: string[]):
   const exists = (name: string): boolean => planned.includes(name) || view.serviceByName(name) !== undefined;
   return policyOf(spec)
     .references.filter(({ name }) => !nameCandidates(spec, name).some(exists))
-    .map(({ label, name }) => about(spec, `the label ${label} names ${name}, but there is no such service`));
+    .map(({ label, name }) => prefixWithService(spec, `the label ${label} names ${name}, but there is no such service`));
 }
 
 function missingInCluster(view: StoreView, spec: ServiceSpec): string[] {

@@ -1,4 +1,4 @@
-// A preview that starts from another stack's backups: a restore into its own volumes, for which its deployments wait.
+// Seeds a preview from another stack's backups by restoring them into its volumes. Its deployments wait for the restore.
 
 import { CreelError, invalid, isNonEmpty, type Millis } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
@@ -18,18 +18,17 @@ import { numbered } from "../backups/requests.ts";
 import { checkRestore } from "../backups/restore.ts";
 import { chooseTarget } from "../backups/targets.ts";
 
-/** What a deployment stores for the copy. */
-interface Copy {
+interface CopyProposal {
   preview: Preview;
   writes: ObjectWrite[];
   notes: string[];
 }
 
-/** Whether the request would copy: only a preview without services does. */
+/** Only a preview without services is seeded. */
 const wantsCopy = (view: StoreView, { stack, copyFrom }: OpenPreview): boolean =>
   copyFrom !== "" && !view.services().some((each) => stackOf(each) === stack);
 
-/** Throws if the request would copy backups that no admin has allowed it. */
+/** Throws unless an admin has allowed this preview prefix to copy the stack's backups. */
 export function checkMayCopy(view: StoreView, request: OpenPreview): void {
   const { prefix, copyFrom: stack } = request;
   const isAllowed = previewSettings(view).copies.some(
@@ -38,18 +37,18 @@ export function checkMayCopy(view: StoreView, request: OpenPreview): void {
   if (wantsCopy(view, request) && !isAllowed) throw new CreelError("preview_copy_denied", { prefix, stack });
 }
 
-/** Starts the restore of those volumes of the specs that do not exist yet, if the request asks for that. */
+/** If the request has `copyFrom`, builds the restore of the volumes that do not exist yet. */
 export function copyFor(
   view: StoreView,
   preview: Preview,
   request: OpenPreview,
   specs: ServiceSpec[],
   now: Millis,
-): Copy {
+): CopyProposal {
   checkMayCopy(view, request);
   const earlier = view.of(OPERATIONS).get(preview.copyOperation);
   if (earlier && isActive(earlier) && isCopyOf(earlier, preview)) return { preview, writes: [], notes: [] };
-  const none: Copy = { preview: { ...preview, copyOperation: "" }, writes: [], notes: [] };
+  const none: CopyProposal = { preview: { ...preview, copyOperation: "" }, writes: [], notes: [] };
   if (!wantsCopy(view, request)) return none;
   const uses = specs
     .flatMap((spec) => spec.task.container.mounts.filter(isNamedVolume).map((mount) => ({ spec, mount })))
@@ -90,7 +89,7 @@ export function copyFor(
 /** The volume that a mount gives the first replica. */
 const firstVolume = ({ source }: Mount): string => source.replace(/\{\{ ?\.Task\.Slot ?\}\}/g, "1");
 
-/** The last backup of what the same service of the stack writes to at the same place. What it only reads may be another stack's. */
+/** The last backup of the matching service's writable mount in the source stack. Read-only mounts may belong to another stack. */
 function lastBackup(
   view: StoreView,
   stack: string,
@@ -114,7 +113,7 @@ function lastBackup(
     .find(Boolean);
 }
 
-/** The number of an operation is given again once all are forgotten. */
+/** Checks the volumes, because operation ids are reused once all operations are deleted. */
 const isCopyOf = ({ volumes }: Operation, { copiedVolumes }: Preview): boolean =>
   volumes.some(({ name }) => copiedVolumes.includes(name));
 

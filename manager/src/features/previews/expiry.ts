@@ -8,7 +8,7 @@ import { pinnedImages } from "@creel/shared/stack";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
-/** How long a deployment that is under way puts the expiry off. */
+/** How long a running deployment postpones the expiry. */
 const DEPLOYMENT_MS = 3_600_000;
 /** A timer cannot wait for weeks. */
 const LONGEST_WAIT_MS = 86_400_000;
@@ -21,14 +21,14 @@ export const previewExpiry: Loop = (view, _changed, { now }) => {
     if (preview.state === "removing") continue;
     let due = expiryOf(view, preview);
     if (due <= now && currentDeployment(view, preview.id)) due += DEPLOYMENT_MS;
-    // alone in its round, so that nothing is removed if a renewal was faster
+    // This round only marks the preview, so nothing is deleted if a concurrent renewal wins.
     if (due <= now) actions.push(beginRemoval(view, preview));
     else wakeAt = Math.min(wakeAt, due, now + LONGEST_WAIT_MS);
   }
   return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
 };
 
-/** Notes what the nodes have to remove, while the stack still says it, and ends its deployments. */
+/** Marks the preview for removal and deletes its deployments, recording its images while they are still known. */
 export function beginRemoval(view: StoreView, preview: Preview): Action {
   const images = imagesOf(view, (stack) => stack === preview.id);
   const nodes = Object.fromEntries(view.nodes().map(({ id }) => [id, ""]));
@@ -38,14 +38,14 @@ export function beginRemoval(view: StoreView, preview: Preview): Action {
   ]);
 }
 
-/** The images with a digest that the services and histories of some stacks have. */
-export function imagesOf(view: StoreView, isMeant: (stack: string | undefined) => boolean): string[] {
+/** The digest-pinned images in the services and deployment history of the matching stacks. */
+export function imagesOf(view: StoreView, matches: (stack: string | undefined) => boolean): string[] {
   const specs: (ServiceSpec | undefined)[] = [
-    ...view.services().flatMap((each) => (isMeant(stackOf(each)) ? [each.spec, each.previousSpec] : [])),
+    ...view.services().flatMap((each) => (matches(stackOf(each)) ? [each.spec, each.previousSpec] : [])),
     ...view
       .of(DEPLOYMENTS)
       .list()
-      .flatMap(({ stack, content }) => (isMeant(stack) ? contentOf(view, content).services : []))
+      .flatMap(({ stack, content }) => (matches(stack) ? contentOf(view, content).services : []))
       .map(({ spec }) => spec),
   ];
   return pinnedImages(specs);

@@ -8,7 +8,7 @@ import { PREVIEW_REMOVAL, previewRemovals } from "./removal.ts";
 import { openPreview, removePreview, withPreview } from "./requests.ts";
 import { PREVIEW_WRITES } from "./writes.ts";
 
-/** Stacks that show a branch for a while, within limits. */
+/** Temporary, resource-limited stacks for previewing a branch. */
 export const previews = {
   requests: {
     openPreview: { propose: openPreview, retries: true },
@@ -24,7 +24,7 @@ export const previews = {
     return checkIsolation(spec, existing?.spec, view);
   },
   loops: ({ planning }) => (planning ? [] : [{ name: "previews", run: previewExpiry }]),
-  // before the reaper, which deletes the tasks that tell of failed hooks
+  // Run before the reaper, which deletes the tasks that record failed hooks.
   firstLoops: ({ planning, checks }) =>
     planning
       ? []

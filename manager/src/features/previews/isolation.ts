@@ -15,7 +15,7 @@ import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { SECRETS_AND_CONFIGS } from "../../state/secrets-and-configs.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
-/** Refuses what a preview's service may not have, and a service that would enter or leave a preview. Returns warnings. */
+/** Rejects settings that are forbidden in previews, and moving a service into or out of a preview. Returns warnings. */
 export function checkIsolation(
   spec: ServiceSpec,
   existing: ServiceSpec | undefined,
@@ -38,7 +38,7 @@ export function checkIsolation(
     : [`stack ${preview.id} is a preview: service ${spec.name} expires with it, and so does its data`];
 }
 
-/** The error for a change of a preview that is on its way out. */
+/** The error for changing a preview during its removal. */
 export function beingRemoved({ id }: Preview): CreelError {
   return new CreelError("conflict", { message: `the preview ${id} is being removed: see creel preview ls` });
 }

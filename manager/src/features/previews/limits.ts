@@ -1,4 +1,4 @@
-// What the services of a preview may take.
+// Resource limits for the services of previews.
 
 import { CreelError } from "@creel/shared";
 import { binarySize } from "@creel/shared/amounts";
@@ -14,9 +14,9 @@ import type { Fitted } from "../../control/proposal.ts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
 const MAX_PIDS = 2_048;
-/** When the processors are busy, a task with the usual 1,024 gets ten times as much. */
+/** Under CPU contention, a task with the default 1,024 shares gets ten times as much. */
 const CPU_SHARES = 100;
-/** When a node runs out of memory, the kernel ends these tasks first. */
+/** The OOM killer picks these tasks first. */
 const OOM_SCORE = 1_000;
 
 /** Brings a service within the limits if it is a preview's. */
@@ -24,7 +24,7 @@ export function fitService(spec: ServiceSpec, view: StoreView): Fitted {
   return previewOf(view, stackOf({ spec })) ? fitted(spec, previewLimits(view)) : { spec, warnings: [] };
 }
 
-/** Likewise for the services of a deployment, which compares them with what they are stored as. */
+/** Applies the limits to a deployment's specs too, so that they compare equal to the stored services. */
 export function fitContent(content: StackContent, { stack, preview }: Deploy, view: StoreView): StackContent {
   if (!preview && !previewOf(view, stack)) return content;
   const limits = previewLimits(view);
@@ -34,7 +34,7 @@ export function fitContent(content: StackContent, { stack, preview }: Deploy, vi
   };
 }
 
-/** The spec with limits, without reservations and backups, and last in line for processors and memory. */
+/** Caps the limits, removes reservations and backups, and gives the spec the lowest CPU and memory priority. */
 export function fitted(spec: ServiceSpec, { memory, nanoCpus }: PreviewLimits): Fitted {
   const { task } = spec;
   const { container, limits = Resources.fromPartial({}), reservations } = task;
@@ -74,7 +74,8 @@ export function fitted(spec: ServiceSpec, { memory, nanoCpus }: PreviewLimits): 
           nanoCpus: atMost(nanoCpus, limits.nanoCpus),
           pidsLimit: atMost(MAX_PIDS, limits.pidsLimit),
         },
-        // the scheduler would refuse production's tasks for them; devices are refused
+        // Reservations could block production tasks. Device reservations are kept only so that the isolation check rejects
+        // them.
         reservations: keepsDevices ? reservations : undefined,
         container: {
           ...container,
@@ -96,12 +97,12 @@ function withoutBackups(labels: Record<string, string>): Record<string, string> 
   return Object.fromEntries(Object.entries(labels).filter(([name]) => sectionOf(name) !== "backup"));
 }
 
-/** Refuses a service with which a preview would have more tasks than it may. */
+/** Rejects a service that would take its preview over the task limit. */
 export function checkTasks(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): void {
   const stack = stackOf({ spec });
-  if (!previewOf(view, stack) || (existing && mostTasks(spec) <= mostTasks(existing))) return;
+  if (!previewOf(view, stack) || (existing && maxTaskCount(spec) <= maxTaskCount(existing))) return;
   const others = view.services().filter((each) => stackOf(each) === stack && each.spec.name !== spec.name);
-  const count = others.reduce((sum, each) => sum + mostTasks(each.spec), mostTasks(spec));
+  const count = others.reduce((sum, each) => sum + maxTaskCount(each.spec), maxTaskCount(spec));
   const { maxTasks } = previewLimits(view);
   if (count > maxTasks)
     throw new CreelError("preview_limit", {
@@ -110,8 +111,8 @@ export function checkTasks(spec: ServiceSpec, existing: ServiceSpec | undefined,
     });
 }
 
-/** Global services are refused. */
-function mostTasks(spec: ServiceSpec): number {
+/** Ignores global services, which previews cannot have. */
+function maxTaskCount(spec: ServiceSpec): number {
   const { mode } = spec;
   if (mode?.$case === "replicatedJob") return mode.value.maxConcurrent || 1;
   return Math.max(

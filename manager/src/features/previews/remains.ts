@@ -1,4 +1,4 @@
-// The further steps of a preview's removal.
+// The removal steps specific to previews: cleaning up the nodes and deleting the records.
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
@@ -23,9 +23,9 @@ import type { Progress, StepIo, Turn } from "../procedures/procedure.ts";
 import { imagesOf } from "./expiry.ts";
 
 const TIMEOUT_MS = 10 * 60_000;
-const MAX_OBSTACLE = 300;
+const MAX_ERROR_LENGTH = 300;
 
-/** Has each node remove the preview's volumes, images and logs, also one that was down at the time. */
+/** Deletes the preview's volumes, images and logs on every node, waiting for nodes that are down. */
 export async function clearNodes(
   { view, procedure }: Turn<StackRemoval>,
   io: StepIo,
@@ -36,8 +36,8 @@ export async function clearNodes(
   const results = await Promise.all(
     Object.entries(preview.nodes).map(async ([id, before]) => {
       const node = view.node(id);
-      const obstacle = node && (isReady(node) ? await clear(io, node, remains) : before);
-      return obstacle === undefined ? [] : [[id, obstacle] as const];
+      const pendingReason = node && (isReady(node) ? await cleanUpNode(io, node, remains) : before);
+      return pendingReason === undefined ? [] : [[id, pendingReason] as const];
     }),
   );
   const nodes = Object.fromEntries(results.flat());
@@ -53,19 +53,19 @@ export async function clearNodes(
   };
 }
 
-/** Undefined if the node has nothing left; otherwise the obstacle, which may be empty. */
-async function clear(
+/** Returns undefined if the node is clean, "" if another pass is needed, or else an error message. */
+async function cleanUpNode(
   { peers, signal }: StepIo,
   node: Node,
   remains: PreviewRemains,
 ): Promise<string | undefined> {
   using peer = openNode<StackResourcesServer>(peers, StackResourcesService, node, TIMEOUT_MS);
   try {
-    // A task that was just starting may leave something after this call, so only one that finds nothing is the last.
+    // A starting task may create data after this call, so repeat until a call finds nothing.
     const { removed } = await peer.calls.removePreview(remains, { signal });
     return removed || reportsVolumes(node, remains) ? "" : undefined;
   } catch (error) {
-    return messageOf(error).slice(0, MAX_OBSTACLE).toWellFormed();
+    return messageOf(error).slice(0, MAX_ERROR_LENGTH).toWellFormed();
   }
 }
 
@@ -87,7 +87,7 @@ function remainsOf(
   };
 }
 
-/** Until the node has reported them gone, its volumes would keep the name from a new preview. */
+/** Volumes that a node still reports would block a new preview from reusing the name. */
 function reportsVolumes(
   { description }: Node,
   { stack, copiedVolumes, sharedVolumes }: PreviewRemains,
@@ -108,7 +108,7 @@ export function forgetPreview({
   return actions.length > 0 ? { actions } : { writes: [PREVIEWS.remove(stack), ...recordsOf(view, stack)] };
 }
 
-/** The removal of what the cluster would otherwise keep of a stack for ever. */
+/** Deletes the ownership and env records, which outlive an ordinary stack. */
 function recordsOf(view: StoreView, stack: string): ObjectWrite[] {
   const owned = view
     .of(OWNERSHIPS)
@@ -120,7 +120,7 @@ function recordsOf(view: StoreView, stack: string): ObjectWrite[] {
   ];
 }
 
-/** Forgets the preview's volumes on nodes that have left the cluster, which would keep its name from a new one. */
+/** Deletes the records of the preview's volumes on removed nodes, which would block reuse of its name. */
 function lostVolumes(view: StoreView, stack: string): Action[] {
   const isOwn = (name: string) => name.startsWith(`${stack}_`);
   return view

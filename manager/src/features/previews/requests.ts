@@ -1,4 +1,4 @@
-// How a stack becomes a preview, and how that is renewed. No other code makes the record by which its data is removed.
+// Creates and renews previews. No other code creates a preview record, which causes the stack's data to be deleted on expiry.
 import { CreelError, invalid, type Millis } from "@creel/shared";
 import { PREVIEW_PREFIX, PREVIEW_PREFIX_RULE } from "@creel/shared/api/previews";
 import { humanDuration } from "@creel/shared/duration";
@@ -26,48 +26,48 @@ import { beginRemoval } from "./expiry.ts";
 import { beingRemoved } from "./isolation.ts";
 import { fitted } from "./limits.ts";
 
-/** How long a preview is kept at least for a client that builds its images. */
+/** Minimum remaining lifetime while a client builds the preview's images. */
 const BUILD_MS = 3_600_000;
 const MAX_REPOSITORIES = 1_000;
-/** Beyond so many prefixes, one is reserved only while it has previews. */
+/** Beyond this limit, a prefix is reserved only while it has previews. */
 const MAX_RESERVED = 500;
 
 /** Makes a preview without services, or keeps one from expiring before its next deployment. */
 export function openPreview(request: OpenPreview, { view, clock }: RequestContext): Proposal {
   const now = clock.now();
-  const preview = opened(view, request, request.repositories);
+  const preview = resolvePreview(view, request, request.repositories);
   checkMayCopy(view, request);
   const isKept = expiryOf(view, preview) >= now + BUILD_MS;
   const next = isKept ? preview : { ...preview, renewedAt: now, lifetime: BUILD_MS };
   return { actions: [write(writesOf(view, next))], id: request.stack, warnings: [] };
 }
 
-/** Makes or renews the preview of a deployment, in one step with it. Refuses an ordinary deployment to a preview. */
+/** Creates or renews a preview atomically with its deployment. Rejects an ordinary deployment to a preview. */
 export function withPreview(proposal: Proposal, request: Deploy, { view, clock }: RequestContext): Proposal {
-  const { stack, content, preview: asked } = request;
+  const { stack, content, preview: requested } = request;
   const stored = previewOf(view, stack);
-  if (!asked || !content) {
+  if (!requested || !content) {
     if (stored?.state === "removing") throw beingRemoved(stored);
     if (!stored || !content) return proposal;
     throw new CreelError("conflict", {
       message: `stack ${stack} is the preview ${stored.name}, and expires with its data: deploy it with --preview, or choose another stack`,
     });
   }
-  if (asked.mustExist && !stored)
+  if (requested.mustExist && !stored)
     throw new CreelError("conflict", {
-      message: `the preview ${asked.name} was removed while this deployment was being prepared`,
+      message: `the preview ${requested.name} was removed while this deployment was being prepared`,
     });
   const specs = content.services.map(({ spec }) => spec);
   const built = specs.map(({ task }) => repositoryOf(task.container.image)).filter(isRepositoryOf(stack));
-  const preview = opened(view, { ...asked, stack }, [...asked.repositories, ...built]);
+  const preview = resolvePreview(view, { ...requested, stack }, [...requested.repositories, ...built]);
   const now = clock.now();
-  const copy = copyFor(view, preview, { ...asked, stack }, specs, now);
-  const next = { ...copy.preview, renewedAt: now, lifetime: asked.lifetime || DEFAULT_LIFETIME_MS };
+  const copy = copyFor(view, preview, { ...requested, stack }, specs, now);
+  const next = { ...copy.preview, renewedAt: now, lifetime: requested.lifetime || DEFAULT_LIFETIME_MS };
   return {
     ...withWrites(proposal, [...copy.writes, ...writesOf(view, next)]),
     warnings: [
       ...proposal.warnings,
-      ...lifetimeWarnings(view, asked.lifetime),
+      ...lifetimeWarnings(view, requested.lifetime),
       ...specs.flatMap((spec) => fitted(spec, previewLimits(view)).warnings),
       ...copy.notes,
     ],
@@ -88,8 +88,11 @@ export function removePreview(stack: string, { view }: RequestContext): Proposal
 const isRepositoryOf = (stack: string) => (name: string) =>
   name.startsWith(`${stack}_`) && /^[\w.-]+$/.test(name);
 
-/** The record with these repositories: the stored one, or a new one. Throws unless the stack is this very preview, or can become it. */
-function opened(view: StoreView, { stack, name, prefix }: OpenPreview, repositories: string[]): Preview {
+/**
+ * Returns the stored or a new preview record, with `repositories` added. Throws unless the stack is, or can become, this
+ * preview.
+ */
+function resolvePreview(view: StoreView, { stack, name, prefix }: OpenPreview, repositories: string[]): Preview {
   checkPrefix(prefix);
   if (
     !STACK_NAME.test(stack) ||
@@ -117,20 +120,19 @@ function opened(view: StoreView, { stack, name, prefix }: OpenPreview, repositor
   return { ...preview, repositories: all };
 }
 
-/** Throws unless the stacks of previews can begin with this. */
 export function checkPrefix(prefix: string): void {
   if (!PREVIEW_PREFIX.test(prefix))
     throw invalid(`the prefix "${prefix}" of previews must be ${PREVIEW_PREFIX_RULE}`);
 }
 
 function checkNew(view: StoreView, stack: string): void {
-  const found = traceOf(view, stack);
+  const found = findExistingObject(view, stack);
   if (found)
     throw new CreelError("conflict", {
       message: `stack ${stack} was not made as a preview, and cannot become one: it has ${found}. Choose another name`,
     });
   const { maxPreviews } = previewLimits(view);
-  // one that is being removed may wait for a node that is down, and runs nothing
+  // Previews being removed do not count: they run nothing, and may be waiting for a down node.
   const active = view
     .of(PREVIEWS)
     .list()
@@ -142,8 +144,8 @@ function checkNew(view: StoreView, stack: string): void {
     });
 }
 
-/** Something that a stack has, or has left behind; undefined if there is nothing. */
-function traceOf(view: StoreView, stack: string): string | undefined {
+/** Describes an existing or leftover object of the stack, if there is any. */
+function findExistingObject(view: StoreView, stack: string): string | undefined {
   const isNamed = (name: string) => name.startsWith(`${stack}_`);
   const service = view.services().find((each) => stackOf(each) === stack || isNamed(each.spec.name));
   if (service) return `the service ${service.spec.name}`;
@@ -159,7 +161,10 @@ function traceOf(view: StoreView, stack: string): string | undefined {
   return deploymentsOf(view, stack).length > 0 || recordOf(view, stack) ? "a history" : undefined;
 }
 
-/** A new preview reserves its prefix. It writes the settings in any case, so that two at once cannot both take the last place. */
+/**
+ * A new preview reserves its prefix. It always writes the settings, so that concurrent requests conflict and cannot exceed the
+ * limit.
+ */
 function writesOf(view: StoreView, preview: Preview): ObjectWrite[] {
   if (preview.meta) return [PREVIEWS.put(preview, preview.meta.version)];
   const settings = previewSettings(view);
