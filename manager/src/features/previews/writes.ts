@@ -10,7 +10,7 @@ const MIN_MEMORY = 6 << 20;
 const MIN_NANO_CPUS = 1e7;
 const MIN_LIFETIME_MS = 1_000;
 
-/** What the API may store for an admin. No request writes the record of a preview but those in requests.ts. */
+/** Validates an admin's writes of the preview settings. Preview records are written only by the requests in requests.ts. */
 export const PREVIEW_WRITES: WriteCheck[] = [
   writable(PREVIEW_SETTINGS, (next) => {
     const {

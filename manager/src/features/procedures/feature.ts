@@ -21,7 +21,7 @@ function cancelProcedure(id: string, { view }: RequestContext): Proposal {
   return { actions: [write([put])], id, warnings: [] };
 }
 
-/** Keeps the procedures that have ended last, and the newest, so that no number is used twice. */
+/** Prunes old finished procedures. The highest-numbered one is always retained, so that ids are never reused. */
 const history: Loop = (view, changed) => {
   if (changesOf(PROCEDURES, changed).length === 0) return { actions: [] };
   const old = view
@@ -35,7 +35,7 @@ const history: Loop = (view, changed) => {
   return { actions: old.length > 0 ? [write(old.map(({ id }) => PROCEDURES.remove(id)))] : [] };
 };
 
-/** What all procedures have in common: cancellation and history. */
+/** Cancellation and history, shared by all kinds of procedures. */
 export const procedures = {
   requests: { cancelProcedure: { propose: cancelProcedure, needs: RUNNING_PROCEDURES, retries: true } },
   loops: ({ planning }) => (planning ? [] : [{ name: "procedure history", run: history }]),

@@ -10,7 +10,7 @@ import type { StoreView } from "../../state/store/mod.ts";
 
 const MAX_RUNNING = 1_000;
 
-/** What a step works with. `Data` is the part of the procedure that belongs to its kind. */
+/** The input of one evaluation of a step. `Data` is the procedure's kind-specific state. */
 export interface Turn<Data> {
   view: StoreView;
   procedure: Procedure;
@@ -18,11 +18,11 @@ export interface Turn<Data> {
   now: Millis;
 }
 
-/** The result of one turn, with what a procedure can record. */
+/** The result of one evaluation of a step. */
 export interface Progress<Data> extends StepProgress {
-  /** It waits for nodes that are down, which may take days. */
+  /** The step is waiting for nodes that are down, which may take days. */
   stalled?: boolean;
-  /** Stored together with the procedure, or not at all. */
+  /** Committed atomically with the procedure. */
   writes?: ObjectWrite[];
   data?: Partial<Data>;
   /** For the user. Each text is recorded once. */
@@ -30,17 +30,16 @@ export interface Progress<Data> extends StepProgress {
   warnings?: string[];
 }
 
-/** What a step that waits for I/O may use. */
+/** The dependencies of a step that performs I/O. */
 export type StepIo = Pick<ManagerParts, "peers" | "control" | "clock"> & {
   raft: Pick<ManagerParts["raft"], "status">;
   signal: AbortSignal;
 };
 
-/** One step of a procedure. */
 export type ProcedureStep<Data> = {
-  /** It is stored, and other features hold the step by it. */
+  /** Persisted in the procedure. Other features refer to it to hold the step. */
   name: string;
-  /** Absent: always. */
+  /** Defaults to true. */
   applies?(data: Data): boolean;
   /** From this step on, the procedure cannot be cancelled. */
   irreversible?: true;
@@ -48,24 +47,22 @@ export type ProcedureStep<Data> = {
 
 /** The fields of a procedure that hold the data of its kind. */
 export type DataField = "removal" | "drain" | "migration";
-/** The type of such a field. */
 export type DataOf<Field extends DataField> = NonNullable<Procedure[Field]>;
 
-/** How the procedures that have `field` are run. */
+/** The definition of a kind of procedure, whose data is stored in `field`. */
 export interface ProcedureType<Field extends DataField> {
   field: Field;
-  /** Tells types with the same field apart. */
+  /** Distinguishes types that share a field. */
   owns?(data: DataOf<Field>): boolean;
   steps: readonly ProcedureStep<DataOf<Field>>[];
   /** Whether its goal was reached in another way. It then succeeds without further steps. */
   isObsolete?(turn: Turn<DataOf<Field>>): boolean;
-  /** Ends the current step instead of the procedure, whose later steps then undo its work. */
+  /** Handles a cancellation by finishing only the current step, so that later steps can roll back. */
   onCancel?(turn: Turn<DataOf<Field>>): Progress<DataOf<Field>>;
-  /** What to store when it fails or is cancelled. */
+  /** Additional writes when the procedure fails or is cancelled. */
   cleanUp?(turn: Turn<DataOf<Field>>): ObjectWrite[];
 }
 
-/** The procedures that have not ended. */
 export function runningProcedures(view: StoreView): Procedure[] {
   return view
     .of(PROCEDURES)
@@ -73,7 +70,7 @@ export function runningProcedures(view: StoreView): Procedure[] {
     .filter(({ state }) => state === "running");
 }
 
-/** A procedure with the next number, at its first step. Store it as `ABSENT`. */
+/** A procedure with the next id, at its first step. Store it with the expected version `ABSENT`, so that id collisions fail. */
 export function newProcedure<Field extends DataField>(
   view: StoreView,
   { steps }: ProcedureType<Field>,

@@ -1,4 +1,5 @@
-// Procedures as a workflow of the runner.
+// Executes procedures on the workflow runner: a loop runs the pure `advance` steps, and a controller the `perform` steps that
+// do I/O.
 
 import { isDeepStrictEqual } from "node:util";
 import { type Millis, messageOf } from "@creel/shared";
@@ -24,7 +25,7 @@ import {
   type Turn,
 } from "./procedure.ts";
 
-/** Timeouts and holds end without a change in the store. */
+/** Polling is needed because timeouts and holds expire without a store change. */
 const TICK_MS = 1_000;
 const MAX_NOTES = 2_000;
 const MAX_TEXT = 1_000;
@@ -91,7 +92,7 @@ function begin<Data>(
   const warnings = holds.flatMap((hold) => (typeof hold === "string" ? [] : hold.warning));
   const cancellable = procedure.cancellable && !step.irreversible;
   turn.procedure = { ...procedure, stepSince: now, cancellable, notes: notesAfter(procedure, { warnings }) };
-  // an irreversible step acts only once the store has ruled out a cancellation
+  // An irreversible step runs only after `cancellable: false` is committed.
   return "perform" in step || cancellable !== procedure.cancellable ? { waiting: "" } : {};
 }
 
@@ -139,7 +140,7 @@ function record<F extends DataField>(
   return [write([PROCEDURES.put(next, procedure.meta?.version), ...all])];
 }
 
-/** The controller for the procedures of a type. */
+/** Runs the I/O steps of the procedures of a type. */
 export function procedureController<F extends DataField>(
   type: ProcedureType<F>,
   { peers, control, raft }: Omit<StepIo, "signal" | "clock">,
@@ -157,7 +158,7 @@ export function procedureController<F extends DataField>(
           (error: unknown) => logger.debug({ id, step: name, error: messageOf(error) }, "repeating a step"),
         );
       };
-      // the step that undoes a cancelled one must not wait for it
+      // The id includes the step, so that a rollback step does not wait for the cancelled step.
       return { id: `${id} ${name}`, step: name, attempt };
     }),
   );

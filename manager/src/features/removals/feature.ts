@@ -12,7 +12,7 @@ export const removals = {
     checkNotBeingRemoved(view, stackOf({ spec }));
     return [];
   },
-  // before the reaper, which deletes the tasks that tell of failed hooks
+  // Run before the reaper, which deletes the tasks that record failed hooks.
   firstLoops: ({ planning, checks }) =>
     planning ? [] : [{ name: "removals", run: procedureLoop(REMOVAL, checks) }],
   controllers: (parts) => ({ "removals from nodes": procedureController(REMOVAL, parts) }),

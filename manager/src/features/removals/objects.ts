@@ -43,7 +43,7 @@ export function objectsOf(view: StoreView, stack: string): StackObject[] {
   );
 }
 
-/** Removes the services, and then what nothing uses any more. */
+/** Removes the services first, then the secrets, configs and networks that are no longer in use. */
 export function removeObjects(
   turn: Turn<StackRemoval>,
   checks: readonly RequestChecks[],
@@ -52,9 +52,9 @@ export function removeObjects(
   const objects = objectsOf(view, procedure.subject);
   const services = objects.flatMap(({ kind, id }) => (kind === "service" && view.service(id)) || []);
   const due = objects.filter((each) =>
-    services.length > 0 ? each.kind === "service" : !obstacleTo(each, view, checks),
+    services.length > 0 ? each.kind === "service" : !removalBlocker(each, view, checks),
   );
-  // the leader may have accepted one just before the removal was stored
+  // A deployment may have been accepted just before the removal was stored.
   const deployments = deploymentsOf(view, procedure.subject);
   const hooks = failedHooks(turn);
   if (due.length + deployments.length > 0) {
@@ -73,13 +73,13 @@ export function removeObjects(
     };
   }
   const problems = objects.map(
-    (each) => `failed to remove ${each.kind} ${each.name}: ${obstacleTo(each, view, checks)}`,
+    (each) => `failed to remove ${each.kind} ${each.name}: ${removalBlocker(each, view, checks)}`,
   );
   if (problems.length > 0 && !isUnattended(data)) return { ...hooks, failure: problems.join("\n") };
   return { ...hooks, warnings: [...hooks.warnings, ...problems] };
 }
 
-function obstacleTo(
+function removalBlocker(
   { kind, id }: StackObject,
   view: StoreView,
   checks: readonly RequestChecks[],
@@ -102,14 +102,14 @@ function obstacleTo(
   }
 }
 
-/** An ended task of a removed service is in the store for one round only. */
+/** Collects pre_stop hook failures. Must run in every round, since a removed service's exited task is stored for only one. */
 function failedHooks({ view, data }: Turn<StackRemoval>): {
   warnings: string[];
   data: Partial<StackRemoval>;
 } {
   const warnings = data.serviceIds
     .flatMap((id) => view.recordsOfService(id))
-    // not those of the task history
+    // Ignore older tasks from the task history.
     .filter((task) => task.desiredState === TaskState.TASK_STATE_REMOVE)
     .filter((task) => task.state === TaskState.TASK_STATE_SHUTDOWN && errorCodeOf(task) === "hook-failed")
     .map(
@@ -119,7 +119,7 @@ function failedHooks({ view, data }: Turn<StackRemoval>): {
   return { warnings, data: { hookFailed: data.hookFailed || warnings.length > 0 } };
 }
 
-/** Waits until the tasks have ended. A node that is down stops its own when it is back. */
+/** Waits until the tasks have exited. A node that is down stops its tasks when it returns. */
 export function awaitTasks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
   const { view, procedure, data, now } = turn;
   const hooks = failedHooks(turn);
@@ -152,7 +152,7 @@ export function checkHooks({
   };
 }
 
-/** Whether the cluster has started the removal by itself. Nobody would repeat it, so nothing makes it fail. */
+/** Whether the cluster started the removal itself. No user would retry it, so it never fails. */
 export function isUnattended({ previewCreatedAt }: StackRemoval): boolean {
   return previewCreatedAt !== undefined;
 }

@@ -1,4 +1,4 @@
-// How a removal begins, and what it blocks.
+// Starts stack removals, and rejects changes to a stack during its removal.
 import { CreelError } from "@creel/shared";
 import { type Procedure, type RemoveStack, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ABSENT, write } from "@creel/shared/kind";
@@ -13,7 +13,7 @@ import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
 import { objectsOf } from "./objects.ts";
 import { REMOVAL } from "./steps.ts";
 
-/** Starts the removal of a stack, and ends its deployments. Returns the removal under way if that does as much. */
+/** Starts removing a stack, and deletes its deployments. If a running removal covers the request, returns that instead. */
 export function removeStack({ stack, volumes, target }: RemoveStack, { view }: RequestContext): Proposal {
   checkTarget(view, validStackName(stack), target);
   const earlier = removalsOf(view, stack);
@@ -43,12 +43,11 @@ export function removalsOf(view: StoreView, stack: string | undefined): Procedur
   return runningProcedures(view).filter(({ kind, subject }) => kind === "removal" && subject === stack);
 }
 
-/** Whether it would remove what is deployed now. One that only waits for old tasks does not. */
+/** Whether the removal would delete newly deployed objects. False if it is only waiting for old tasks. */
 function isBlocking({ step, removal }: Procedure): boolean {
   return step === "objects" || removal?.selection !== undefined;
 }
 
-/** Refuses to add to a stack while it is being removed. */
 export function checkNotBeingRemoved(view: StoreView, stack: string | undefined): void {
   const { id, message } = removalsOf(view, stack).find(isBlocking) ?? {};
   if (id !== undefined)

@@ -40,7 +40,7 @@ export function endOperations(
   };
 }
 
-/** Fixes the list of volumes, so that none is removed that somebody creates later. */
+/** Freezes the list of volumes to delete, so that volumes created later are safe. */
 export function listVolumes({
   view,
   procedure,
@@ -64,7 +64,7 @@ function isReported(view: StoreView, { name, nodeId, createdAt }: DoomedVolume):
   return node !== undefined && createdOn(node, name) === createdAt;
 }
 
-/** Has the nodes remove the volumes. A node that is down does so when it is back. */
+/** Deletes the volumes on their nodes, waiting for nodes that are down. */
 export async function removeVolumes(
   { view, procedure, data, now }: Turn<StackRemoval>,
   { peers, signal }: StepIo,

@@ -1,4 +1,4 @@
-// What `creel why` and `creel status` say about scaling by load.
+// Autoscaling causes and problems for `creel why` and `creel status`.
 import type { WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -14,7 +14,7 @@ import { type Scaled, scaledOf, scaledServices } from "./replicas.ts";
 
 const CHANGES_SHOWN = 5;
 
-/** The rule, what is in its way, and its latest changes. */
+/** Lists the scaling problems, the latest scaling events and the rule. */
 export function scalingCauses(view: StoreView, service: Service): WhyCause[] {
   const scaled = scaledOf(service);
   if (!scaled) return [];
@@ -24,7 +24,7 @@ export function scalingCauses(view: StoreView, service: Service): WhyCause[] {
   });
   const rule = ruleText(view, scaled);
   return [
-    ...troublesOf(view, scaled).map(({ kind, since, summary, detail }) =>
+    ...problemsOf(view, scaled).map(({ kind, since, summary, detail }) =>
       newCause(kind, since, `${summary}: ${detail}`),
     ),
     ...changes,
@@ -32,10 +32,12 @@ export function scalingCauses(view: StoreView, service: Service): WhyCause[] {
   ];
 }
 
-/** Services that stay at their maximum, or whose load is unknown. Replicas without room are missing replicas, as any. */
+/**
+ * Reports services that stay at their maximum or lack metrics. Unschedulable replicas are reported as missing replicas instead.
+ */
 export function scalingFindings({ view }: Facts): Finding[] {
   return scaledServices(view).flatMap((scaled) =>
-    troublesOf(view, scaled).map(({ kind, since, summary, detail }): Finding => {
+    problemsOf(view, scaled).map(({ kind, since, summary, detail }): Finding => {
       const [Subject, stack] = [serviceSubject(scaled.service), stackOf(scaled.service)];
       return {
         ID: `${kind}/${Subject.ID}`,
@@ -52,34 +54,34 @@ export function scalingFindings({ view }: Facts): Finding[] {
   );
 }
 
-interface Trouble {
+interface ScalingProblem {
   kind: "at-maximum" | "load-unknown";
   since: number;
   summary: string;
   detail: string;
 }
 
-function troublesOf(view: StoreView, { service, rule, replicas }: Scaled): Trouble[] {
+function problemsOf(view: StoreView, { service, rule, replicas }: Scaled): ScalingProblem[] {
   const { shortage, missingLoad } = service.scaling ?? {};
-  // without a ready task nothing is measured, so the notes are out of date
+  // Nothing is measured without a ready task, so the stored conditions are stale.
   if ((!shortage && !missingLoad) || isAsleep(view, service) || servingTasks(view, service).length === 0)
     return [];
-  const troubles: Trouble[] = [];
+  const problems: ScalingProblem[] = [];
   if (shortage && replicas === rule.max)
-    troubles.push({
+    problems.push({
       kind: "at-maximum",
       since: shortage.since,
       summary: `stays at its maximum of ${plural(rule.max, "replica")}`,
       detail: `${shortage.loads.map(loadText).join("; ")}; allow more with creel service scale ${service.spec.name} --max N`,
     });
   if (missingLoad)
-    troubles.push({
+    problems.push({
       kind: "load-unknown",
       since: missingLoad.since,
       summary: "cannot autoscale, because metrics are missing",
       detail: missingLoad.reason,
     });
-  return troubles;
+  return problems;
 }
 
 /** Undefined for a rule that only lets the service sleep. */

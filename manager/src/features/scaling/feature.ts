@@ -4,7 +4,7 @@ import { giveWay } from "./give-way.ts";
 import { LoadScaler } from "./load/controller.ts";
 import { nodeSources } from "./load/sources.ts";
 
-/** Services whose number of replicas follows a rule. */
+/** Autoscaling. */
 export const scaling = {
   loops: () => [{ name: "scaling", run: giveWay }],
   controllers: (parts) => ({ "scaling by load": new LoadScaler(nodeSources(parts)) }),

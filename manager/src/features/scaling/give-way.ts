@@ -1,4 +1,4 @@
-// What a rule does without a look at the load: it keeps out of the way of updates.
+// Keeps autoscaling from interfering with service updates.
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
@@ -17,7 +17,7 @@ import {
 } from "../../state/store/mod.ts";
 import { scaledOf, setReplicas } from "./replicas.ts";
 
-/** Whether an update or a deployment is at work on the service. Its number of replicas stays meanwhile. */
+/** Whether an update or deployment is changing the service. Autoscaling is suspended meanwhile. */
 export function isChanging(view: StoreView, service: Service): boolean {
   if (isUpdating(service)) return true;
   const step = currentDeployment(view, stackOf(service))?.steps.find(
@@ -31,7 +31,7 @@ export function hasFailedSpec({ updateStatus }: Service): boolean {
   return updateStatus?.state === "paused" && !updateStatus.restart;
 }
 
-/** How many of a service's replicas have never had a node, as none has room. */
+/** The number of replicas that were never scheduled for lack of capacity. */
 export function unplacedReplicas(view: StoreView, service: Service): number {
   const unplaced = [...slotsOf(view, service).values()].filter(
     (slot) =>
@@ -41,12 +41,14 @@ export function unplacedReplicas(view: StoreView, service: Service): number {
   return unplaced.length;
 }
 
-/** How many of those the rule has asked for. They are given up for an update, which would fail on them. */
+/**
+ * The number of unplaced replicas above the rule's minimum. They are dropped during an update, which they would cause to fail.
+ */
 export function spareReplicas(view: StoreView, service: Service): number {
   const scaled = scaledOf(service);
   if (!scaled) return 0;
   const filled = [...slotsOf(view, service).values()].filter((slot) => slot.some(isWanted)).length;
-  // the tasks of replicas that were given up a moment ago are still there
+  // The tasks of replicas that were just scaled away still exist.
   const leaving = Math.max(0, filled - scaled.replicas);
   return Math.max(
     0,
@@ -54,7 +56,7 @@ export function spareReplicas(view: StoreView, service: Service): number {
   );
 }
 
-/** Takes back the replicas that have no room when an update begins. */
+/** Scales away unplaced replicas when an update starts. */
 export const giveWay: Loop = (view, changed, { now }) => {
   const concernsAll = changesOf(DEPLOYMENTS, changed).length + sleepChanges(changed).length > 0;
   const services = concernsAll

@@ -6,7 +6,7 @@ import { policyOf } from "@creel/shared/policy";
 import { type ScaleReason, withChange } from "../../state/feature-state/scaling-rule.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** A service with the rule that scales it, and the number of replicas that it is meant to have. */
+/** An autoscaled service with its rule and desired replica count. */
 export interface Scaled {
   service: Service;
   rule: ScalingRule;
@@ -22,21 +22,20 @@ export function scaledOf(service: Service | undefined): Scaled | undefined {
     : undefined;
 }
 
-/** The services with a rule. */
 export function scaledServices(view: StoreView): Scaled[] {
   return view.services().flatMap((service) => scaledOf(service) ?? []);
 }
 
 /**
- * The one way in which a rule changes the number of replicas. It is no update: the previous spec and the state of an update stay.
- * It fails with `out_of_sequence` if the service has changed since it was read.
+ * The only way in which autoscaling changes the replica count. It is not a service update: the previous spec and the update
+ * status are preserved. Fails with `out_of_sequence` if the service has changed since it was read.
  */
 export function setReplicas({ service }: Scaled, to: number, reason: ScaleReason, now: Millis): Action {
-  // the service is no longer at its maximum, or only just
+  // Clear the shortage: the service has either left its maximum or only just reached it.
   return scaleService(service, to, { ...withChange(service, to, reason, now), shortage: undefined });
 }
 
-/** Changes what is noted about a service's scaling, and not its replicas. */
+/** Updates a service's scaling status without changing its replicas. */
 export function noteScaling({ service }: Scaled, notes: Partial<Scaling>): Action {
   return scaleService(service, undefined, Scaling.fromPartial({ ...service.scaling, ...notes }));
 }

@@ -15,18 +15,18 @@ import { type ChangeSet, changesOf, isDown } from "../../state/store/mod.ts";
 import { wake } from "./phases.ts";
 import { sleepersOf } from "./sleepers.ts";
 
-/** A node answers after so long at the latest, by which a dead connection is found. */
+/** The long poll's duration. A node always responds by then, so a timeout reveals a dead connection. */
 const WAIT_MS = 20_000;
 const TIMEOUT_MS = WAIT_MS + 5_000;
 const RETRY_MS = { first: 50, longest: 2_000 };
 
-/** The question that is open at one node. */
+/** The long poll to one node. */
 interface Listener {
   demand: Demand;
   stop: AbortController;
 }
 
-/** Wakes services for their requests. While one sleeps, each node has a question open, which it answers when a request comes. */
+/** Wakes sleeping services on demand. While any service sleeps, it long-polls every node for incoming requests. */
 export class DemandWatch implements Controller {
   readonly #peers: NodeConnector;
   /** By a node's id and address. */
@@ -56,7 +56,7 @@ export class DemandWatch implements Controller {
       const sleeper = sleepersOf(view).get(id);
       return sleeper ? [write([wake(view, sleeper, record, "a request arrived", context.clock.now())])] : [];
     });
-    // the change that came first calls for another run, which has no pause before it
+    // Ignore conflicts: the conflicting change triggers another run immediately.
     await context.propose(actions).catch(unless("out_of_sequence"));
     return undefined;
   }
@@ -81,7 +81,7 @@ export class DemandWatch implements Controller {
     const pauses = new Backoff(RETRY_MS.first, RETRY_MS.longest);
     while (!signal.aborted) {
       try {
-        await this.#askRepeatedly(node, listener, signal, () => {
+        await this.#poll(node, listener, signal, () => {
           pauses.reset();
           context.wake();
         });
@@ -96,17 +96,17 @@ export class DemandWatch implements Controller {
     }
   }
 
-  async #askRepeatedly(
+  async #poll(
     node: Node,
     listener: Listener,
     signal: AbortSignal,
-    onAnswer: () => void,
+    onResponse: () => void,
   ): Promise<void> {
     const { calls, close } = openNode<NodeActivityServer>(this.#peers, NodeActivityService, node, TIMEOUT_MS);
     try {
       while (!signal.aborted) {
         listener.demand = await calls.awaitDemand({ known: listener.demand, wait: WAIT_MS }, { signal });
-        onAnswer();
+        onResponse();
       }
     } finally {
       close();

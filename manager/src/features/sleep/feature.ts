@@ -9,7 +9,7 @@ import { shrinkSleepers } from "./shrink.ts";
 import { checkSleep } from "./sleepers.ts";
 import { judgeSleeper, sleepCauses } from "./why.ts";
 
-/** Services that sleep while nobody calls them. */
+/** Scale to zero: idle services sleep until a request arrives. */
 export const sleep = {
   requests: { wakeService: { propose: wakeService, needs: WAKING } },
   checkService: (spec, _existing, { view }) => checkSleep(spec, view),

@@ -12,20 +12,21 @@ import { Needs } from "./needs.ts";
 import { change, fallAsleep, isStopped } from "./phases.ts";
 import { isSite, type Sleeper, sleepersOf } from "./sleepers.ts";
 
-/** How often the proxies are asked whether they know of a doze. */
+/** Poll interval while waiting for the proxies to confirm a doze. */
 const CONFIRM_MS = 50;
-/** After numbers that were missing. */
+/** Retry delay after incomplete activity data. */
 const RETRY_MS = 5_000;
-/** After a doze that was not confirmed, which has held requests up. */
+/** Backoff after an unconfirmed doze, since dozing delays requests. */
 const AFTER_DOZE_MS = 6 * DOZE_MS;
 
 /**
- * Lets services fall asleep that have had no request for their idle time. It asks the proxies only when that time may be over, and
- * acts only on numbers of all nodes that it has just got.
+ * Puts services to sleep after their idle time without a request. A service first dozes: it keeps its tasks until all proxies
+ * confirm that it is quiet. The proxies are queried only when the idle time may have elapsed, and decisions need fresh data
+ * from all nodes.
  */
 export class IdleWatch implements Controller {
   readonly #activity: Pick<ProxyActivity, "read">;
-  /** The time before which a service cannot be idle, by what the proxies have said last. */
+  /** The earliest time at which each service can be idle, according to the last proxy reports. */
   #notBefore = new Map<string, { at: Millis; idleMs: number }>();
   #hasSleepers = false;
 
@@ -41,20 +42,20 @@ export class IdleWatch implements Controller {
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
     const { clock } = context;
-    const asked = [...this.#dueTimes(context.view(), clock.now())].flatMap(([id, at]) =>
+    const dueIds = [...this.#dueTimes(context.view(), clock.now())].flatMap(([id, at]) =>
       at <= clock.now() ? [id] : [],
     );
-    if (asked.length > 0) {
-      const { services } = await this.#activity.read(context, asked);
+    if (dueIds.length > 0) {
+      const { services } = await this.#activity.read(context, dueIds);
       const [view, now] = [context.view(), clock.now()];
       const due = this.#dueTimes(view, now);
       const writes = new Map<Sleeper, ObjectWrite>();
-      for (const id of asked) {
+      for (const id of dueIds) {
         const sleeper = (due.get(id) ?? Infinity) <= now ? sleepersOf(view).get(id) : undefined;
-        const next = sleeper && this.#judge(view, sleeper, services.get(id), now);
+        const next = sleeper && this.#nextTransition(view, sleeper, services.get(id), now);
         if (sleeper && next) writes.set(sleeper, next);
       }
-      // a request or a command has come first
+      // A conflict means that a request or command arrived first.
       await context
         .propose(inGroups(view, writes).map((group) => write(group)))
         .catch(unless("out_of_sequence"));
@@ -63,7 +64,7 @@ export class IdleWatch implements Controller {
     return Number.isFinite(next) ? Math.max(next, clock.now() + CONFIRM_MS) : undefined;
   }
 
-  /** When to ask about each service that is awake or dozes. */
+  /** The next check time of each awake or dozing service. */
   #dueTimes(view: StoreView, now: Millis): Map<string, Millis> {
     const sleepers = sleepersOf(view);
     const times = new Map<string, Millis>();
@@ -93,7 +94,7 @@ export class IdleWatch implements Controller {
     return times;
   }
 
-  #judge(
+  #nextTransition(
     view: StoreView,
     sleeper: Sleeper,
     activity: Activity | undefined,
@@ -115,7 +116,7 @@ export class IdleWatch implements Controller {
   }
 }
 
-/** The sites that fall asleep together: those of a preview that still run, or else one alone. */
+/** The sites that fall asleep together: all running sites of a preview, or else just this site. */
 function groupOf(view: StoreView, site: Sleeper): Sleeper[] {
   return [site, ...site.companions.filter((other) => isSite(other) && !isStopped(view, other))];
 }

@@ -8,9 +8,9 @@ import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { sleepersOf } from "./sleepers.ts";
 
-/** A lease lasts for the service's idle time, but at least so long. */
+/** A lease lasts for the service's idle time, with this minimum. */
 const MIN_LEASE_MS = 60_000;
-/** A client that waits for the service repeats its request several times a second. */
+/** Throttles renewals: a waiting client repeats its request several times a second. */
 const MIN_RENEWAL_MS = 5_000;
 
 /** Takes or renews the lease of a service. Does nothing for one that never sleeps. */
@@ -24,7 +24,7 @@ export function wakeService(id: string, { view, clock }: RequestContext): Propos
   };
 }
 
-/** Makes the writes beside it fail if the service has got a lease since they were decided. */
+/** A precondition that fails its batch of writes if the service has acquired a lease in the meantime. */
 export function unlessLeased(id: string): ObjectWrite {
   return WAKE_LEASES.remove(id, ABSENT);
 }

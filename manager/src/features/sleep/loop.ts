@@ -16,14 +16,13 @@ import { Needs } from "./needs.ts";
 import { awaitedBy, change, end, fail, fallAsleep, isUp, wake } from "./phases.ts";
 import { type Sleeper, sleepersOf } from "./sleepers.ts";
 
-/** A doze that the proxies have not confirmed by then is given up. */
+/** A doze is abandoned if the proxies do not confirm it within this time. */
 export const DOZE_MS = 5_000;
-/** A service without a route stays awake so long after its start or change, so that whoever waits for it sees it run. */
+/** Minimum uptime of a service without a route after a start or change, so that waiting clients see it running. */
 const MIN_AWAKE_MS = 5_000;
-/** A wake has failed when a replica has ended so often. The first may have come before its database listened. */
-const MAX_ENDS = 3;
+/** A wake fails after this many exits of a replica. The first exit may only mean that its database was not listening yet. */
+const MAX_EXITS = 3;
 
-/** One round of the loop. */
 interface Round {
   view: StoreView;
   needs: Needs;
@@ -32,10 +31,13 @@ interface Round {
   leadsSince: Millis;
 }
 
-/** Writes, the time at which there may be some, or neither. */
+/** Writes to propose, a time to check again, or nothing. */
 type Step = ObjectWrite | ObjectWrite[] | Millis | undefined;
 
-/** Takes sleeps through their phases, as far as the store decides that. Requests are the controllers' matter. */
+/**
+ * Drives the sleep transitions that depend only on the store. `IdleWatch` and `DemandWatch` handle those that depend on
+ * traffic.
+ */
 export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
   let leadsSince: Millis | undefined;
   return (view, _changed, { now }) => {
@@ -48,7 +50,7 @@ export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
     for (const sleeper of sleepers.values()) {
       const sleep = records.get(sleeper.service.id);
       if (sleep) steps.push(advance(round, sleeper, sleep));
-      else if (!planning && sleeper.idleMs === undefined) steps.push(follow(round, sleeper));
+      else if (!planning && sleeper.idleMs === undefined) steps.push(sleepAfterDependents(round, sleeper));
     }
     const actions = steps.flatMap((step) => (typeof step === "object" ? [write([step].flat())] : []));
     const wakeAt = steps.reduce<Millis>(
@@ -60,7 +62,7 @@ export function sleeps({ planning }: Pick<LoopOptions, "planning">): Loop {
 }
 
 /** A service without a route falls asleep after those that depend on it. */
-function follow({ view, needs, now }: Round, sleeper: Sleeper): Step {
+function sleepAfterDependents({ view, needs, now }: Round, sleeper: Sleeper): Step {
   const since = needs.calmSince(sleeper);
   if (since === undefined) return undefined;
   if (now < since + MIN_AWAKE_MS) return since + MIN_AWAKE_MS;
@@ -86,11 +88,11 @@ function advance(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
   return now < retryAt ? retryAt : change(sleep, { phase: "asleep" });
 }
 
-/** Each dependency ends its wait in time, by waking or by failing. */
+/** Needs no timeout, since each dependency eventually wakes or fails. */
 function awaitDependencies({ view, needs, now }: Round, sleeper: Sleeper, sleep: Sleep): Step {
   const awaited = awaitedBy(view, sleeper);
   const failed = awaited.find(({ phase }) => phase === "failed");
-  // a change may be the remedy, and has its own verdict
+  // During an update, start despite a failed dependency: the update may be the fix, and has its own checks.
   if (awaited.length === 0 || (failed && needs.isBeingChanged(sleeper.service)))
     return change(sleep, { phase: "starting", since: now });
   if (!failed?.failure) return undefined;
@@ -98,7 +100,7 @@ function awaitDependencies({ view, needs, now }: Round, sleeper: Sleeper, sleep:
   return fail(view, sleep, { code: "wake-dependency", text, retryAt: failed.failure.retryAt }, now);
 }
 
-/** A preview's site may call any of its services. It waits for them for half the time that its visitors wait. */
+/** A preview's site may call any of the preview's services, so wait for them, for up to half of the request hold time. */
 function awaitCompanions({ view, needs, now }: Round, sleeper: Sleeper, sleep: Sleep): Step {
   const deadline = sleep.since + sleeper.waitMs / 2;
   if (!sleep.awaitsPreview || now >= deadline || needs.isBeingChanged(sleeper.service)) return end(sleep);
@@ -115,7 +117,7 @@ function awaitStart(round: Round, sleeper: Sleeper, sleep: Sleep): Step {
   const progress = new Progress(view, service, now);
   const tasks = progress.tasks.filter(({ createdAt }) => createdAt >= sleep.since);
   const ended = tasks.findLast(endedByItself);
-  if (ended && (restartsBefore(ended) + 1 >= MAX_ENDS || !tasks.some(isWanted)))
+  if (ended && (restartsBefore(ended) + 1 >= MAX_EXITS || !tasks.some(isWanted)))
     return fail(view, sleep, { code: "wake-crashed", text: endCause(view, ended).text }, now);
   const timeout = Math.max(waitMs, progressTimeoutOf(service, tasks, 0));
   const deadline = Math.max(sleep.since, leadsSince) + timeout;

@@ -1,4 +1,4 @@
-// What keeps a service awake, besides its requests.
+// Reasons other than traffic that keep a service awake: deployments, updates, commands, jobs and dependents.
 import { type Millis, maxOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -23,12 +23,12 @@ import {
 import { isStopped } from "./phases.ts";
 import { isSite, type Sleeper } from "./sleepers.ts";
 
-/** What the cluster needs of its sleepers at one moment. */
+/** Evaluates those reasons for one store view. */
 export class Needs {
   readonly #view: StoreView;
   /** The stacks with a deployment under way. */
   readonly #deploying = new Set<string | undefined>();
-  /** When each stack was last changed by one. */
+  /** When a deployment last changed each stack. */
   readonly #deployedAt = new Map<string | undefined, Millis>();
   /** Why a deployment wakes a service, by its id. */
   readonly #deployed = new Map<string, string>();
@@ -53,12 +53,12 @@ export class Needs {
       );
   }
 
-  /** Whether a deployment or an update judges the service's tasks. */
+  /** Whether a deployment or an update is supervising the service's tasks. */
   isBeingChanged(service: Service): boolean {
     return isUpdating(service) || this.#deploying.has(stackOf(service));
   }
 
-  /** Why a change by a user wakes the service, also after a failed wake. */
+  /** The reason to wake the service for a user's change, if any. Applies even after a failed wake. */
   byChange({ service }: Sleeper): string | undefined {
     const sleep = this.#view.of(SLEEPS).get(service.id);
     if (sleep && hasChangedIn(sleep, service)) return "it was updated";
@@ -66,7 +66,7 @@ export class Needs {
     return this.#deployed.get(service.id) ?? (isUpdating(service) ? "it is being updated" : undefined);
   }
 
-  /** Why a command or another service wakes it. */
+  /** The reason to wake the service for a command, a dependent or a job, if any. */
   byOthers(sleeper: Sleeper): string | undefined {
     const { service } = sleeper;
     if (this.#isLeased(sleeper)) return "a command uses it";
@@ -82,7 +82,9 @@ export class Needs {
     return sleeper.dependents.find((each) => !isStopped(this.#view, each));
   }
 
-  /** The service of its preview for which a site has to be awake. Sites that are both awake do not count: they doze together. */
+  /**
+   * A service of the same preview that requires this site to be awake. Two awake sites do not count, since they doze together.
+   */
   #activeCompanion({ service, companions }: Sleeper): Sleeper | undefined {
     const sleeps = this.#view.of(SLEEPS);
     return companions.find((other) => {
@@ -98,18 +100,19 @@ export class Needs {
     return this.#view.of(WAKE_LEASES).get(service.id) !== undefined;
   }
 
-  /** Since when an awake service has been left alone, as far as the store knows; undefined while it must not fall asleep. */
+  /** The time of an awake service's last start or change. Undefined while it must stay awake. */
   calmSince(sleeper: Sleeper): Millis | undefined {
     const view = this.#view;
     const { service, companions } = sleeper;
     const dependents = companions.length > 0 ? [] : sleeper.dependents;
     if (this.byChange(sleeper) || this.byOthers(sleeper) || this.isBeingChanged(service)) return undefined;
     if (dependents.some((each) => this.#hasTasks(each)) || this.#hasOperation(service)) return undefined;
-    // whatever the clock of an earlier leader has said
+    // Use an infinite time, so that an earlier leader's clock cannot affect readiness.
     const progress = new Progress(view, service, Number.POSITIVE_INFINITY);
-    // Sleep would hide what is wrong with it. And after a paused update, it would wake with the version that has failed.
-    const isWell = progress.readyFor(0) >= wantedReplicas(view, service) && progress.outdated.length === 0;
-    if (!isWell) return undefined;
+    // An unhealthy service stays awake: sleep would hide the problem, and after a paused update it would wake with the failed
+    // version.
+    const isHealthy = progress.readyFor(0) >= wantedReplicas(view, service) && progress.outdated.length === 0;
+    if (!isHealthy) return undefined;
     return maxOf(
       progress.tasks.map(({ runningSince }) => runningSince),
       Math.max(service.meta?.updatedAt ?? 0, this.#deployedAt.get(stackOf(service)) ?? 0),

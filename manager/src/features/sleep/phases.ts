@@ -1,4 +1,5 @@
-// The writes that take a service from one phase of its sleep to another.
+// Transitions of a service's sleep record: dozing, asleep, due (waiting for dependencies), starting, and failed. An awake
+// service has no record.
 import { backoff, type Millis } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Sleep, type WakeFailure } from "@creel/shared/gen/cluster/v1/sleep.ts";
@@ -8,7 +9,7 @@ import { Progress } from "../../diagnostics/causes/progress.ts";
 import { acceptsTraffic, isLive, type StoreView } from "../../state/store/mod.ts";
 import { isSite, type Sleeper } from "./sleepers.ts";
 
-/** After a failed wake, none is tried for so long. */
+/** Backoff after a failed wake. */
 const RETRY_MS = { first: 10_000, longest: 300_000 };
 
 /** Begins a sleep. A service with a route dozes first, as a request may be on its way. */
@@ -27,17 +28,17 @@ export function fallAsleep(view: StoreView, sleeper: Sleeper, reason: string, no
   return SLEEPS.put(sleep, ABSENT);
 }
 
-/** Changes a sleep, unless somebody else has. */
+/** The write fails if the record was changed concurrently. */
 export function change(sleep: Sleep, changes: Partial<Sleep>): ObjectWrite {
   return SLEEPS.put({ ...sleep, ...changes }, sleep.meta?.version);
 }
 
-/** The service is awake. */
+/** Marks the service as awake by deleting its record. */
 export function end({ id, meta }: Sleep): ObjectWrite {
   return SLEEPS.remove(id, meta?.version);
 }
 
-/** Ends a doze, or has the service start as soon as its dependencies have. */
+/** Cancels a doze, or starts the service once its dependencies are awake. */
 export function wake(
   view: StoreView,
   sleeper: Sleeper,
@@ -53,14 +54,14 @@ export function wake(
     specVersion,
     reason,
     wait: sleeper.waitMs,
-    // its dependents start only after it
+    // A service with dependents must not wait for the preview, since they start only after it.
     awaitsPreview: sleeper.dependents.length === 0 && sleeper.companions.some(isSite),
-    // another version has not failed yet
+    // A new spec version resets the failure count.
     failure: specVersion === sleep.specVersion ? sleep.failure : undefined,
   });
 }
 
-/** Gives a wake up. The requests that have asked for it do not ask for the next, as that is the end of another sleep. */
+/** Marks a wake as failed. The sleep gets a new number, so that the requests that triggered this wake do not trigger another. */
 export function fail(
   view: StoreView,
   sleep: Sleep,
@@ -75,7 +76,7 @@ export function fail(
     attempts,
     retryAt: Math.max(retryAt, now + backoff(RETRY_MS.first, RETRY_MS.longest, attempts)),
   };
-  // its node may be what is wrong
+  // Drop the preferred node, which may be the cause.
   return change(sleep, { phase: "failed", since: now, number: view.index, nodeId: "", failure });
 }
 

@@ -4,7 +4,7 @@ import { floorOf } from "@creel/shared/policy";
 import type { Loop } from "../../orchestration/loops/mod.ts";
 import { scaledOf, setReplicas } from "../scaling/replicas.ts";
 
-/** Lowers the replicas of sleeping services to the minimum of their rules, so that they wake small. */
+/** Scales sleeping services down to their rule's minimum, so that they wake with few replicas. */
 export const shrinkSleepers: Loop = (view, _changed, { now }) => ({
   actions: view
     .of(SLEEPS)
@@ -13,7 +13,7 @@ export const shrinkSleepers: Loop = (view, _changed, { now }) => ({
       const scaled = scaledOf(view.service(sleep.id));
       if (!scaled || scaled.replicas <= floorOf(scaled.rule)) return [];
       if (!sleepsSoundly(view, scaled.service)) return [];
-      // the sleep is written too, as a later change of the service would end it
+      // Rewrite the sleep record too: a service change newer than the record would wake the service.
       return [
         setReplicas(scaled, floorOf(scaled.rule), { cause: "sleep" }, now),
         write([SLEEPS.put(sleep, sleep.meta.version)]),

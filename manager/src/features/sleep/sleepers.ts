@@ -23,7 +23,7 @@ export function isSite({ idleMs }: Sleeper): boolean {
   return idleMs !== undefined;
 }
 
-/** The service that a name in the label means. It is of the same stack, so that nobody starts another's. */
+/** Resolves a name in `creel.scale.with`. Only within the same stack, so that one stack cannot wake another's services. */
 function dependentOf(view: StoreView, spec: ServiceSpec, name: string): Service | undefined {
   return nameCandidates(spec, name)
     .map((each) => view.serviceByName(each))
@@ -33,8 +33,8 @@ function dependentOf(view: StoreView, spec: ServiceSpec, name: string): Service 
 const sleepersByView = new WeakMap<StoreView, Map<string, Sleeper>>();
 
 /**
- * By their ids. Left out are services that a user has scaled to 0, and those that are needed by one that never sleeps or does not
- * exist. There are none while a node's proxy could not ask for a wake.
+ * The services that may sleep, by id. Excludes services that a user scaled to 0, and services with a dependent that never
+ * sleeps or does not exist. Empty while any node's proxy is too old to request a wake.
  */
 export function sleepersOf(view: StoreView): Map<string, Sleeper> {
   return sleepersByView.getOrInsertComputed(view, () => collect(view));
@@ -43,7 +43,7 @@ export function sleepersOf(view: StoreView): Map<string, Sleeper> {
 function collect(view: StoreView): Map<string, Sleeper> {
   const sleepers = new Map<string, Sleeper>();
   const visited = new Set<string>();
-  // a service in a circle meets itself, visited and not yet a sleeper
+  // In a cycle, a service is found visited but not yet added, so the whole cycle is excluded.
   const visit = (service: Service | undefined): Sleeper | undefined => {
     const policy = service && policyOf(service.spec).sleep;
     if (!service || !policy || visited.has(service.id)) return service && sleepers.get(service.id);
@@ -79,7 +79,7 @@ export function sleeplessText(view: StoreView, { id, spec }: Service): string | 
 /** Refuses a cycle, and returns warnings. */
 export function checkSleep(spec: ServiceSpec, view: StoreView): string[] {
   if (!policyOf(spec).sleep) return [];
-  if (leadsBack(view, spec))
+  if (hasCycle(view, spec))
     throw invalid(
       `creel.scale.with of service ${spec.name} forms a cycle: none of these services could wake first`,
     );
@@ -90,7 +90,7 @@ export function checkSleep(spec: ServiceSpec, view: StoreView): string[] {
     : [];
 }
 
-function leadsBack(view: StoreView, start: ServiceSpec): boolean {
+function hasCycle(view: StoreView, start: ServiceSpec): boolean {
   const reached = new Set([start]);
   for (const spec of reached) {
     for (const name of policyOf(spec).sleep?.dependents ?? []) {

@@ -41,7 +41,7 @@ export function sleepCauses(view: StoreView, service: Service): WhyCause[] {
   ];
 }
 
-/** A service that could not wake is down, before a visitor finds that out. */
+/** Reports a sleeping service as down if it could not wake, before a request discovers that. */
 export function judgeSleeper({ view }: Facts, service: Service): Judgement | undefined {
   const stranded = sleepsSoundly(view, service) && strandedSleepers(view).get(service.id);
   if (!stranded) return undefined;

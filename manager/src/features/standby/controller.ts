@@ -14,16 +14,16 @@ import { serveLastCopies } from "./shutdown.ts";
 
 const TICK_MS = 2_000;
 const RETRY_MS = 60_000;
-const MAX_AT_ONCE = 8;
+const MAX_CONCURRENT_JOBS = 8;
 
 /** Refreshes each standby copy at its interval, and disposes of those that are no longer needed. */
 export class StandbyController implements Controller {
   readonly #parts: ManagerParts;
   #leavingNodes: ReadonlySet<string> | undefined;
-  /** Volumes of nodes with work under way. */
+  /** The "NODE_ID NAME" keys of the volumes with a running job. */
   readonly #busy = new Set<string>();
-  /** When the last work for a group or copy began. */
-  #began = new Map<string, number>();
+  /** The last start time, by job key. */
+  #startedAt = new Map<string, number>();
   #running = 0;
 
   constructor(parts: ManagerParts) {
@@ -41,7 +41,7 @@ export class StandbyController implements Controller {
     const [groups, copies] = [groupsIn(view), view.of(STANDBY_COPIES).list()];
     const jobs: Job[] = [];
     for (const group of groups.filter((each) => isCopyable(view, each))) {
-      // it would interrupt the last copy
+      // A refresh would interrupt the final copy of a node that is shutting down.
       if (this.#leavingNodes.has(group.holdings[0].nodeId)) continue;
       const volumes = group.holdings.map(({ nodeId, name }) => `${nodeId} ${name}`);
       const everyMs = Math.min(
@@ -51,14 +51,14 @@ export class StandbyController implements Controller {
       jobs.push({ key: volumes.join(), volumes, everyMs, run: () => refresh(context, group) });
     }
     for (const copy of copies) {
-      const fate = fateOf(view, copy, groups);
+      const disposal = fateOf(view, copy, groups);
       const volumes = copy.sources.map(({ name }) => `${copy.sourceNodeId} ${name}`);
       const node = view.node(copy.nodeId);
-      if (fate !== "keep" && (!node || isReady(node)))
-        jobs.push({ key: copy.id, volumes, everyMs: RETRY_MS, run: () => dispose(context, copy, fate) });
+      if (disposal !== "keep" && (!node || isReady(node)))
+        jobs.push({ key: copy.id, volumes, everyMs: RETRY_MS, run: () => dispose(context, copy, disposal) });
     }
-    this.#began = new Map([...this.#began].filter(([key]) => jobs.some((job) => job.key === key)));
-    for (const job of jobs.sort((a, b) => (this.#began.get(a.key) ?? 0) - (this.#began.get(b.key) ?? 0)))
+    this.#startedAt = new Map([...this.#startedAt].filter(([key]) => jobs.some((job) => job.key === key)));
+    for (const job of jobs.sort((a, b) => (this.#startedAt.get(a.key) ?? 0) - (this.#startedAt.get(b.key) ?? 0)))
       this.#startIfDue(context, job);
     return copies.length > 0 || view.services().some(({ spec }) => policyOf(spec).standby)
       ? context.clock.now() + TICK_MS
@@ -66,9 +66,9 @@ export class StandbyController implements Controller {
   }
 
   #startIfDue({ clock, logger, signal }: Refreshing, { key, volumes, everyMs, run }: Job): void {
-    const isDue = elapsed(clock) >= (this.#began.get(key) ?? -Infinity) + everyMs;
-    if (!isDue || this.#running >= MAX_AT_ONCE || volumes.some((each) => this.#busy.has(each))) return;
-    this.#began.set(key, elapsed(clock));
+    const isDue = elapsed(clock) >= (this.#startedAt.get(key) ?? -Infinity) + everyMs;
+    if (!isDue || this.#running >= MAX_CONCURRENT_JOBS || volumes.some((each) => this.#busy.has(each))) return;
+    this.#startedAt.set(key, elapsed(clock));
     this.#running++;
     for (const each of volumes) this.#busy.add(each);
     void run()
@@ -91,10 +91,10 @@ interface Job {
   run(): Promise<void>;
 }
 
-/** The record gives the data up before the node deletes it, so that no restore finds a part of it. */
-async function dispose(context: Refreshing, copy: StandbyCopy, fate: Fate): Promise<void> {
+/** Empties the record before the node deletes the data, so that no restore reads a partly deleted copy. */
+async function dispose(context: Refreshing, copy: StandbyCopy, disposal: Fate): Promise<void> {
   const emptied = { ...copy, sources: [], generation: "" };
-  if (fate === "set-aside") await ask(context, copy.nodeId, { action: "set-aside", copy });
+  if (disposal === "set-aside") await ask(context, copy.nodeId, { action: "set-aside", copy });
   await context.propose([write([STANDBY_COPIES.put(emptied, copy.meta?.version)])]);
   if (context.view().node(copy.nodeId)) await ask(context, copy.nodeId, { action: "prune", copy: emptied });
   await context.propose([write([STANDBY_COPIES.remove(copy.id)])]);

@@ -6,19 +6,19 @@ import { isReady, type StoreView } from "../../state/store/mod.ts";
 import { allHoldings } from "../backups/inventory.ts";
 import { currentCopy, type Group } from "./groups.ts";
 
-/** What becomes of a copy. */
+/** "set-aside" drops the copy's record, but retains its data on the node. */
 export type Fate = "keep" | "set-aside" | "delete";
 
-/** The most careful of its sources' fates. */
+/** The most conservative disposal of any of the copy's source volumes. */
 export function fateOf(view: StoreView, copy: StandbyCopy, groups: Group[]): Fate {
   if (groups.some((group) => currentCopy(view, group)?.id === copy.id)) return "keep";
   if (copy.sources.some(({ name }) => replacementOf(view, name))) return "keep";
   if (copy.generation === "" || !view.node(copy.nodeId)) return "delete";
-  const fates = copy.sources.map(({ name }) => fateOfSource(view, copy, name, groups));
-  return (["keep", "set-aside"] as const).find((fate) => fates.includes(fate)) ?? "delete";
+  const disposals = copy.sources.map(({ name }) => disposalOfSource(view, copy, name, groups));
+  return (["keep", "set-aside"] as const).find((disposal) => disposals.includes(disposal)) ?? "delete";
 }
 
-function fateOfSource(view: StoreView, copy: StandbyCopy, name: string, groups: Group[]): Fate {
+function disposalOfSource(view: StoreView, copy: StandbyCopy, name: string, groups: Group[]): Fate {
   const named = allHoldings(view).filter((each) => each.name === name);
   const original = named.find((each) => isCopyOf(copy, each));
   if (original) {
@@ -27,7 +27,7 @@ function fateOfSource(view: StoreView, copy: StandbyCopy, name: string, groups: 
       ? "keep"
       : "delete";
   }
-  const isCarriedOn = operationsIn(view).some(
+  const wasMovedOrRestored = operationsIn(view).some(
     ({ kind, fromNodeId, phaseSince, volumes }) =>
       fromNodeId === copy.sourceNodeId &&
       phaseSince >= copy.time &&
@@ -38,7 +38,7 @@ function fateOfSource(view: StoreView, copy: StandbyCopy, name: string, groups: 
           (kind === "move" || (each.points?.reached ?? 0) >= copy.time),
       ),
   );
-  return isCarriedOn || (named.length === 0 && isReady(view.node(copy.sourceNodeId)))
+  return wasMovedOrRestored || (named.length === 0 && isReady(view.node(copy.sourceNodeId)))
     ? "delete"
     : "set-aside";
 }

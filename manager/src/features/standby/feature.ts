@@ -10,7 +10,10 @@ import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { StandbyController } from "./controller.ts";
 import { currentCopy, type Group, groupsIn, isCopyable } from "./groups.ts";
 
-/** A copy is stale after two intervals and this. A failed refresh is shown at once, but only then alerted. */
+/**
+ * A copy is stale after two intervals plus this slack. A failed refresh is shown at once, but alerts only when the copy is
+ * stale.
+ */
 const SLACK_MS = 60_000;
 /** A first copy without an error may take this long. */
 const FIRST_COPY_MS = 3_600_000;

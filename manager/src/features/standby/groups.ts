@@ -13,13 +13,13 @@ import type { Holding } from "../backups/holding.ts";
 import { allHoldings, isPerNodeHolding } from "../backups/inventory.ts";
 import { owningServices } from "../backups/labels.ts";
 
-/** The volumes and folders of one node that share tasks. They are copied at one moment, and restored together. */
+/** The volumes and directories of one node that share tasks. They are captured at one instant, and restored together. */
 export interface Group {
   holdings: NonEmpty<Holding>;
   intervalMs: number;
 }
 
-/** Also those whose node is down. Previews get no copies. */
+/** All standby groups, including those whose node is down. Previews get no copies. */
 export function groupsIn(view: StoreView): Group[] {
   if (!view.services().some(({ spec }) => policyOf(spec).standby)) return [];
   return sharingTasks(view).flatMap(({ holdings, services }) => {
@@ -28,31 +28,31 @@ export function groupsIn(view: StoreView): Group[] {
   });
 }
 
-interface Sharing {
+interface ColocationGroup {
   holdings: NonEmpty<Holding>;
-  /** The owners of the data, without those of previews. */
+  /** The services that own the data, excluding previews. */
   services: Service[];
 }
 
-const sharings = new WeakMap<StoreView, Sharing[]>();
+const colocationCache = new WeakMap<StoreView, ColocationGroup[]>();
 
-/** All volumes and folders, in sets that have to be on one node. */
-export function sharingTasks(view: StoreView): Sharing[] {
-  return sharings.getOrInsertComputed(view, findSharing);
+/** Partitions the volume instances into sets that must be on the same node. */
+export function sharingTasks(view: StoreView): ColocationGroup[] {
+  return colocationCache.getOrInsertComputed(view, findColocationGroups);
 }
 
-function findSharing(view: StoreView): Sharing[] {
-  const left = new Set(
+function findColocationGroups(view: StoreView): ColocationGroup[] {
+  const remaining = new Set(
     allHoldings(view).filter((each) => !isPerNodeHolding(each) || !each.services.every(isPerNode)),
   );
-  const groups: Sharing[] = [];
-  for (const first of left) {
+  const groups: ColocationGroup[] = [];
+  for (const first of remaining) {
     const holdings: NonEmpty<Holding> = [first];
-    left.delete(first);
-    for (const known of holdings)
-      for (const other of left)
-        if (belongTogether(known, other)) {
-          left.delete(other);
+    remaining.delete(first);
+    for (const member of holdings)
+      for (const other of remaining)
+        if (belongTogether(member, other)) {
+          remaining.delete(other);
           holdings.push(other);
         }
     const services = holdings
@@ -63,7 +63,7 @@ function findSharing(view: StoreView): Sharing[] {
   return groups;
 }
 
-/** A service that only reads another stack's data ties its own to that only if both stacks want copies. */
+/** A service that only reads another stack's data is grouped with that data only if both stacks have standby copies. */
 function belongTogether(a: Holding, b: Holding): boolean {
   const shared =
     a.nodeId === b.nodeId ? a.services.filter((each) => !isPerNode(each) && b.services.includes(each)) : [];
@@ -75,7 +75,7 @@ function belongTogether(a: Holding, b: Holding): boolean {
   );
 }
 
-/** The record that is refreshed for the group: its newest. */
+/** The group's newest copy, which is the one that gets refreshed. */
 export function currentCopy(view: StoreView, { holdings }: Group): WithMeta<StandbyCopy> | undefined {
   return view
     .of(STANDBY_COPIES)

@@ -12,10 +12,13 @@ import { ask, blankCopy, prepare, type Refreshing, store, transfer } from "../ba
 import { chooseTarget } from "../backups/targets.ts";
 import { currentCopy, type Group } from "./groups.ts";
 
-/** A node that reboots keeps its copies. */
+/** How long a standby node may be down before another is chosen. Long enough for a reboot. */
 const REPLACE_AFTER_MS = 5 * 60_000;
 
-/** Brings the group's copy up to date, or records why that fails. A last copy ends a refresh that is under way. */
+/**
+ * Updates the group's copy, or records the error. `isLast` marks the final copy before a shutdown, which cancels a running
+ * refresh.
+ */
 export async function refresh(context: Refreshing, group: Group, isLast = false): Promise<void> {
   const [{ nodeId: sourceNodeId }] = group.holdings;
   const blank = blankCopy(context, group.holdings);
@@ -27,7 +30,7 @@ export async function refresh(context: Refreshing, group: Group, isLast = false)
     const prepared = await prepare(context, copy);
     copy = prepared.copy;
     const update = await transfer(context, copy, { room: prepared.room });
-    // a restore may have been planned with the last generation meanwhile
+    // A restore may have been planned from the current generation meanwhile, so do not replace it.
     if (copy.sources.some(({ name }) => replacementOf(context.view(), name))) return;
     copy = await store(context, copy, { ...update, error: "" });
     if (isLast) return;

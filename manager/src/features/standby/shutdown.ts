@@ -1,4 +1,4 @@
-// A node that shuts down may never return, so its standby copies get all that was written.
+// A node that shuts down may never return, so its writers are stopped and its standby copies get a final refresh.
 
 import { sleep } from "@creel/shared";
 import { CauseKind, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -14,7 +14,7 @@ import { refresh } from "./refresh.ts";
 
 const POLL_MS = 250;
 
-/** Serves the nodes' requests for last copies until this term of leadership ends. The result has the nodes that are waiting for theirs. */
+/** Serves requests for final copies during this leadership term. Returns the live set of node ids with a pending request. */
 export function serveLastCopies({ server, replica }: ManagerParts, context: Refreshing): ReadonlySet<string> {
   const waiting = new Set<string>();
   const service: StandbysServer = {
@@ -39,7 +39,7 @@ export function serveLastCopies({ server, replica }: ManagerParts, context: Refr
   return waiting;
 }
 
-/** The node limits the wait: it goes down without the copy. */
+/** Has no timeout: the node enforces its own, and then shuts down without the copy. */
 async function stopAndCopy(context: Refreshing, group: Group): Promise<void> {
   const { view, clock, signal, propose } = context;
   const [{ nodeId }] = group.holdings;

@@ -30,7 +30,7 @@ export function userAdmin(parts: ManagerParts) {
     });
 
   return {
-    /** `addresses` are HOST or HOST:PORT; none stands for the managers' own. The certificates are PEM. */
+    /** `addresses` are HOST or HOST:PORT, and default to the managers' addresses. Returns PEM certificates. */
     async add(request: Omit<NewUser, "hosts">, addresses: string[]) {
       const managers = parts.managers().map(({ addr }) => usersAddress(addr));
       const given = addresses.map((address) => parseAddress(address, managers[0]!.port));

@@ -4,7 +4,7 @@ import { invalid, type Millis, type Random } from "@creel/shared";
 import { type RootKeys, signLeaf } from "../../cluster/ca/certificates.ts";
 import { exportKey, newKeys, x509 } from "../../cluster/ca/signing-keys.ts";
 
-/** Signs a user's public key (PEM). The certificate is good for nothing but to be a client. */
+/** Signs a user's public key (PEM). The certificate is valid only for client authentication. */
 export async function userCertificate(
   ca: RootKeys,
   name: string,

@@ -1,5 +1,5 @@
-// Keeps a stack from taking as its own what a deployer of another stack has made under the same name: `eu_data` of `shop` and
-// `data` of `shop_eu`. That deployer could read and change it.
+// Prevents name collisions between stacks: `eu_data` of `shop` and `data` of `shop_eu` have the same full name. If one stack
+// adopted the other's object, the other's deployer could read and modify it.
 import { CreelError } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -10,7 +10,7 @@ import { matchesStack, Owners, ownershipId } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { StoreView } from "../../state/store/mod.ts";
 
-/** Refuses a volume that the service newly declares as its stack's. */
+/** Rejects a newly declared volume that belongs to another stack. */
 export function checkVolumeOwners(spec: ServiceSpec, view: StoreView): void {
   const stack = spec.labels[STACK_LABEL];
   if (stack === undefined || !directoryOf(view)) return;
@@ -24,7 +24,7 @@ export function checkVolumeOwners(spec: ServiceSpec, view: StoreView): void {
   for (const { source } of added) check(owners, stack, "volume", source, owners.stackOfVolume(source));
 }
 
-/** Refuses the networks, secrets and configs of a deployment. */
+/** Rejects a deployment whose networks, secrets or configs belong to another stack. */
 export function checkObjectOwners(stack: string, content: StackContent, view: StoreView): void {
   if (!directoryOf(view)) return;
   const owners = new Owners(view, [stack]);
@@ -36,7 +36,9 @@ export function checkObjectOwners(stack: string, content: StackContent, view: St
   for (const [kind, spec] of existing) if (spec) check(owners, stack, kind, spec.name, owners.stackOf(spec));
 }
 
-/** DNS does not tell `Shop` from `shop`, so on one network each would get the other's requests. Services that meet already may stay. */
+/**
+ * Rejects joining a network with a stack whose name differs only in case, which DNS ignores. Existing attachments are allowed.
+ */
 export function checkStackCase(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): void {
   const stack = spec.labels[STACK_LABEL];
   const networksOf = (each: ServiceSpec | undefined) =>
@@ -45,17 +47,17 @@ export function checkStackCase(spec: ServiceSpec, existing: ServiceSpec | undefi
   const added = networksOf(spec).filter((id) => !known.includes(id));
   if (stack === undefined || added.length === 0) return;
   for (const { spec: other } of view.services()) {
-    const twin = other?.labels[STACK_LABEL];
-    if (twin === stack || twin?.toLowerCase() !== stack.toLowerCase() || other?.name === spec.name) continue;
+    const otherStack = other?.labels[STACK_LABEL];
+    if (otherStack === stack || otherStack?.toLowerCase() !== stack.toLowerCase() || other?.name === spec.name) continue;
     const shared = networksOf(other).find((id) => added.includes(id));
     if (shared)
       throw new CreelError("name_in_use", {
-        message: `the stack ${twin} is on the network ${view.network(shared)?.spec?.name} too, and DNS cannot tell its names from those of ${stack}: give one of them another name`,
+        message: `the stack ${otherStack} is on the network ${view.network(shared)?.spec?.name} too, and DNS cannot tell its names from those of ${stack}: give one of them another name`,
       });
   }
 }
 
-/** Says so if a service gets an image whose name looks like anybody's, but which a deployer of another stack has taken. */
+/** Warns if an image name has no stack prefix, but is controlled by another stack's deployer. */
 export function imageWarnings(
   spec: ServiceSpec,
   existing: ServiceSpec | undefined,
@@ -68,13 +70,13 @@ export function imageWarnings(
   const record = view.of(OWNERSHIPS).get(ownershipId("image", repository));
   if (!record?.stack || record.presumed || repository.startsWith(`${record.stack.toLowerCase()}_`)) return [];
   const isOf = (stacks: string[], stack = "") => stacks.some((given) => matchesStack(given, stack));
-  const stranger = directoryOf(view)?.users.find(
+  const otherDeployer = directoryOf(view)?.users.find(
     ({ stacks }) =>
       isOf(stacks, record.stack) && !isOf(stacks, spec.labels[STACK_LABEL] ?? spec.name.split("_")[0]),
   );
-  if (!stranger) return [];
+  if (!otherDeployer) return [];
   return [
-    `the image ${repository} belongs to the stack ${record.stack}, so the deployer ${stranger.name} decides what is in it; to take the name away: creel user revoke ${stranger.name} --image ${repository}`,
+    `the image ${repository} belongs to the stack ${record.stack}, so the deployer ${otherDeployer.name} decides what is in it; to take the name away: creel user revoke ${otherDeployer.name} --image ${repository}`,
   ];
 }
 

@@ -1,3 +1,5 @@
+// Validates users and computes updates of the user directory, which also holds the CA of their certificates.
+
 import { createHash, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { type Clock, CreelError, invalid, type Random } from "@creel/shared";
@@ -17,7 +19,6 @@ const USER_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,62}$/;
 const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}\*?$/;
 const HOST_NAME = /^[a-zA-Z0-9][a-zA-Z0-9.-]{0,252}$/;
 
-/** A user to add. */
 export interface NewUser extends Pick<User, "name" | "role" | "stacks" | "hosts" | "grants"> {
   /** PEM */
   publicKey: string;
@@ -25,7 +26,7 @@ export interface NewUser extends Pick<User, "name" | "role" | "stacks" | "hosts"
   replace: boolean;
 }
 
-/** The directory with one more user, and the user's certificate. */
+/** Adds or replaces a user, and issues their certificate. Creates the directory and its CA if needed. */
 export async function withUser(
   existing: UserDirectory | undefined,
   cluster: Cluster,
@@ -53,13 +54,13 @@ export async function withUser(
       hasInherited: true,
     });
   }
-  // certificates count in seconds
+  // Certificate validity has a resolution of seconds.
   const expiresAt = Math.ceil((now + request.lifetimeMs) / 1000) * 1000;
   const ca = { certificate: directory.caCertificate, key: directory.caKey };
   const certificate = await userCertificate(ca, name, publicKey, expiresAt, now, random);
   const fingerprint = new X509Certificate(certificate).fingerprint256;
   const stacks = [...new Set(request.stacks)].sort();
-  // who renews a certificate does not mean to take anything away
+  // Renewing a certificate preserves the user's grants, unless it drops a stack.
   const before = existing?.users.find(
     (user) =>
       user.name === name && user.stacks.length > 0 && user.stacks.every((stack) => stacks.includes(stack)),
@@ -69,7 +70,7 @@ export async function withUser(
   return { directory: { ...directory, users: [...others, user] }, user, certificate };
 }
 
-/** The directory in which a deployer has other stacks and grants. */
+/** Adds and removes a deployer's stacks and grants. */
 export function withGrants(
   directory: UserDirectory | undefined,
   name: string,
@@ -94,11 +95,10 @@ export function withGrants(
   };
 }
 
-/** The error for grants of a user with another role. */
+/** The error for giving grants to a user who is not a deployer. */
 export const onlyDeployers = (role: string) =>
   invalid(`only a deployer gets grants, and this user's role is ${role}`);
 
-/** The directory without a user. */
 export function withoutUser(directory: UserDirectory | undefined, name: string, now: number): UserDirectory {
   const users = directory?.users.filter((user) => user.name !== name) ?? [];
   if (!directory || users.length === directory.users.length) throw new CreelError("no_such_user", { name });
@@ -118,7 +118,7 @@ function checkStacks({ role, stacks }: Pick<User, "role" | "stacks">): void {
       );
 }
 
-/** Throws unless the user is valid by itself. */
+/** Validates a user's fields, independently of other users. */
 export function checkUser({
   name,
   role,

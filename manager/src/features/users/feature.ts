@@ -5,7 +5,7 @@ import { owners } from "./owners.ts";
 import { upgradeUsers } from "./upgrade.ts";
 import { USER_WRITES } from "./writes.ts";
 
-/** Users, and what belongs to whose stacks. */
+/** Users, and the ownership of objects by stacks. */
 export const users = {
   writes: USER_WRITES,
   checkService(spec, existing, { view }) {

@@ -8,8 +8,8 @@ const HOST_NAME = /^(\*\.)?[a-z0-9][a-z0-9.-]{0,252}$/;
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/;
 const READ_ONLY = /:ro$/;
 
-/** For each kind of grant, the form in which one is stored. Throws for one that is not valid. */
-const FORMS: Record<keyof Grants, (text: string) => string> = {
+/** Validates each kind of grant and converts it to its stored form. */
+const NORMALIZERS: Record<keyof Grants, (text: string) => string> = {
   images(text) {
     const isPattern = text.endsWith("*");
     const name = isPattern ? `${text.slice(0, -1)}x` : text;
@@ -43,10 +43,10 @@ export function changedGrants(
   remove?: Grants,
 ): Grants | undefined {
   const grants = Grants.fromPartial({});
-  for (const kind of Object.keys(FORMS) as (keyof Grants)[]) {
-    const all = new Set([...(existing?.[kind] ?? []), ...(add?.[kind] ?? []).map(FORMS[kind])]);
+  for (const kind of Object.keys(NORMALIZERS) as (keyof Grants)[]) {
+    const all = new Set([...(existing?.[kind] ?? []), ...(add?.[kind] ?? []).map(NORMALIZERS[kind])]);
     for (const text of remove?.[kind] ?? [])
-      if (!all.delete(FORMS[kind](text)))
+      if (!all.delete(NORMALIZERS[kind](text)))
         throw invalid(`the user has no grant of ${text}: see creel user inspect`);
     if (all.size > MAX_GRANTS) throw invalid(`a user can be granted at most ${MAX_GRANTS} ${kind}`);
     grants[kind] = [...all].sort();
@@ -55,7 +55,7 @@ export function changedGrants(
   return Object.values(grants).some((all) => all.length > 0) ? grants : undefined;
 }
 
-/** Who may write to a folder can replace one below it by a link to anywhere, which the node would follow. */
+/** Rejects a path inside a writable one: the user could replace it with a symlink to anywhere, which the node would follow. */
 function checkNesting(paths: string[]): void {
   for (const outer of paths.filter((path) => !READ_ONLY.test(path))) {
     const inner = paths.find((path) => path !== outer && path.startsWith(outer.replace(/\/?$/, "/")));

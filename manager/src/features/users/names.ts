@@ -1,4 +1,4 @@
-// What a change of a user means for the names of stacks and images.
+// Checks stack names and reassigns image names when a user's access changes.
 import { invalid } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Grants, User } from "@creel/shared/gen/cluster/v1/users.ts";
@@ -8,7 +8,7 @@ import { directoryOf } from "@creel/shared/kinds/users";
 import { matchesStack, type OwnersView, ownershipId } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 
-/** Refuses to give the user a stack that differs from another only in case: the two would share their names in DNS and of images. */
+/** Rejects a stack name that differs from another only in case, since their DNS and image names would collide. */
 export function checkNewStacks(view: OwnersView, user: Pick<User, "name" | "stacks">): void {
   const users = directoryOf(view)?.users ?? [];
   const deployed = view.services().flatMap(({ spec }) => spec?.labels[STACK_LABEL] ?? []);
@@ -21,17 +21,20 @@ export function checkNewStacks(view: OwnersView, user: Pick<User, "name" | "stac
   const overlap = (a: string, b: string) =>
     matchesStack(a, b.replace("*", "")) || matchesStack(b, a.replace("*", ""));
   for (const stack of user.stacks.filter((each) => !given.includes(each) && !deployed.includes(each))) {
-    const twin = all.find(
+    const collision = all.find(
       (other) => overlap(stack.toLowerCase(), other.toLowerCase()) && !overlap(stack, other),
     );
-    if (twin)
+    if (collision)
       throw invalid(
-        `the stack ${stack} differs from ${twin} only in case, which DNS and images ignore: use that name, or another`,
+        `the stack ${stack} differs from ${collision} only in case, which DNS and images ignore: use that name, or another`,
       );
   }
 }
 
-/** Of the images to revoke, those that the user's stacks have by a free name become the admins'. Returns the other grants too. */
+/**
+ * Revokes unprefixed image names that the user's stacks have claimed, by reassigning them to the admins. Returns the remaining
+ * grants to revoke.
+ */
 export function withoutImages(
   view: OwnersView,
   name: string,

@@ -8,11 +8,11 @@ import { Owners } from "@creel/shared/owners";
 import type { Loop } from "../../orchestration/loops/loop.ts";
 import { type ChangeSet, changesOf } from "../../state/store/mod.ts";
 
-/** How long a record waits for what a deployer is about to make. */
+/** Grace period for a record whose object a deployer has not created yet. */
 const UNUSED_MS = 10 * 60_000;
 const MAX_WRITES = 500;
 
-/** In a cluster with users, records the owner of what has no record, and removes the records of what is gone. */
+/** In a cluster with users, creates missing ownership records and deletes those of removed objects. */
 export function owners(): Loop {
   let wakeAt = Number.POSITIVE_INFINITY;
   return (view, changed, { now }) => {
@@ -28,7 +28,7 @@ export function owners(): Loop {
     const found = new Owners(view);
     const [records, limits] = [view.of(OWNERSHIPS), view.of(SERVICE_LIMITS)];
     const present = new Set(found.list().map(({ id }) => id));
-    // a deployment that waits for its turn has made nothing yet
+    // A queued deployment has not created its objects yet.
     const isIdle = view.of(DEPLOYMENTS).list().every(hasEnded);
     const writes = [
       ...found

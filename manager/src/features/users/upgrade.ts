@@ -6,7 +6,10 @@ import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import { inheritedVolumes, Owners, onlyReads } from "@creel/shared/owners";
 import type { Loop } from "../../orchestration/loops/loop.ts";
 
-/** Stores what the deployers of release 0.3.0 keep, and from when on owners are recorded. Until then, the API finds the same by itself. */
+/**
+ * Migrates the user directory of release 0.3.0: stores when ownership recording began, and the volume grants that deployers
+ * inherit. Until this has run, the API derives the same grants on the fly.
+ */
 export const upgradeUsers: Loop = (view, _, { now }) => {
   const directory = directoryOf(view);
   if (!directory || (directory.ownersSince > 0 && directory.hasInherited)) return { actions: [] };
@@ -14,7 +17,7 @@ export const upgradeUsers: Loop = (view, _, { now }) => {
   const version = directory.meta?.version;
   if (directory.ownersSince === 0)
     return { actions: [write([USERS.put({ ...directory, ownersSince: now }, version)])] };
-  // only a node of this release says which of its volumes have a driver
+  // Wait for upgraded nodes: only they report which volumes have a driver.
   if (
     !nodes.every(
       ({ description, status }) => description?.volumeFacts || status?.state === NodeState.NODE_STATE_DOWN,
@@ -30,7 +33,8 @@ export const upgradeUsers: Loop = (view, _, { now }) => {
     const volumes = [...new Set([...(user.grants?.volumes ?? []), ...inherited])].sort();
     return { ...user, grants: Grants.fromPartial({ ...user.grants, volumes }) };
   });
-  // a deployer may have changed a service while its node could not say so, and the node would refuse its next task
+  // Lift the limits on inherited volumes. They may have been set before the node was upgraded, and it would now reject the
+  // task.
   const limits = view
     .of(SERVICE_LIMITS)
     .list()

@@ -9,7 +9,7 @@ import { checkNewStacks } from "./names.ts";
 
 const MAX_USERS = 500;
 
-/** What the API may store for users, and for what they make. */
+/** Validates the API's writes of users, ownership records and service limits. */
 export const USER_WRITES: WriteCheck[] = [
   writable(USERS, ({ users }, stored, { view }) => {
     const known = new Map(stored?.users.map((user) => [user.name, user]));
@@ -25,6 +25,6 @@ export const USER_WRITES: WriteCheck[] = [
   writable(OWNERSHIPS, ({ id }) => {
     if (!/^[a-z-]+\//.test(id)) throw invalid(`the owner of ${id} names no kind of object`);
   }),
-  // any volumes may be limited, also before the service exists
+  // No validation: any volume may be restricted, even before the service exists.
   writable(SERVICE_LIMITS, () => {}),
 ];

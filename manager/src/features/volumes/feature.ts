@@ -3,7 +3,7 @@ import { adopt } from "./adoption.ts";
 import { volumeRecords } from "./loop.ts";
 import { adoptVolume, volumeWarnings } from "./requests.ts";
 
-/** Keeps the records of where the data of volumes is. */
+/** Tracks which nodes hold each volume's data. */
 export const volumes = {
   requests: { adoptVolume: { propose: adoptVolume } },
   checkService: (spec, existing, { view }) => volumeWarnings(spec, existing?.spec, view),

@@ -5,7 +5,7 @@ import type { Loop } from "../../orchestration/loops/loop.ts";
 import { dataVolumes, Locations, putVolume } from "../../state/locations/mod.ts";
 import type { ChangeSet, StoreView } from "../../state/store/mod.ts";
 
-/** Records on which nodes the data of volumes is, so that it is known without their tasks and without these nodes. */
+/** Persists each volume's location, so that it is still known after its tasks or nodes are gone. */
 export const volumeRecords: Loop = (view, changed) => {
   const names = changedVolumes(view, changed);
   const actions: Action[] = [];

@@ -21,8 +21,8 @@ import { isDown, isReady, occupiesNode, type StoreView } from "../../state/store
 import { requireIdle } from "../backups/requests.ts";
 
 /**
- * Takes the user's word that a node's volume has the data, or that it may be empty. It replaces the copies that are missing or
- * on nodes that are down; if there are none, all others.
+ * Declares a node's volume to be the authoritative copy, even if it is empty. It replaces the copies that are missing or on
+ * down nodes or, if there are none, all other copies.
  */
 export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
   const node = view.node(nodeId);
@@ -80,7 +80,7 @@ function adoptDirectory(view: StoreView, path: string, node: Node): Proposal {
   return { actions: [], id: path, warnings: [] };
 }
 
-/** What a user should know about the volumes of a spec, without what applied to the service's `existing` spec already. */
+/** Warnings about a spec's volumes, except those that already applied to the `existing` spec. */
 export function volumeWarnings(
   spec: ServiceSpec,
   existing: ServiceSpec | undefined,
@@ -93,11 +93,11 @@ export function volumeWarnings(
   );
   return [
     ...sharingWarnings(spec).filter((warning) => !before.includes(warning)),
-    ...(replicasOf(spec) === 1 ? added.flatMap(({ source }) => ambiguity(source, view) ?? []) : []),
+    ...(replicasOf(spec) === 1 ? added.flatMap(({ source }) => ambiguityWarning(source, view) ?? []) : []),
   ];
 }
 
-/** Where the spec asks for two tasks that write to one volume. */
+/** Warns if the spec lets two tasks write to one volume at the same time. */
 function sharingWarnings(spec: ServiceSpec): string[] {
   if (spec.task?.members) return [];
   const written = policyOf(spec).data.volumes.filter(({ readOnly }) => !readOnly);
@@ -117,8 +117,8 @@ function sharingWarnings(spec: ServiceSpec): string[] {
   ]);
 }
 
-/** Why the cluster may not find the data that the user means by a volume without a record. */
-function ambiguity(name: string, view: StoreView): string | undefined {
+/** Warns if an unrecorded volume may resolve to the wrong node's data. */
+function ambiguityWarning(name: string, view: StoreView): string | undefined {
   if (Locations.of(view).copiesOf(name).length > 0) return undefined;
   const having = view.nodes().filter((node) => createdOn(node, name) !== undefined);
   const choose = `if its data is on another node, scale the service to 0 and run creel volume adopt ${name} NODE`;

@@ -9,14 +9,14 @@ import { rehearseDeath } from "./rehearsal.ts";
 
 const MAX_QUEUED = 16;
 
-/** Answers "what if this node dies?". */
+/** Simulates the failure of a node and reports its impact. */
 export const whatIf = {
   serve({ replica, clock, peers, rehearse }) {
-    const turn = new Semaphore(1, MAX_QUEUED);
+    const semaphore = new Semaphore(1, MAX_QUEUED);
     return {
       /** For one node, or for each that is not down. */
       nodeFailures: (nodeId?: string): Promise<NodeFailure[]> =>
-        turn.run(async () => {
+        semaphore.run(async () => {
           await replica.linearizableView();
           const [store, now] = [replica.fork(), clock.now()];
           const view = store.view();

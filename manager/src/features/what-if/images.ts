@@ -19,7 +19,7 @@ export async function imagesOnlyOn(peers: NodeConnector, view: StoreView, node: 
       { nodeId: on.id },
       CALL_TIMEOUT_MS,
     );
-    // a node that does not answer could not send it either
+    // An unresponsive node could not supply the image either.
     return await peer.calls.find({ ref }).then(
       ({ images }) => images[0],
       () => undefined,

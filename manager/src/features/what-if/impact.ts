@@ -1,4 +1,4 @@
-// What a node's death means for each service, volume and site.
+// Computes the impact of a node failure on each service, volume and site.
 
 import type { Millis } from "@creel/shared";
 import type { DataImpact, NodeFailure, Outcome, ServiceImpact, SiteImpact } from "@creel/shared/api/failover";
@@ -22,7 +22,7 @@ import { type Aftermath, NEEDS_CAPACITY } from "./rehearsal.ts";
 const BY_SEVERITY: Outcome[] = ["down", "fails over", "restarts", "stays up"];
 const MORE_MANAGERS = "run three managers: creel node promote, or creel node add --role manager";
 
-/** Compares the cluster with what is left of it. */
+/** Compares the current cluster with its simulated state after the failure. */
 export function impactOf(view: StoreView, node: Node, after: Aftermath, now: Millis): NodeFailure {
   const holdings = allHoldings(view).filter(
     (each) => each.nodeId === node.id && each.services.some((service) => !isPerNode(service)),
@@ -74,32 +74,32 @@ function serviceImpact(
   const tasks = view.recordsOfService(service.id).filter(isLive);
   if (data.length === 0 && !tasks.some(({ nodeId }) => nodeId === node.id)) return undefined;
   const survivors = tasks.filter((task) => task.nodeId !== node.id && acceptsTraffic(task)).length;
-  const obstacle = obstacleOf(after, service, data);
+  const blocker = replacementBlocker(after, service, data);
   if (survivors > 0)
-    return obstacle && !isPerNode(service)
+    return blocker && !isPerNode(service)
       ? {
           Outcome: "stays up",
-          Reason: `with ${survivors} of ${tasks.length} replicas: ${obstacle.cause}`,
-          Fix: service.spec.task.members ? undefined : obstacle.fix,
+          Reason: `with ${survivors} of ${tasks.length} replicas: ${blocker.cause}`,
+          Fix: service.spec.task.members ? undefined : blocker.fix,
         }
       : { Outcome: "stays up", Reason: "it has replicas on other nodes" };
   const placed = after.view
     .recordsOfService(service.id)
     .find((task) => isLive(task) && task.nodeId !== "" && task.nodeId !== node.id);
-  if (obstacle && (!placed || obstacle.fix !== NEEDS_CAPACITY))
-    return { Outcome: "down", Reason: obstacle.cause, Fix: obstacle.fix };
+  if (blocker && (!placed || blocker.fix !== NEEDS_CAPACITY))
+    return { Outcome: "down", Reason: blocker.cause, Fix: blocker.fix };
   const to = placed ? `on ${nodeName(view, placed.nodeId)}` : "when it is next started";
   if (data.length > 0)
-    return { Outcome: "fails over", Reason: `it runs again ${to}, after about a minute`, Fix: obstacle?.fix };
+    return { Outcome: "fails over", Reason: `it runs again ${to}, after about a minute`, Fix: blocker?.fix };
   return {
     Outcome: "restarts",
     Reason: `it starts ${to} once the node counts as down`,
-    Fix: obstacle?.fix ?? "run replicas on two nodes",
+    Fix: blocker?.fix ?? "run replicas on two nodes",
   };
 }
 
-/** Why not all of the service's tasks are replaced. */
-function obstacleOf(
+/** Why some of the service's tasks would not be replaced, if any. */
+function replacementBlocker(
   { view, hasMajority, failedOver, blockers, lostImages }: Aftermath,
   service: Service,
   data: Holding[],
@@ -145,7 +145,7 @@ function dataImpact(view: StoreView, holding: Holding, now: Millis): DataImpact 
   };
 }
 
-/** Creel cannot know which services a site calls, so it counts all of its stack's that have no site of their own. */
+/** Creel cannot know which services a site calls, so it assumes all services of the stack that have no route of their own. */
 function siteImpact(
   view: StoreView,
   Name: string,

@@ -1,4 +1,4 @@
-// Runs a node's death and its failovers on a copy of the store.
+// Simulates a node failure and its failovers on a copy of the store.
 
 import { type Millis, messageOf } from "@creel/shared";
 import { type Node, NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -12,14 +12,14 @@ import { switchOver } from "../backups/volume-holds.ts";
 import { type Protected, protectedIn } from "../failover/policy.ts";
 import { type Blocker, blockerOf } from "../failover/readiness.ts";
 
-/** The cluster after it has reacted to a node's death. */
+/** The cluster's state after it has reacted to the node failure. */
 export interface Aftermath {
   view: StoreView;
   /** Whether a majority of the managers is left. Otherwise nothing reacts. */
   hasMajority: boolean;
   /** The node's data that fails over. */
   failedOver: Set<Holding>;
-  /** Why the rest does not, in spite of its label. */
+  /** The instances that have the failover label but would not fail over, with the reason. */
   blockers: Map<Holding, Blocker>;
   /** The images that no registry or other node has. */
   lostImages?: Set<string>;

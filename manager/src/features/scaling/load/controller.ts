@@ -14,17 +14,17 @@ import { isUrgent } from "./decide.ts";
 import { type Answers, type Measured, outcomeOf } from "./readings.ts";
 import type { LoadSources } from "./sources.ts";
 
-/** The time between two readings, and that while a load surges. */
-const USUAL_MS = 2_000;
-const URGENT_MS = 1_000;
+/** The sampling interval, normally and during a load surge. */
+const SAMPLE_INTERVAL_MS = 2_000;
+const SURGE_INTERVAL_MS = 1_000;
 
-/** Measures the services that scale by their load, and writes what follows. It rests while none of them serves. */
+/** The autoscaler: samples each autoscaled service's load and adjusts its replicas. Idle while no such service is serving. */
 export class LoadScaler implements Controller {
   readonly #sources: LoadSources;
-  /** By the ids of services. What was seen under another rule is forgotten. */
-  #courses = new Map<string, { rule: ScalingRule; course: Course }>();
-  #before: Answers | undefined;
-  /** While it rests: the ids of the services with a rule. */
+  /** By service id. A service's state is reset when its rule changes. */
+  #states = new Map<string, { rule: ScalingRule; course: Course }>();
+  #previousSamples: Answers | undefined;
+  /** Set only while idle: the ids of the autoscaled services. */
   #awaited: Set<string> | undefined;
 
   constructor(sources: LoadSources) {
@@ -47,55 +47,55 @@ export class LoadScaler implements Controller {
     const view = context.view();
     const measured = measuredServices(view);
     if (measured.length === 0) {
-      const ruled = view.services().filter((service) => namesLoad(scaledOf(service)?.rule));
-      this.#awaited = new Set(ruled.map(({ id }) => id));
-      this.#courses.clear();
-      this.#before = undefined;
+      const autoscaled = view.services().filter((service) => namesLoad(scaledOf(service)?.rule));
+      this.#awaited = new Set(autoscaled.map(({ id }) => id));
+      this.#states.clear();
+      this.#previousSamples = undefined;
       return undefined;
     }
     this.#awaited = undefined;
-    const answers = await this.#sources.ask(context, measured);
-    const { actions, values, hurries } = this.#advance(context.view(), measured, answers, clock.now());
-    this.#sources.record(view, answers.at - (this.#before?.at ?? answers.at - USUAL_MS), values);
-    this.#before = answers;
+    const samples = await this.#sources.ask(context, measured);
+    const { actions, values, hurries } = this.#advance(context.view(), measured, samples, clock.now());
+    this.#sources.record(view, samples.at - (this.#previousSamples?.at ?? samples.at - SAMPLE_INTERVAL_MS), values);
+    this.#previousSamples = samples;
     if (actions.length > 0)
       await context.propose(actions).catch((error: unknown) => {
-        // a service has changed meanwhile, and the next reading decides again
+        // On a concurrent service change, the next reading decides again.
         if (!isCreelError(error, "out_of_sequence") && !isCreelError(error, "no_such_service")) throw error;
       });
-    return Math.max(startedAt + (hurries ? URGENT_MS : USUAL_MS), answers.at + URGENT_MS / 2);
+    return Math.max(startedAt + (hurries ? SURGE_INTERVAL_MS : SAMPLE_INTERVAL_MS), samples.at + SURGE_INTERVAL_MS / 2);
   }
 
-  #advance(view: StoreView, measured: Measured[], answers: Answers, now: Millis) {
+  #advance(view: StoreView, measured: Measured[], samples: Answers, now: Millis) {
     const actions: Action[] = [];
     const values: Record<string, LoadValues> = {};
     let hurries = false;
-    const earlier = this.#courses;
-    this.#courses = new Map();
-    for (const asked of measured) {
-      const { id } = asked.service;
+    const earlier = this.#states;
+    this.#states = new Map();
+    for (const sampled of measured) {
+      const { id } = sampled.service;
       const scaled = scaledOf(view.service(id));
-      if (!scaled || !isServing(view, scaled) || !isDeepStrictEqual(scaled.rule, asked.rule)) continue;
+      if (!scaled || !isServing(view, scaled) || !isDeepStrictEqual(scaled.rule, sampled.rule)) continue;
       const known = earlier.get(id);
       const before = known && isDeepStrictEqual(known.rule, scaled.rule) ? known.course : NEW_COURSE;
-      const outcome = outcomeOf(view, asked, answers, this.#before);
+      const outcome = outcomeOf(view, sampled, samples, this.#previousSamples);
       const { course, action } = advance(view, scaled, before, outcome, now);
-      this.#courses.set(id, { rule: scaled.rule, course });
+      this.#states.set(id, { rule: scaled.rule, course });
       if (action) actions.push(action);
       hurries ||= isUrgent(course.seen, standingOf(scaled), now);
       const loads = outcome.reading.loads.map(({ kind, total }) => [LOAD_NAMES[kind], total]);
-      values[id] = { values: { Replicas: asked.tasks.length, ...Object.fromEntries(loads) } };
+      values[id] = { values: { Replicas: sampled.tasks.length, ...Object.fromEntries(loads) } };
     }
     return { actions, values, hurries };
   }
 }
 
-/** Neither stopped, nor on its way into or out of a sleep, which a change of the service would end. */
+/** Excludes stopped services, and sleeping or waking ones, whose sleep a service change would interrupt. */
 function isServing(view: StoreView, { service, replicas }: Scaled): boolean {
   return replicas > 0 && isAwake(view, service);
 }
 
-/** Requests that wait for a service without a ready task are no reason for more tasks that may not get ready either. */
+/** Skips services without a ready task: their queued requests do not justify more tasks, which may not become ready either. */
 function measuredServices(view: StoreView): Measured[] {
   return scaledServices(view).flatMap((scaled) => {
     if (!namesLoad(scaled.rule) || !isServing(view, scaled)) return [];

@@ -1,4 +1,4 @@
-// One service from reading to reading: what is remembered, and what is written to the store. Pure.
+// Pure per-service autoscaler step: folds a reading into the leader's in-memory state, and derives the store action.
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { MissingLoad, Shortage } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -9,29 +9,27 @@ import { noteScaling, type Scaled, setReplicas } from "../replicas.ts";
 import { decide, NOTHING_SEEN, type Seen, type Standing, see, usualNeed } from "./decide.ts";
 import type { Outcome } from "./readings.ts";
 
-/** What has lasted so long is a problem; sooner if the rule scales down sooner. */
+/** A condition is reported after this long, or after the rule's scale-down delay if that is shorter. */
 const PROBLEM_MS = 60_000;
-/** A shortage ends when the load is this share of what begins one. */
-const RELIEF = 0.9;
+/** Hysteresis: a shortage clears at this fraction of the load that starts it. */
+const SHORTAGE_CLEAR_RATIO = 0.9;
 
-/** What the leader remembers of a service. */
+/** The leader's in-memory state for one service. */
 export interface Course {
   seen: Seen;
-  /** Since when the load keeps the service at its maximum. */
+  /** When the load began to hold the service at its maximum. */
   shortSince?: Millis | undefined;
-  /** Since when a load cannot be measured. */
+  /** When a metric became unavailable. */
   blindSince?: Millis | undefined;
 }
 
-/** Of a service that this leader has not measured yet. */
 export const NEW_COURSE: Course = { seen: NOTHING_SEEN };
 
-/** The service as {@link decide} needs it. */
 export function standingOf({ service, rule, replicas }: Scaled): Standing {
   return { rule, replicas, changes: service.scaling?.changes ?? [] };
 }
 
-/** Takes in one more reading. */
+/** Processes one reading. The action either scales the service or updates its reported conditions. */
 export function advance(
   view: StoreView,
   scaled: Scaled,
@@ -41,10 +39,10 @@ export function advance(
 ): { course: Course; action: Action | undefined } {
   const { service, rule, replicas } = scaled;
   const seen = reading.loads.length > 0 ? see(before.seen, reading, rule) : before.seen;
-  const { shortage: wasShort, missingLoad: wasBlind } = service.scaling ?? {};
+  const { shortage: storedShortage, missingLoad: storedMissingLoad } = service.scaling ?? {};
   const usual = usualNeed(seen);
   const isAtMax = replicas === rule.max;
-  const isShort = isAtMax && usual && usual.replicas > shortFrom(rule) * (wasShort ? RELIEF : 1);
+  const isShort = isAtMax && usual && usual.replicas > shortageThreshold(rule) * (storedShortage ? SHORTAGE_CLEAR_RATIO : 1);
   const course: Course = {
     seen,
     shortSince: isShort ? (before.shortSince ?? now) : undefined,
@@ -64,18 +62,18 @@ export function advance(
 
   const lasting = (since: Millis | undefined): since is Millis =>
     since !== undefined && now - since >= Math.min(PROBLEM_MS, rule.downAfterMs);
-  let shortage: Shortage | undefined = wasShort;
+  let shortage: Shortage | undefined = storedShortage;
   if (!isAtMax || (usual && !isShort && reading.isComplete)) shortage = undefined;
   else if (usual && lasting(course.shortSince)) shortage ??= { since: course.shortSince, loads: usual.loads };
-  let missingLoad: MissingLoad | undefined = wasBlind;
+  let missingLoad: MissingLoad | undefined = storedMissingLoad;
   if (reading.isComplete) missingLoad = undefined;
   else if (obstacle && lasting(course.blindSince))
     missingLoad ??= { since: course.blindSince, reason: obstacle };
-  const isSame = shortage === wasShort && missingLoad === wasBlind;
+  const isSame = shortage === storedShortage && missingLoad === storedMissingLoad;
   return { course, action: isSame ? undefined : noteScaling(scaled, { shortage, missingLoad }) };
 }
 
-/** A need above this keeps a service at its maximum. One that cannot have fewer replicas has to need more. */
-function shortFrom(rule: ScalingRule): number {
+/** The demand above which a service is held at its maximum. With a fixed replica count, demand must exceed that count. */
+function shortageThreshold(rule: ScalingRule): number {
   return rule.max > floorOf(rule) ? rule.max - 1 : rule.max;
 }

@@ -1,60 +1,59 @@
-// How many replicas a load needs: up quickly, down slowly. Pure: all that it knows is in its arguments.
+// The autoscaling algorithm, as pure functions. It scales up quickly and down slowly.
 import { type Millis, maxOf } from "@creel/shared";
 import type { Load, ScaleChange } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { floorOf, type ScalingRule, withinRule } from "@creel/shared/policy";
 import type { ScaleReason } from "../../../state/feature-state/scaling-rule.ts";
 
-/** A load may be so much above its target without more replicas, and has to be so far below it for fewer. */
+/** Dead band: the load must exceed the target by this factor to scale up, and be below it by this factor to scale down. */
 const TOLERANCE = 1.1;
 /** Two readings in a row at this multiple of the target are acted on at once. */
 const SURGE = 2;
-/** The step after saturated replicas were doubled in vain. Together they meet a tenfold load. */
-const SECOND_GUESS = 5;
-/** After more replicas were made, any excess counts as a surge for so long. */
+/** The scale-up factor when doubling saturated replicas was not enough. The two steps cover a tenfold load. */
+const REPEATED_SATURATION_FACTOR = 5;
+/** For this long after a scale-up, any excess load counts as a surge. */
 const RISING_MS = 10_000;
-/** The usual load is the median of this time, once half of it is known. */
-const USUAL_MS = 20_000;
+/** The sustained load is the median over this window, once half of the window is sampled. */
+const MEDIAN_WINDOW_MS = 20_000;
 /** An older reading says nothing about the present. */
 export const STALE_MS = 6_000;
 /** With a longer time between complete readings, a peak may have been missed. */
 const MAX_GAP_MS = 10_000;
 const BETWEEN_STEPS_DOWN_MS = 30_000;
-/** Each step down that had to be taken back doubles the wait for the next, so many times at most. */
+/** Each scale-down that had to be reverted doubles the next scale-down delay, up to this many times. */
 const MAX_DOUBLINGS = 3;
-/** Such a step is forgotten after this multiple of the rule's wait. */
+/** A reverted scale-down is forgotten after this multiple of the rule's delay. */
 const REMEMBERED_WAITS = 24;
 
 /** A service's loads at one time. */
 export interface Reading {
   at: Millis;
   loads: Load[];
-  /** If not, some numbers are missing, and there may be more load than this. */
+  /** If false, some metrics are missing and the real load may be higher. */
   isComplete: boolean;
-  /** The number of replicas that serve, if they use all the processor time that they can get; otherwise 0. */
+  /** The number of serving replicas if they are CPU-saturated, otherwise 0. */
   saturated: number;
 }
 
-/** Loads, and the replicas that the highest of them needs; not rounded. */
+/** The fractional replica count that the highest of these loads requires. */
 export interface Need {
   at: Millis;
   loads: Load[];
   replicas: number;
 }
 
-/** What one leader has seen of a service's load. A new leader starts without, and so waits before it scales down. */
+/** A service's load history. It is kept in memory, so a new leader waits before it scales down. */
 export interface Seen {
-  /** Those that make the usual load, oldest first. */
+  /** The readings in the median window, oldest first. */
   readings: Reading[];
-  /** The usual loads within the rule's wait that no later one has exceeded: the first is the highest. */
+  /** A sliding-window maximum of the sustained load over the scale-down delay, in descending order. */
   peaks: Need[];
-  /** The time without a gap for which the load is known. */
+  /** The latest gapless period of complete readings. */
   known: { from: Millis; to: Millis } | undefined;
 }
 
-/** Before the first reading. */
 export const NOTHING_SEEN: Seen = { readings: [], peaks: [], known: undefined };
 
-/** A service as the store has it. */
+/** The service's stored scaling state. */
 export interface Standing {
   rule: ScalingRule;
   replicas: number;
@@ -62,86 +61,84 @@ export interface Standing {
   changes: readonly ScaleChange[];
 }
 
-/** Another number of replicas. */
 export interface Decision extends ScaleReason {
   replicas: number;
 }
 
-/** Adds a reading. */
 export function see({ readings: earlier, peaks, known }: Seen, reading: Reading, rule: ScalingRule): Seen {
   const { at, isComplete } = reading;
-  const readings = [...earlier.filter((each) => each.at > at - USUAL_MS && each.at < at), reading];
-  const usual = { ...medianOf(readings.map(needOf)), at };
-  const goesOn = known !== undefined && at > known.to && at - known.to <= MAX_GAP_MS;
+  const readings = [...earlier.filter((each) => each.at > at - MEDIAN_WINDOW_MS && each.at < at), reading];
+  const sustained = { ...medianOf(readings.map(demandOf)), at };
+  const isContinuous = known !== undefined && at > known.to && at - known.to <= MAX_GAP_MS;
   return {
     readings,
     peaks: [
-      ...peaks.filter((peak) => peak.at >= at - rule.downAfterMs && peak.replicas > usual.replicas),
-      usual,
+      ...peaks.filter((peak) => peak.at >= at - rule.downAfterMs && peak.replicas > sustained.replicas),
+      sustained,
     ],
-    known: isComplete ? { from: goesOn ? known.from : at, to: at } : known,
+    known: isComplete ? { from: isContinuous ? known.from : at, to: at } : known,
   };
 }
 
-/** Undefined: the number stays. */
-export function decide(seen: Seen, standing: Standing, now: Millis): Decision | undefined {
-  const latest = seen.readings.at(-1);
+/** Returns the new replica count, or undefined for no change. */
+export function decide(history: Seen, status: Standing, now: Millis): Decision | undefined {
+  const latest = history.readings.at(-1);
   if (!latest || Math.abs(now - latest.at) > STALE_MS) return undefined;
-  return up(seen, standing, now) ?? (latest.isComplete ? down(seen, standing, now) : undefined);
+  return scaleUp(history, status, now) ?? (latest.isComplete ? scaleDown(history, status, now) : undefined);
 }
 
-/** What the load has needed in the last seconds, without short peaks and dips. Undefined while too little is known. */
+/** The recent median demand, which ignores short spikes and dips. Undefined with too few readings. */
 export function usualNeed({ readings, peaks }: Seen): Need | undefined {
   const span = (readings.at(-1)?.at ?? 0) - (readings[0]?.at ?? 0);
-  return span >= USUAL_MS / 2 && readings.length > 2 ? peaks.at(-1) : undefined;
+  return span >= MEDIAN_WINDOW_MS / 2 && readings.length > 2 ? peaks.at(-1) : undefined;
 }
 
 /** Whether more replicas may be needed in a moment, so that the next reading should come soon. */
-export function isUrgent({ readings }: Seen, standing: Standing, now: Millis): boolean {
+export function isUrgent({ readings }: Seen, status: Standing, now: Millis): boolean {
   const latest = readings.at(-1);
-  if (!latest || standing.replicas >= standing.rule.max) return false;
+  if (!latest || status.replicas >= status.rule.max) return false;
   return (
-    isRising(standing, now) || latest.saturated > 0 || needOf(latest).replicas >= SURGE * standing.replicas
+    isRising(status, now) || latest.saturated > 0 || demandOf(latest).replicas >= SURGE * status.replicas
   );
 }
 
-function up(seen: Seen, standing: Standing, now: Millis): Decision | undefined {
-  const { rule, replicas } = standing;
+function scaleUp(history: Seen, status: Standing, now: Millis): Decision | undefined {
+  const { rule, replicas } = status;
   const more = (need: Need | undefined, excess: number, cause: Decision["cause"]): Decision[] => {
     if (!need || need.replicas < replicas * excess) return [];
     const wanted = withinRule(rule, wholeReplicas(need.replicas));
     return wanted > replicas ? [{ replicas: wanted, cause, loads: need.loads }] : [];
   };
-  const rising = isRising(standing, now);
-  const lastTwo = seen.readings.slice(-2).filter(({ at }) => now - at <= STALE_MS);
+  const rising = isRising(status, now);
+  const lastTwo = history.readings.slice(-2).filter(({ at }) => now - at <= STALE_MS);
   const lower = (of: (reading: Reading) => Need): Need | undefined =>
     lastTwo.length === 2 ? lastTwo.map(of).sort(byReplicas)[0] : undefined;
   // Saturated replicas do not show how much more is needed. If twice as many were not enough, the next step is larger.
   const guess = (reading: Reading): Need => ({
     ...reading,
-    replicas: reading.saturated * (rising ? SECOND_GUESS : SURGE),
+    replicas: reading.saturated * (rising ? REPEATED_SATURATION_FACTOR : SURGE),
   });
-  // what was read before the last change is of fewer replicas than there are
+  // Readings from before the last scale-up cover fewer replicas, and do not count.
   const hasAllSaturated = lastTwo.every(({ saturated }) => saturated >= replicas);
-  const present = lower(needOf);
-  const usual = usualNeed(seen);
+  const present = lower(demandOf);
+  const sustained = usualNeed(history);
   const candidates = [
     ...more(present, rising ? TOLERANCE : SURGE, "load"),
-    // a load that has fallen meanwhile needs no more than it is now
-    ...more(usual && present && [usual, present].sort(byReplicas)[0], TOLERANCE, "load"),
+    // Cap the median at the current load, which may have fallen.
+    ...more(sustained && present && [sustained, present].sort(byReplicas)[0], TOLERANCE, "load"),
     ...more(hasAllSaturated ? lower(guess) : undefined, SURGE, "saturation"),
   ];
   return candidates.sort((a, b) => b.replicas - a.replicas)[0];
 }
 
-function down({ readings, peaks, known }: Seen, standing: Standing, now: Millis): Decision | undefined {
-  const { rule, replicas, changes } = standing;
+function scaleDown({ readings, peaks, known }: Seen, status: Standing, now: Millis): Decision | undefined {
+  const { rule, replicas, changes } = status;
   const [peak, latest] = [peaks[0], readings.at(-1)];
   if (!peak || !latest || !known || known.to - known.from < rule.downAfterMs) return undefined;
   const last = changes.at(-1);
-  if (last && now - last.at < waitAfter(last, standing, now)) return undefined;
+  if (last && now - last.at < cooldownAfter(last, status, now)) return undefined;
   // a load that is just coming back is not in the median yet
-  const present = needOf(latest);
+  const present = demandOf(latest);
   const need = present.replicas > peak.replicas ? present : peak;
   const wanted = maxOf([wholeReplicas(need.replicas * TOLERANCE), Math.floor(replicas / 2)], floorOf(rule));
   return wanted < replicas && latest.saturated === 0
@@ -149,18 +146,18 @@ function down({ readings, peaks, known }: Seen, standing: Standing, now: Millis)
     : undefined;
 }
 
-/** How long no replica is taken away after this change. */
-function waitAfter(last: ScaleChange, { rule, changes }: Standing, now: Millis): Millis {
+/** The scale-down cooldown after this change. */
+function cooldownAfter(last: ScaleChange, { rule, changes }: Standing, now: Millis): Millis {
   const { downAfterMs } = rule;
   if (isStepDown(last)) return Math.min(BETWEEN_STEPS_DOWN_MS, downAfterMs);
-  const takenBack = changes.filter((change, i) => {
+  const reverted = changes.filter((change, i) => {
     const before = changes[i - 1];
     const isRecent = now - change.at < REMEMBERED_WAITS * downAfterMs;
     return (
       isRecent && before && isStepDown(before) && isStepUp(change) && change.at - before.at < downAfterMs
     );
   });
-  return downAfterMs * 2 ** Math.min(takenBack.length, MAX_DOUBLINGS);
+  return downAfterMs * 2 ** Math.min(reverted.length, MAX_DOUBLINGS);
 }
 
 const isStepDown = ({ cause, from, to }: ScaleChange): boolean => cause === "load" && to < from;
@@ -172,7 +169,7 @@ function isRising({ changes }: Standing, now: Millis): boolean {
   return last !== undefined && isStepUp(last) && now - last.at < RISING_MS;
 }
 
-function needOf({ at, loads }: Reading): Need {
+function demandOf({ at, loads }: Reading): Need {
   const replicas = maxOf(
     loads.map(({ total, target }) => total / target),
     0,
@@ -182,12 +179,12 @@ function needOf({ at, loads }: Reading): Need {
 
 const byReplicas = (a: Need, b: Need): number => a.replicas - b.replicas;
 
-/** Of two in the middle, the lower. */
+/** The lower median. */
 function medianOf(needs: Need[]): Need {
   return needs.toSorted(byReplicas)[(needs.length - 1) >> 1] as Need;
 }
 
-/** Rounds up, except for the errors of measuring. */
+/** Rounds up, with a tolerance for measurement noise. */
 export function wholeReplicas(need: number): number {
   return Math.ceil(need - 0.02);
 }

@@ -1,4 +1,4 @@
-// From what the nodes have answered to the loads of one service.
+// Aggregates the nodes' samples into one load reading per service.
 import { type Millis, maxOf } from "@creel/shared";
 import type { ProcessorTime, TaskLoad, TaskQuestion } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { Load, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -10,41 +10,41 @@ import type { StoreView, TaskRecord } from "../../../state/store/mod.ts";
 import type { Scaled } from "../replicas.ts";
 import { type Reading, STALE_MS } from "./decide.ts";
 
-/** Starting takes processor time that is no load. So long, a task counts for no more than the older ones use. */
+/** Startup CPU usage is not load. During warm-up, a task's usage is capped at the average of the older tasks. */
 const WARM_UP_MS = 15_000;
-/** From this share of what it can get, a task would use more if it could. */
+/** A task is saturated at this fraction of its available CPU. */
 const SATURATED = 0.9;
-/** So many tasks are asked for a number that is the same for all. */
-const ASKED_FOR_METRIC = 3;
+/** The number of tasks to query for a metric that all tasks report alike. */
+const METRIC_SAMPLE_SIZE = 3;
 
 /** A service that is measured, with its tasks that get traffic, oldest first. */
 export interface Measured extends Scaled {
   tasks: TaskRecord[];
 }
 
-/** What all nodes have said in one round. */
+/** The samples of all nodes from one round. */
 export interface Answers {
   at: Millis;
-  /** By the ids of tasks; without those whose nodes have not answered. */
+  /** By task id. Tasks on unresponsive nodes are missing. */
   tasks: ReadonlyMap<string, TaskLoad>;
   activity: ActivityReading | undefined;
 }
 
-/** A reading, and why it is not complete, unless that passes by itself. */
+/** A reading. `obstacle` explains why it is incomplete, unless the cause is transient. */
 export interface Outcome {
   reading: Reading;
   obstacle: string | undefined;
 }
 
-/** One load, as far as it is known. */
-interface Part {
+/** The possibly incomplete result for one kind of load. */
+interface PartialReading {
   load?: Load | undefined;
   isComplete: boolean;
   obstacle?: string | undefined;
   saturated?: number;
 }
 
-/** What the nodes of a service's tasks are asked. */
+/** The measurements to request for a service's tasks. */
 export function questionsOf({ rule, tasks }: Measured): { nodeId: string; question: TaskQuestion }[] {
   const cpu = rule.cpu !== undefined;
   const reporters = new Set(rule.metric && reportersOf(rule.metric, tasks));
@@ -54,7 +54,7 @@ export function questionsOf({ rule, tasks }: Measured): { nodeId: string; questi
   });
 }
 
-/** `before`: the answers of the round before. */
+/** Computes the service's reading. CPU usage is relative to `before`, the previous round's samples. */
 export function outcomeOf(
   view: StoreView,
   measured: Measured,
@@ -64,7 +64,7 @@ export function outcomeOf(
   const { rule, service, tasks } = measured;
   const parts = [
     ...(rule.requests === undefined ? [] : [requestsOf(service.id, rule.requests, now)]),
-    ...(rule.cpu === undefined ? [] : [processorOf(view, measured, now, before)]),
+    ...(rule.cpu === undefined ? [] : [cpuLoadOf(view, measured, now, before)]),
     ...(rule.metric === undefined ? [] : [metricOf(view, rule.metric, tasks, now)]),
   ];
   return {
@@ -83,7 +83,7 @@ export function targetCores({ task }: ServiceSpec, { cpu = 0 }: ScalingRule): nu
   return (cpu * (task.limits?.nanoCpus || task.reservations?.nanoCpus || 1e9)) / 1e9;
 }
 
-function requestsOf(serviceId: string, target: number, { activity }: Answers): Part {
+function requestsOf(serviceId: string, target: number, { activity }: Answers): PartialReading {
   const counted = activity?.services.get(serviceId);
   const load: Load | undefined = counted && { kind: "requests", total: counted.inFlight, target };
   if (counted?.isComplete) return { load, isComplete: true };
@@ -92,12 +92,12 @@ function requestsOf(serviceId: string, target: number, { activity }: Answers): P
   return { load, isComplete: false, obstacle };
 }
 
-function processorOf(
+function cpuLoadOf(
   view: StoreView,
   { service, rule, tasks }: Measured,
   now: Answers,
   before?: Answers,
-): Part {
+): PartialReading {
   const silent = tasks.find(({ id }) => !now.tasks.get(id)?.cpu);
   const obstacle =
     silent && `${nodeName(view, silent.nodeId)} does not report the CPU usage of ${taskName(view, silent)}`;
@@ -125,22 +125,22 @@ function coresBetween(before: ProcessorTime | undefined, now: ProcessorTime | un
   return seconds >= 0 && ms > 0 && ms <= 2 * STALE_MS ? (seconds * 1000) / ms : undefined;
 }
 
-function metricOf(view: StoreView, metric: Metric, tasks: TaskRecord[], answers: Answers): Part {
+function metricOf(view: StoreView, metric: Metric, tasks: TaskRecord[], samples: Answers): PartialReading {
   const reporters = reportersOf(metric, tasks);
-  const values = reporters.flatMap(({ id }) => answers.tasks.get(id)?.metric ?? []);
+  const values = reporters.flatMap(({ id }) => samples.tasks.get(id)?.metric ?? []);
   const total = metric.combine === "sum" ? sum(values) : maxOf(values, 0);
   const load: Load | undefined =
     values.length > 0 ? { kind: "metric", total, target: metric.target } : undefined;
-  const silent = reporters.find(({ id }) => answers.tasks.get(id)?.metric === undefined);
+  const silent = reporters.find(({ id }) => samples.tasks.get(id)?.metric === undefined);
   if (!silent || (load && metric.combine === "max")) return { load, isComplete: true };
   const why =
-    answers.tasks.get(silent.id)?.obstacle ||
+    samples.tasks.get(silent.id)?.obstacle ||
     `is on ${nodeName(view, silent.nodeId)}, which is not responding`;
   return { load, isComplete: false, obstacle: `${taskName(view, silent)} ${why}` };
 }
 
 function reportersOf({ combine }: Metric, tasks: TaskRecord[]): TaskRecord[] {
-  return combine === "sum" ? tasks : tasks.slice(0, ASKED_FOR_METRIC);
+  return combine === "sum" ? tasks : tasks.slice(0, METRIC_SAMPLE_SIZE);
 }
 
 const sum = (values: number[]): number => values.reduce((a, b) => a + b, 0);

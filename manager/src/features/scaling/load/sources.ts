@@ -9,14 +9,14 @@ import { type Answers, type Measured, questionsOf } from "./readings.ts";
 
 const TIMEOUT_MS = 2_500;
 
-/** Where the numbers of services come from, and where they are kept for plots. */
+/** Samples the load of services, and records it for charts. */
 export interface LoadSources {
   ask(context: ControllerContext, measured: Measured[]): Promise<Answers>;
-  /** `services`: by their ids, the values of the last `span` ms. */
+  /** Records the values of the last `span` ms, by service id. */
   record(view: StoreView, span: Millis, services: Record<string, LoadValues>): void;
 }
 
-/** Asks the nodes, for one term of leadership. */
+/** Samples the nodes over gRPC. Valid for one leadership term. */
 export function nodeSources({ peers, clock, identity, stopped }: ManagerParts): LoadSources {
   const proxies = new ProxyActivity(peers);
   const nodes = new NodeCalls((addr, nodeId) =>
@@ -41,7 +41,7 @@ export function nodeSources({ peers, clock, identity, stopped }: ManagerParts): 
     },
     record(view, span, services) {
       const own = view.node(identity.current().nodeId);
-      // a plot with a gap is no reason to hold up the next reading
+      // Not awaited: a gap in a chart is better than a delayed reading.
       if (own && !stopped.aborted && span > 0)
         void nodes.ask(own, (calls) => calls.record({ span: Math.round(span), services }));
     },
