@@ -1,3 +1,5 @@
+// Diffs a stack's desired content against the cluster, producing a deployment's changes and steps.
+
 import { isDeepStrictEqual } from "node:util";
 import { append } from "@creel/shared";
 import { composeKeys } from "@creel/shared/compose-keys";
@@ -25,8 +27,8 @@ import { dataOf, type NewValues, targetOf } from "./target.ts";
 /** The detail of a change that gives a secret or config another value. */
 export const NEW_VALUE = "value";
 
-type Subject = Pick<Round, "view" | "deployment" | "content">;
-type Work = Pick<Deployment, "changes" | "steps" | "warnings">;
+type DiffInput = Pick<Round, "view" | "deployment" | "content">;
+type DeploymentDiff = Pick<Deployment, "changes" | "steps" | "warnings">;
 type ReadValue = (id: string) => Buffer;
 
 /** The secrets and configs of a stack, each with its kind. */
@@ -43,18 +45,18 @@ export function valuesOf(content: StackContent): string[] {
   return [...new Set([...filesOf(content).map(({ file }) => file.value), ...sent])];
 }
 
-/** What a deployment has to do with the cluster as it is now. Its services have to be in the order of their dependencies. */
-export function workOf(subject: Subject, readValue: ReadValue): Work {
-  const work: Work = { changes: [], steps: [], warnings: [] };
-  const newValues = addObjects(work, subject, readValue);
-  addServices(work, subject, newValues);
-  return work;
+/** Computes the deployment's changes against the current state. Its services must be in dependency order. */
+export function workOf(input: DiffInput, readValue: ReadValue): DeploymentDiff {
+  const diff: DeploymentDiff = { changes: [], steps: [], warnings: [] };
+  const newValues = addObjects(diff, input, readValue);
+  addServices(diff, input, newValues);
+  return diff;
 }
 
-/** Adds what happens to the networks, secrets and configs. */
-function addObjects(work: Work, { view, deployment, content }: Subject, readValue: ReadValue): NewValues {
+/** Adds the changes of networks, secrets and configs. */
+function addObjects(diff: DeploymentDiff, { view, deployment, content }: DiffInput, readValue: ReadValue): NewValues {
   const values: NewValues = new Map();
-  const add = (change: Partial<StackChange>) => work.changes.push(StackChange.fromPartial(change));
+  const add = (change: Partial<StackChange>) => diff.changes.push(StackChange.fromPartial(change));
   for (const spec of content.networks) {
     const { name } = spec;
     const updated = updatedNetwork(view, spec);
@@ -71,7 +73,7 @@ function addObjects(work: Work, { view, deployment, content }: Subject, readValu
     const data = readValue(file.value);
     const differs = !dataOf(existing)?.equals(data);
     const origin = differs && kind === SECRETS ? originOf(view, deployment, existing, file) : "deployed";
-    if (origin !== "deployed") work.warnings.push(ROTATION_WARNINGS[origin](name));
+    if (origin !== "deployed") diff.warnings.push(ROTATION_WARNINGS[origin](name));
     const isNew = differs && origin !== "rotated";
     if (isNew) values.set(`${kind.name} ${name}`, data);
     const details = [
@@ -84,9 +86,9 @@ function addObjects(work: Work, { view, deployment, content }: Subject, readValu
   return values;
 }
 
-/** Adds what happens to the services, including those that are removed. */
-function addServices(work: Work, { view, deployment, content }: Subject, newValues: NewValues): void {
-  const { changes, steps, warnings } = work;
+/** Adds the changes of services, including removals. */
+function addServices(diff: DeploymentDiff, { view, deployment, content }: DiffInput, newValues: NewValues): void {
+  const { changes, steps, warnings } = diff;
   const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
   const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
   const reruns = rerunsOf(view, services, (spec) => isRecreated(spec) || getsNewTasks(view, spec, newValues));
@@ -113,7 +115,9 @@ const ROTATION_WARNINGS = {
     `secret ${name} has a value that was set after its creation, and not by a deployment in the history: it gets the file's value`,
 };
 
-/** Where the value of a secret comes from that differs from its file. `rotated`: from a user, and the file is as it was before. */
+/**
+ * The origin of a secret value that differs from its file. "rotated" means that a user set it, and the file's value is not new.
+ */
 function originOf(
   view: StoreView,
   { stack, id }: Deployment,
@@ -159,7 +163,7 @@ function stepOf(
   const restarted = dependsOn.filter(
     ({ service, restart }) => restart && earlier.some((each) => each.service === service && each.changes),
   );
-  const again = scheduled
+  const rerunReasons = scheduled
     ? []
     : [
         ...(runsOnce && hasFailedRun(view, current) ? ["runs again, as it has failed"] : []),
@@ -167,11 +171,11 @@ function stepOf(
         ...(reason ? [reason] : []),
       ];
   if (wantsJob !== isJob(current)) {
-    // A service that runs once has done what the job would do: it becomes one with its next change.
+    // A run-once service has already done the job's work, so it is converted to a job only with its next change.
     const isDone =
       wantsJob &&
       !scheduled &&
-      again.length === 0 &&
+      rerunReasons.length === 0 &&
       differences.every((field) => /^(Mode|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field)) &&
       current.spec.task.restart?.condition !== "any" &&
       current.spec.task.restart !== undefined;
@@ -179,9 +183,9 @@ function stepOf(
     const details = [wantsJob ? "becomes a job" : "is no longer a job"];
     return { step: { ...step, becomesJob: true }, change: { action: "replace", details } };
   }
-  if (differences.length + again.length === 0) return { step: { ...step, changes: false } };
+  if (differences.length + rerunReasons.length === 0) return { step: { ...step, changes: false } };
   const isReplaced = replacesTasks(differences);
-  if (!isReplaced && again.length > 0) step.forceUpdate++;
-  const details = isReplaced ? differences : [...differences, ...again];
+  if (!isReplaced && rerunReasons.length > 0) step.forceUpdate++;
+  const details = isReplaced ? differences : [...differences, ...rerunReasons];
   return { step, change: { action: "update", details, keys: composeKeys(details, target, current.spec) } };
 }

@@ -1,4 +1,4 @@
-// The request that sets and removes the values of `creel env`. No error quotes a value, or a name that may be one by mistake.
+// Sets and removes `creel env` values. Errors never quote a value, or an invalid name, which may be a misplaced value.
 import { CreelError, invalid } from "@creel/shared";
 import { ENV_NAME, MAX_ENV_VALUE_BYTES } from "@creel/shared/env-placeholders";
 import type { ChangeStackEnv, EnvAssignment } from "@creel/shared/gen/cluster/v1/stack_env.ts";
@@ -10,7 +10,7 @@ import type { Proposal, RequestContext } from "../../control/proposal.ts";
 const MAX_VALUES = 500;
 const MAX_BYTES = 512 << 10;
 
-/** Changes the values of a stack, which need not be deployed. Its services keep what they have. */
+/** Changes a stack's values. The stack need not be deployed, and running services are unaffected. */
 export function changeStackEnv(
   { stack, author, set, remove }: ChangeStackEnv,
   { view }: Pick<RequestContext, "view">,
@@ -39,7 +39,7 @@ export function changeStackEnv(
 }
 
 function checkValue({ name, value }: EnvAssignment): void {
-  // the client has to know whether ${NAME:-default} takes its default
+  // Empty values are rejected so that the client can tell whether ${NAME:-default} uses its default.
   if (value === "") throw invalid(`the value of ${name} is empty`);
   if (/[\0\uFDD0]/.test(value))
     throw invalid(`the value of ${name} is not text: encode it, for example as base64`);

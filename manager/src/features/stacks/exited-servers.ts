@@ -41,7 +41,7 @@ export function exitedTasks(
   });
 }
 
-/** Marks these services as down or degraded. */
+/** Reports servers that exited with code 0, and marks their entries in `services` as down or degraded. */
 export function exitedServerFindings({ view }: Facts, services: ServiceHealth[]): Finding[] {
   return services.flatMap((health): Finding[] => {
     const { service, replicas, findings } = health;

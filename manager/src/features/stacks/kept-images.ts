@@ -21,12 +21,13 @@ import { nodeCaller } from "./node-resources.ts";
 /** On how many nodes each image is kept. */
 const COPIES = 3;
 const TIMEOUT_MS = { keep: 60 * 60_000, remove: 10 * 60_000 };
-/** The first and the longest pause before images are asked for again. Even those that are kept may have been pruned since. */
+/** Backoff between checks. Checks continue after success, since images may be pruned. */
 const PAUSE_MS = { first: 10_000, longest: 60 * 60_000 };
 
 /**
- * Keeps the images of the deployments in the history on several nodes, so that a rollback needs no certain node or registry. So it does
- * for services that sleep, as no container keeps theirs from a prune. All nodes remove those that are no longer needed.
+ * Retains the images of the deployment history on several nodes, so that a rollback depends on no single node or registry. Also
+ * retains the images of services that can sleep, since no container protects those from a prune. All nodes delete unneeded
+ * images.
  */
 export function keptImages(peers: NodeConnector): Controller {
   let failures = 0;
@@ -35,7 +36,7 @@ export function keptImages(peers: NodeConnector): Controller {
 
   return {
     concerns(changes) {
-      const isNews =
+      const isRelevant =
         changesOf(DEPLOYMENTS, changes).some(
           ({ before, after }) => !before || !after || after.endedAt !== before.endedAt,
         ) ||
@@ -44,8 +45,8 @@ export function keptImages(peers: NodeConnector): Controller {
         ) ||
         (isUsed &&
           [...changes.nodes.values()].some(({ before, after }) => isReady(before) !== isReady(after)));
-      if (isNews) failures = 0;
-      return isNews;
+      if (isRelevant) failures = 0;
+      return isRelevant;
     },
     async run(context): Promise<Millis | undefined> {
       const view = context.view();
@@ -79,7 +80,7 @@ function imagesToWake(services: (Service | undefined)[]): string[] {
   );
 }
 
-/** Those of the newest deployments first. */
+/** Ordered by deployment, newest first. */
 function imagesOf(view: StoreView, deployments: Deployment[]): string[] {
   const services = deployments
     .toSorted((a, b) => b.meta!.createdAt - a.meta!.createdAt)
@@ -87,7 +88,10 @@ function imagesOf(view: StoreView, deployments: Deployment[]): string[] {
   return pinnedImages(services.map(({ spec }) => spec));
 }
 
-/** Tells the nodes which images the stacks still need. One that misses the call catches up with the next. */
+/**
+ * Sends the nodes the images that are still needed, so that they delete the rest. A node that misses a call catches up on the
+ * next.
+ */
 async function removeOldImages(view: StoreView, peers: NodeConnector, signal: AbortSignal): Promise<void> {
   const byStack = Map.groupBy(view.of(DEPLOYMENTS).list(), ({ stack }) => stack);
   const needed = {

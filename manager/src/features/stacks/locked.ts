@@ -6,8 +6,8 @@ import type { StoreView } from "../../state/store/mod.ts";
 import { targetOf } from "./target.ts";
 
 /**
- * The services that the caller may not change, and that the deployment can leave as they are: they run as it describes them, or it
- * describes them as the last one did. Throws the caller's refusal for any other.
+ * Returns the services that the caller may not modify, which the deployment must skip. Each must match either its running spec
+ * or its spec in the last deployment. Otherwise throws `not_allowed`.
  */
 export function unchangedLocked(
   { locked }: Deploy,

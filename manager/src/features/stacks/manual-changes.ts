@@ -25,7 +25,7 @@ export function recordManualChange(request: ControlRequest, actions: Action[], v
   return writes.length > 0 ? [write(writes)] : [];
 }
 
-/** Scaling, restarting, and removing a job say nothing about the version that is to run. */
+/** Scaling, restarting and removing a job do not count, since they do not select a version. */
 function changedService({ kind }: ControlRequest, actions: Action[], view: StoreView): Service | undefined {
   if (kind?.$case === "removeService") {
     const service = view.service(kind.value);

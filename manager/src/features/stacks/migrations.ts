@@ -1,4 +1,4 @@
-// What deployments have to know of a migration under way.
+// Deployment checks related to migrations from and to Docker.
 
 import { CreelError } from "@creel/shared";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
@@ -16,7 +16,7 @@ export function migrationOf(view: StoreView, stack: string): Procedure | undefin
   );
 }
 
-/** Refuses a deployment beside a migration. */
+/** Rejects a deployment during a migration. */
 export function checkNotMigrating(view: StoreView, stack: string): void {
   const { id, step } = migrationOf(view, stack) ?? {};
   if (id !== undefined && step !== "redeploy")
@@ -25,7 +25,7 @@ export function checkNotMigrating(view: StoreView, stack: string): void {
     });
 }
 
-/** Refuses to start a stack on the volumes that it left behind when it went back to Docker. */
+/** Rejects deploying a stack on the stale volumes that it left behind when it was migrated back to Docker. */
 export function checkNotOutdated(view: StoreView, { stack, acceptOutdated }: Deploy): void {
   const origin = view.of(DOCKER_ORIGINS).get(stack);
   if (!origin?.returned || acceptOutdated) return;

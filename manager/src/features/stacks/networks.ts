@@ -1,4 +1,4 @@
-// What a deployment does about a network that exists with other settings than its file has.
+// Handles existing networks whose settings differ from the compose file.
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
 import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -23,8 +23,8 @@ export function updatedNetwork(
 }
 
 /**
- * Refuses a change of a network's fixed settings. Returns warnings for the differences that are no such change: those that the last
- * deployment had too, and those of a network that the stack has only found.
+ * Rejects a change of a network's immutable settings. Only warns if the last deployment had the same difference, or if the
+ * network belongs to someone else.
  */
 export function checkNetworks(view: StoreView, networks: NetworkSpec[], history: Deployment[]): string[] {
   const last = history.findLast(({ refused }) => !refused);
@@ -34,7 +34,7 @@ export function checkNetworks(view: StoreView, networks: NetworkSpec[], history:
     const network = view.networkByName(name);
     if (!network?.spec) return [];
     const stack = stackOf({ spec: wanted });
-    const fixed = fixedDifferences(network, wanted);
+    const fixed = immutableDifferences(network, wanted);
     if (stackOf(network) !== stack) {
       const keys = [...fixed, ...(wanted.attachable && !network.spec.attachable ? ["attachable"] : [])];
       return keys.length === 0
@@ -43,7 +43,7 @@ export function checkNetworks(view: StoreView, networks: NetworkSpec[], history:
     }
     const remedy = `give it another name in the file (name: ${name}-2), or stop the stack with creel down --project ${stack}, which keeps its volumes, and run creel up`;
     const earlier = before.find((each) => each.name === name);
-    const changed = earlier ? fixed.filter((key) => !fixedDifferences(network, earlier).includes(key)) : [];
+    const changed = earlier ? fixed.filter((key) => !immutableDifferences(network, earlier).includes(key)) : [];
     if (changed.length > 0)
       throw invalid(`network ${name} exists, and its ${changed.join(", ")} cannot be changed: ${remedy}`);
     return fixed.length === 0
@@ -54,10 +54,10 @@ export function checkNetworks(view: StoreView, networks: NetworkSpec[], history:
 
 const areSame = (a: object = {}, b: object = {}): boolean => isDeepStrictEqual({ ...a }, { ...b });
 
-/** By their keys in a compose file. An address that the file leaves open may be any. */
-function fixedDifferences({ spec, subnet, gateway }: Network, wanted: NetworkSpec): string[] {
-  const differs = (asked: string, ...actual: (string | undefined)[]) =>
-    asked !== "" && !actual.includes(asked);
+/** The compose keys of the immutable settings that differ. An address that the file omits matches any. */
+function immutableDifferences({ spec, subnet, gateway }: Network, wanted: NetworkSpec): string[] {
+  const differs = (requested: string, ...actual: (string | undefined)[]) =>
+    requested !== "" && !actual.includes(requested);
   const found = {
     internal: wanted.internal !== spec?.internal,
     subnet: differs(wanted.subnet, spec?.subnet, subnet) || differs(wanted.subnet6, spec?.subnet6),

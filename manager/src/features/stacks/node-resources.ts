@@ -1,3 +1,5 @@
+// Queries the nodes about the host paths and volumes that a deployment will use.
+
 import { type Logger, messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -20,7 +22,7 @@ const QUERY_TIMEOUT_MS = 10_000;
 
 type Call<Server, T> = (calls: NodeConnection<Server>["calls"]) => Promise<T>;
 
-/** Calls one of the nodes' services. The result is undefined if the node is down or the call fails. */
+/** Creates a caller for a gRPC service of the nodes. A call returns undefined if the node is down or the call fails. */
 export function nodeCaller<Server>(
   { peers, logger }: { peers: NodeConnector; logger?: Logger },
   service: ServiceDefinition,

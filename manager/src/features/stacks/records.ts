@@ -14,12 +14,12 @@ import { sourceAfter } from "../environments/target.ts";
 
 const MAX_PATHS = 4_000;
 
-/** Adds what a deployment says of its paths and its source to the stack's record, in one step with it. Throws if it would hide data. */
+/** Merges a deployment's paths and source into the stack's record, in the same write. Throws if that would hide existing data. */
 export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
   const { stack, record, resetPaths, content } = request;
   if (!record || !content) return [];
   const mounts = content.services.flatMap(({ spec }) => spec?.task?.container?.mounts ?? []);
-  // so that nobody gets a place recorded that they may not mount
+  // Record only mounted paths, so that users cannot claim a location that they may not mount.
   const isMounted = ({ volume, nodePath }: StackPath) =>
     (volume === "" || mounts.some(({ type, source }) => type === "volume" && source === volume)) &&
     (nodePath === "" || mounts.some(({ type, source }) => type === "bind" && source === nodePath));
@@ -68,7 +68,7 @@ function isSamePlace(a: StackPath, b: StackPath): boolean {
   return a.volume === b.volume && a.subpath === b.subpath && a.nodePath === b.nodePath;
 }
 
-/** Records on which node each task has had a stack's data in folders, and removes the records of stacks of which nothing is left. */
+/** Records which nodes hold a stack's data directories, and deletes the records of stacks that no longer exist. */
 export const stackRecords: Loop = (view, changed) => {
   const hasNewRecords = changed.full || changesOf(STACK_RECORDS, changed).length > 0;
   const sources = [...changed.tasks.values()]

@@ -1,4 +1,5 @@
-// A host name belongs to a service's name. A renamed service gets the old one's data, but not the host name that is stored in it.
+// A task's hostname is tied to its service's name. A renamed service keeps its data, but not the hostname that the data may
+// contain.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { HOST_NAMES, keptHostname } from "@creel/shared/kinds/host-names";
 import { hostnameSource, policyOf } from "@creel/shared/policy";

@@ -47,7 +47,7 @@ const CONDITIONS = ["started", "healthy", "completed"];
 
 type Scope = { content: StackContent } & Pick<Deployment, "untouched" | "remove" | "rollbackTo">;
 
-/** Stores a deployment, which the loop then carries through. Returns the last one instead if it does or did the same. */
+/** Validates and queues a deployment. Returns the last deployment instead if it is equivalent. */
 export function deploy(request: Deploy, { view, checks }: RequestContext): Proposal {
   const { stack, author, timeout, probation, immediate } = request;
   if (immediate) requireFeatures([CANCELLING], view.nodes());
@@ -57,7 +57,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   checkNotOutdated(view, request);
   if (!request.resetEnvironment) checkTarget(view, stack, request.target);
   const history = deploymentsOf(view, stack);
-  const sent = new Map(request.values.map((value) => [checked(value).id, value]));
+  const sent = new Map(request.values.map((value) => [validateValue(value).id, value]));
   const { content: wanted, ...scope } = request.content
     ? scopeOfFiles(request, request.content, history, view)
     : scopeOfRollback(request, history, view);
@@ -84,7 +84,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
 
   const last = history.at(-1);
   const number = (last?.number ?? 0) + 1;
-  const stored = checked(contentValue(stack, content));
+  const stored = validateValue(contentValue(stack, content));
   const deployment = Deployment.fromPartial({
     id: `${stack}/${number}`,
     stack,
@@ -105,7 +105,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
   const { changes, steps, warnings } = workOf({ view, deployment, content }, readValue);
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
-  const isSame = last !== undefined && haveSameMeaning(contentOf(view, last.content), content);
+  const isSame = last !== undefined && areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
   if (
     isSame &&
@@ -132,22 +132,22 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
       message: `${MAX_OPEN} deployments of stack ${stack} are running or queued: see creel stack history ${stack}, or cancel them with creel stack cancel ${stack}`,
     });
   const values = [stored, ...used.flatMap((id) => (view.of(STACK_VALUES).get(id) ? [] : sent.get(id)!))];
-  const overtaken = isFirst ? open : [];
-  for (const each of overtaken)
+  const preempted = isFirst ? open : [];
+  for (const each of preempted)
     warnings.push(`Cancelling deployment ${each.number}${each.author && ` by ${each.author}`}`);
   const reason = `it was cancelled for deployment ${number}${author && ` by ${author}`}, ${immediate ? "made with --now" : "a rollback"}`;
   const wait = isFirst ? undefined : waitOf(view, deployment, changes);
   const writes = [
-    ...overtaken.map((each) => cancel(each, reason)),
+    ...preempted.map((each) => cancel(each, reason)),
     ...values.map((value) => STACK_VALUES.put(value)),
     DEPLOYMENTS.put({ ...deployment, changes, steps, wait }, ABSENT),
   ];
   return { actions: [write(writes)], id: deployment.id, warnings };
 }
 
-/** Stores a value for a deployment that follows soon. */
+/** Uploads a value ahead of the deployment that uses it. */
 export function storeStackValue(value: StackValue): Proposal {
-  return { actions: [write([STACK_VALUES.put(checked(value))])], id: value.id, warnings: [] };
+  return { actions: [write([STACK_VALUES.put(validateValue(value))])], id: value.id, warnings: [] };
 }
 
 /** Removes a stack's deployments, also those under way. */
@@ -156,8 +156,8 @@ export function forgetStack(stack: string, { view }: RequestContext): Proposal {
   return { actions: writes.length > 0 ? [write(writes)] : [], id: stack, warnings: [] };
 }
 
-/** Whether only lines of the compose file have moved, ignored keys differ, or files have changed that no image has taken. */
-function haveSameMeaning(a: StackContent, b: StackContent): boolean {
+/** Compares contents, ignoring compose line numbers, ignored keys and build inputs that changed no image. */
+function areEquivalent(a: StackContent, b: StackContent): boolean {
   const meaning = (content: StackContent) =>
     contentValue("", {
       ...content,
@@ -173,7 +173,7 @@ function haveSameMeaning(a: StackContent, b: StackContent): boolean {
   return meaning(a) === meaning(b);
 }
 
-function checked(value: StackValue): StackValue {
+function validateValue(value: StackValue): StackValue {
   if (value.data.length > MAX_VALUE_BYTES)
     throw invalid(`a part of the stack has ${value.data.length} bytes, but the limit is ${MAX_VALUE_BYTES}`);
   if (value.id !== stackValue(value.id.split("/")[0], value.data).id)
@@ -183,7 +183,7 @@ function checked(value: StackValue): StackValue {
 
 const nameOf = ({ spec }: { spec?: { name: string } | undefined }) => spec?.name ?? "";
 
-/** With only some services, the deployment also records the others as they were last deployed, so that it can be restored as a whole. */
+/** A partial deployment also records the other services as last deployed, so that a rollback to it restores the whole stack. */
 function scopeOfFiles(
   { stack, partial, prune, remove, immediate }: Deploy,
   given: StackContent,
@@ -273,7 +273,7 @@ function scopeOfRollback(
   };
 }
 
-/** Those of an earlier deployment may have expired. */
+/** The registry credentials of an earlier deployment may have expired. */
 function withCurrentCredentials(service: StackService, view: StoreView): StackService {
   const { spec } = service;
   const registryAuth = credentialsFor(spec.task.container.image, view.serviceByName(spec.name)?.spec);
@@ -284,7 +284,7 @@ function withCurrentCredentials(service: StackService, view: StoreView): StackSe
   };
 }
 
-/** The services by name, but each after those that it depends on. */
+/** Sorts the services topologically, breaking ties by name. Throws on a cycle. */
 export function inOrder(services: StackService[]): StackService[] {
   const byName = new Map(services.map((each) => [nameOf(each), each]));
   if (byName.size < services.length) throw invalid("two services of the stack have the same name");

@@ -1,4 +1,4 @@
-// Which jobs a deployment runs although they have not changed: new code must not meet an old schema, nor old code an empty database.
+// Decides which unchanged jobs run again, so that new code never sees an old schema, nor old code an empty database.
 
 import { isDeepStrictEqual } from "node:util";
 import { maxOf } from "@creel/shared";
@@ -13,8 +13,8 @@ import { exitedTasks } from "./exited-servers.ts";
 const nameOf = ({ spec }: StackService): string => spec?.name ?? "";
 
 /**
- * Why jobs run again, by their names. `services`: those that the deployment is for, each after its dependencies. `getsNewTasks`:
- * whether it replaces the tasks of one of them for its own sake.
+ * Returns the reason for each rerun, by service name. `services` are the deployment's services in dependency order.
+ * `getsNewTasks` says whether a service's own changes replace its tasks.
  */
 export function rerunsOf(
   view: StoreView,
@@ -39,7 +39,7 @@ export function rerunsOf(
   const replaced = new Set(
     services.filter((each) => reasons.has(nameOf(each)) || (each.spec && getsNewTasks(each.spec))),
   );
-  // the loop also visits what it adds
+  // Set iteration also visits the entries added in the loop.
   for (const service of replaced) {
     for (const { service: name } of service.dependsOn) {
       const job = jobs.has(name) ? byName.get(name) : undefined;
@@ -54,7 +54,7 @@ export function rerunsOf(
   return reasons;
 }
 
-/** A job without a schedule, or a service that has ended well and is not restarted. */
+/** A job without a schedule, or a service that has exited successfully and is not restarted. */
 function runsOnce(view: StoreView, { spec }: StackService): boolean {
   if (isJob({ spec })) return !hasSchedule(spec);
   const current = view.serviceByName(spec?.name ?? "");
@@ -83,7 +83,7 @@ function dataOf(spec: ServiceSpec | undefined): string[] {
 /** Whether a task of a service that runs once has failed, and none has done its work since. */
 export function hasFailedRun(view: StoreView, service: Service): boolean {
   const tasks = currentTasks(view, service);
-  const isMadeUp = (failed: TaskRecord) =>
+  const hasSuccessfulRetry = (failed: TaskRecord) =>
     tasks.some(
       (task) =>
         task.slot === failed.slot &&
@@ -91,5 +91,5 @@ export function hasFailedRun(view: StoreView, service: Service): boolean {
         (task.state === TaskState.TASK_STATE_COMPLETE ||
           (isLive(task) && task.state === TaskState.TASK_STATE_RUNNING)),
     );
-  return tasks.some((task) => hasFailed(task) && !isMadeUp(task));
+  return tasks.some((task) => hasFailed(task) && !hasSuccessfulRetry(task));
 }

@@ -19,14 +19,14 @@ import type { StoreView } from "../../state/store/mod.ts";
 export interface Round {
   view: StoreView;
   now: Millis;
-  /** When this leader has begun to lead. */
+  /** When this manager became the leader. */
   leadsSince: Millis;
   /** A copy of the deployment, which the round changes and then stores. */
   deployment: Deployment;
   content: StackContent;
-  /** For requests, which get the checks that a user's get. */
+  /** The context for internal requests, which are validated like user requests. */
   requests: RequestContext;
-  /** In a plan nothing fails for tasks that do not run, so that it shows the whole change. */
+  /** A dry run for `creel plan`. Tasks that do not run cause no failure, so that it shows the whole change. */
   planning: boolean;
   /** Whether a later deployment of the stack waits. */
   isAwaited: boolean;
@@ -37,13 +37,13 @@ export interface Round {
 
 export type Timer = Pick<Round, "now" | "wakeAt">;
 
-/** Whether it is time; otherwise the loop runs again when it is. */
+/** Whether `time` has been reached. If not, schedules a wake-up for it. */
 export function isDue(timer: Timer, time: Millis): boolean {
   if (time > timer.now) timer.wakeAt = Math.min(timer.wakeAt, time);
   return time <= timer.now;
 }
 
-/** What requests need of a loop's context: the time, and bytes for ids. None of a deployment's requests looks at Raft's status. */
+/** Adapts a loop's context for requests. Omits Raft's status, which no deployment request reads. */
 export function requestContext(
   view: StoreView,
   { now, newSecret }: LoopContext,

@@ -1,4 +1,4 @@
-// A job that a deployment has started may be a migration, so only the user ends it.
+// A deployment's job may be a database migration, so it is killed only on a user's request.
 
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -8,7 +8,7 @@ import { hasSchedule } from "@creel/shared/schedule";
 import { isUnderWay } from "../../orchestration/loops/jobs/run.ts";
 import { isJob, type StoreView, stackOf } from "../../state/store/mod.ts";
 
-/** A job with a task that a node has been told to run. */
+/** A job with a task that is starting or running on a node. */
 export interface RunningJob {
   service: Service;
   name: string;
@@ -16,7 +16,7 @@ export interface RunningJob {
   startedBy: number;
 }
 
-/** The stack's running jobs, without scheduled ones, and those that may be servers once their deployment has stopped waiting. */
+/** The stack's running unscheduled jobs. Jobs that may really be servers count only while their deployment waits for them. */
 export function runningJobs(view: StoreView, stack: string): RunningJob[] {
   return view.services().flatMap((service) => {
     if (!isJob(service) || stackOf(service) !== stack || hasSchedule(service.spec)) return [];
@@ -40,7 +40,7 @@ export const killCommand = (stack: string, { startedBy }: RunningJob): string =>
   `creel stack cancel --kill-jobs ${stack} ${startedBy}`;
 
 /**
- * Takes the jobs out of a deployment that cannot wait, if one is running: the others may depend on it. Returns warnings about that.
+ * If any job is running, drops all jobs from a deployment that skips the queue, since they may depend on it. Returns warnings.
  */
 export function leaveOutJobs(view: StoreView, deployment: Deployment, content: StackContent): string[] {
   const running = runningJobs(view, deployment.stack);

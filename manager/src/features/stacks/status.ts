@@ -22,12 +22,12 @@ export function deploymentFindings({ view }: Pick<Facts, "view">, services: Serv
     const ID = `deployment/${stack}`;
     const commit = toCommit(deployment.commit);
     const hasFailed = hasEnded(deployment);
-    // one that is under way may not have its steps yet
+    // A deployment in progress may not have its steps yet.
     const concerns = ({ ID, Name }: Finding["Subject"]) =>
       hasFailed
         ? steps.some((step) => step.changes && step.service === Name)
         : stackOf(view.service(ID)) === stack;
-    for (const finding of failures) if (concerns(finding.Subject)) finding.CausedBy = ID;
+    for (const problem of failures) if (concerns(problem.Subject)) problem.CausedBy = ID;
     return [
       {
         ID,

@@ -38,7 +38,10 @@ export function dataOf(object: Secret | undefined, revision = object?.revision):
   return object?.revisions.find(({ number }) => number === revision)?.data;
 }
 
-/** Completes a spec of a stack with the ids of the objects that it names, and with what the service keeps of its current spec. */
+/**
+ * Resolves a stack's service spec: fills in object ids, carries over retained fields from the current spec, and lists the
+ * differences.
+ */
 export function targetOf(
   view: StoreView,
   wanted: ServiceSpec,
@@ -52,19 +55,22 @@ export function targetOf(
   const spec = withKeptParts(linked, current.spec);
   const fields = [
     ...specDifferences(spec, current.spec),
-    ...(endsOtherwise(view, spec, current) ? ["MayEnd"] : []),
+    ...(changesMayEnd(view, spec, current) ? ["MayEnd"] : []),
   ];
   const values = outdatedValues(view, current.spec, newValues);
   const isSameTask = values.length === 0 && !fields.some((field) => field.startsWith("TaskTemplate"));
   return {
-    // as it is written now, so that no task is replaced for another notation
+    // Reuse the stored task spec, so that an equivalent notation does not replace tasks.
     spec: isSameTask ? { ...spec, task: current.spec.task } : spec,
     differences: [...fields.flatMap((field) => describe(field, spec, current.spec)), ...values],
   };
 }
 
-/** To a server that another client or an earlier release has deployed, `mayEnd` is no change: it gets it with its next one. */
-function endsOtherwise(view: StoreView, { mayEnd = false }: ServiceSpec, current: Service): boolean {
+/**
+ * Adding `mayEnd` to a running server, deployed by another client or release, is not a change. It is applied with the next
+ * update.
+ */
+function changesMayEnd(view: StoreView, { mayEnd = false }: ServiceSpec, current: Service): boolean {
   if (mayEnd === (current.spec?.mayEnd ?? false)) return false;
   return (
     !mayEnd || view.recordsOfService(current.id).some(({ state }) => state === TaskState.TASK_STATE_COMPLETE)
@@ -86,7 +92,7 @@ function withIds(view: StoreView, spec: ServiceSpec): ServiceSpec {
   return { ...spec, task: { ...task, networks, container } };
 }
 
-/** A tag that was not resolved keeps its digest, an image the platforms that Docker's client has added, a service its credentials. */
+/** Carries over the digest of an unresolved tag, the platforms that Docker's client added, and the registry credentials. */
 function withKeptParts(spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
   const [task, now] = [spec.task, current.task];
   const { image, registryAuth } = task.container;
@@ -113,7 +119,7 @@ function withKeptParts(spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
   };
 }
 
-/** The secrets and configs of which a spec has another value than it should have. */
+/** The secrets and configs whose value in the spec is outdated. */
 export function outdatedValues(view: StoreView, spec: ServiceSpec, newValues?: NewValues): string[] {
   const names = SECRETS_AND_CONFIGS.flatMap((kind) =>
     kind.refs(spec.task).flatMap(({ id, name, revision }) => {
@@ -125,7 +131,7 @@ export function outdatedValues(view: StoreView, spec: ServiceSpec, newValues?: N
   return [...new Set(names)];
 }
 
-/** Says which image, and which files. */
+/** Formats a changed field, naming the new image or the changed files. */
 function describe(field: string, spec: ServiceSpec, current: ServiceSpec): string[] {
   const [after, before] = [spec.task.container, current.task.container];
   if (field === IMAGE_FIELD) return [`image ${after.image.replace(/(@sha256:\w{12})\w+$/, "$1")}`];

@@ -20,7 +20,7 @@ import {
 
 /** After a reboot, tasks start in any order, and may fail until their database is back. */
 const RECOVERY_MS = 60_000;
-/** Run times that differ by less are alike. */
+/** Run times within this tolerance count as equal. */
 const TOLERANCE_MS = 3_000;
 
 const outages = new WeakMap<StoreView, Map<string, Millis | undefined>>();
@@ -29,7 +29,7 @@ const endedWithNode = ({ state, stoppedBy }: TaskRecord): boolean =>
   stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN ||
   (state === TaskState.TASK_STATE_SHUTDOWN && (!stoppedBy || stoppedBy.kind === CauseKind.CAUSE_ENDED));
 
-/** When a task of the stack last ended with its node during the deployment. */
+/** The last time during the deployment that a node outage stopped one of the stack's tasks. */
 export function lastNodeOutage(view: StoreView, { id, stack, startedAt }: Deployment): Millis | undefined {
   return outages
     .getOrInsertComputed(view, () => new Map())
@@ -84,7 +84,10 @@ export function failsAsBefore(
   return isSame && 2 * runTimeOf(task) + TOLERANCE_MS >= earlierCrash.ranFor;
 }
 
-/** Whether a deployment finds the service with a version that has not passed its probation. Its errors excuse nothing. */
+/**
+ * Whether the service's version from before this deployment never passed its probation. If so, its errors are not a valid
+ * baseline.
+ */
 export function wasUnproven(view: StoreView, { stack, number }: Deployment, serviceName: string): boolean {
   const last = deploymentsOf(view, stack)
     .filter((each) => each.number < number)

@@ -20,7 +20,7 @@ export function deploymentCauses(view: StoreView, service: Service): WhyCause[] 
   }
   const isAffected =
     step.state === "failed" || step.state === "undone" || (step.state === "skipped" && step.changes);
-  // somebody may have mended it since
+  // The service may have been fixed since.
   const isChanged = step.state === "failed" && view.record(step.taskId)?.specVersion !== service.specVersion;
   if (deployment.state !== "failed" || !isAffected || isChanged) return [];
   const text = `deployment ${number} failed${step.state === "failed" ? "" : ", so it keeps its earlier version"}: ${error}`;

@@ -29,22 +29,22 @@ import { keptUntil, stopKeptTask } from "../rollout/keep-old.ts";
 import { isDue, type Timer } from "../round.ts";
 
 const HISTORY = 10;
-/** How long a value waits for the deployment that uses it. */
+/** How long an uploaded value is retained before a deployment references it. */
 const UNUSED_VALUE_MS = 10 * 60_000;
 /** How long a client has to read the result of a deployment that has left no service, or of a one-off task. */
 const RESULT_MS = 60_000;
 
-/** Removes what only a running deployment needs. */
+/** Deletes the records that only a running deployment needs, and the jobs that users have killed. */
 export function leftovers({ planning }: LoopOptions): Loop {
   return (view, _changed, { now }) => {
     const timer: Timer = { now, wakeAt: Infinity };
     const deployments = view.of(DEPLOYMENTS);
     const actions = endedRollouts(view, timer);
-    // The watch of a failed deployment stays: it tells whether the rollback has brought the sites back.
+    // A failed deployment's site watch is retained, to report whether the rollback restored the sites.
     for (const { id, meta, deployment } of view.of(SITE_WATCHES).list())
       if ((deployments.get(deployment)?.state ?? "completed") === "completed")
         actions.push(write([SITE_WATCHES.remove(id, meta.version)]));
-    // The jobs that a user has asked to kill: a task that was only stopped would be replaced.
+    // Remove a killed job's service, since a task that was only stopped would be replaced.
     for (const id of new Set(deployments.list().flatMap(({ killedJobs }) => killedJobs)))
       if (view.service(id)) actions.push({ kind: { $case: "removeService", value: id } });
     for (const { id, deployment } of view.of(MANUAL_CHANGES).list())
@@ -70,7 +70,7 @@ function endedRollouts(view: StoreView, timer: Timer): Action[] {
   return actions;
 }
 
-/** Removes old deployments, the history of stacks that are gone, unused values, and one-off tasks that their clients have left. */
+/** Deletes old deployments, the history of removed stacks, unused values and abandoned one-off tasks. */
 export function cleanup(): Loop {
   let timer: Timer = { now: 0, wakeAt: Infinity };
   return (view, changed, { now }) => {
@@ -147,7 +147,7 @@ function unusedValues(view: StoreView, timer: Timer) {
   );
 }
 
-/** One-off tasks that have ended, or have found no node. */
+/** One-off tasks that have exited or were never scheduled. */
 function abandonedRuns(view: StoreView, timer: Timer): string[] {
   return view.services().flatMap(({ id, spec, meta }) => {
     if (factsIn(spec.labels).runOf === undefined) return [];

@@ -1,4 +1,4 @@
-// A new image may convert its data to a format that the old one cannot read. Going back would then make things worse.
+// A new image may convert its data to a format that the old image cannot read, which makes an automatic rollback unsafe.
 
 import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -14,7 +14,7 @@ import {
   type TaskRecord,
 } from "../../../state/store/mod.ts";
 
-/** A volume or folder because of which a failed deployment must not give the service the spec `before` again. */
+/** Returns a volume or directory that may have been converted, and so prevents a rollback to the spec `before`. */
 export function convertedData(
   view: StoreView,
   deployment: Deployment,
@@ -22,7 +22,7 @@ export function convertedData(
   before: ServiceSpec,
 ): string | undefined {
   const writers = possibleConverters(view, deployment, service);
-  // The old image can read the data from which it still serves, as a site does beside its worker or its new version.
+  // Data is evidently still compatible if a task of the old image is serving from it.
   const readers = deployment.steps
     .flatMap((step) => view.serviceByName(step.service) ?? [])
     .filter((each) => each.id === service.id || policyOf(each.spec).checks.length > 0)
@@ -36,7 +36,7 @@ export function convertedData(
   );
 }
 
-/** A prepared task that is told to run starts before the managers hear of that. */
+/** A prepared task with the desired state RUNNING starts before the managers learn of it. */
 const mayHaveStarted = ({ state, desiredState }: TaskRecord): boolean =>
   state > TaskState.TASK_STATE_READY ||
   (state === TaskState.TASK_STATE_READY && desiredState === TaskState.TASK_STATE_RUNNING);
@@ -47,7 +47,8 @@ function possibleConverters(view: StoreView, deployment: Deployment, service: Se
   const isOwn = contentOf(view, deployment.content).services.some(
     (each) => each.spec.name === name && (each.ownImage || each.buildInputs !== ""),
   );
-  // Users answer for the data of their own code, and undoing a rollback is no downgrade: such a version stays only if it works.
+  // Users are responsible for their own code's data, and reverting a rollback is no downgrade. Such a version stays only if it
+  // works.
   if (isOwn || update?.failureAction === "rollback" || deployment.rollbackTo > 0) {
     const hasFailed = deployment.steps.some((step) => step.service === name && step.state === "failed");
     return hasFailed

@@ -2,7 +2,7 @@
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { isStepOver } from "@creel/shared/kinds/deployment";
 
-/** What the decision needs to know about a service that has failed. */
+/** A failed service, as input to the decision. */
 export interface Failure {
   service: string;
   change: "none" | "create" | "update" | "job";

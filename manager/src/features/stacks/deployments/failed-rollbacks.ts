@@ -11,20 +11,20 @@ import { isRecovering } from "../unrelated-failures.ts";
 import { targetFor } from "./steps.ts";
 
 const MAX_EXITS = 3;
-/** The old version has started once a task has been ready for so long. */
+/** The old version counts as started once a task has been ready for this long. */
 const STABLE_MS = 30_000;
-/** Gives it one more start after its dependencies are back. */
+/** Gives the old version time for another start after its dependencies are ready. */
 const DEPENDENCY_MS = 10_000;
 const WATCH_MS = 10 * 60_000;
 const TICK_MS = 1_000;
 
-/** Watches the old versions that an ended deployment has restored, and returns to the new version of one that cannot start. */
+/** Monitors the services that a deployment rolled back, and rolls forward again if the old version cannot start. */
 export function watchRollbacks(round: Round): boolean {
   const { view, deployment, now } = round;
   for (const step of deployment.steps.filter(({ mayReturn }) => mayReturn)) {
     const service = view.serviceByName(step.service);
     if (!service || !isWatched(round, service)) step.mayReturn = undefined;
-    else if (hasDependencies(round, step)) returnIfDown(round, step, service);
+    else if (areDependenciesReady(round, step)) rollForwardIfDown(round, step, service);
   }
   round.wakeAt = now + TICK_MS;
   return true;
@@ -38,8 +38,8 @@ function isWatched({ view, deployment, now, isAwaited }: Round, service: Service
   return isUnchanged && !hasStarted && now < deployment.endedAt + WATCH_MS;
 }
 
-/** Without its database, no version would start. */
-function hasDependencies({ view, deployment, content, now }: Round, step: DeploymentStep): boolean {
+/** While a dependency such as the database is down, exits say nothing about the version. */
+function areDependenciesReady({ view, deployment, content, now }: Round, step: DeploymentStep): boolean {
   const needed = [...dependenciesOf(content, step.service)].flatMap(
     (name) => (name !== step.service && view.serviceByName(name)) || [],
   );
@@ -49,7 +49,7 @@ function hasDependencies({ view, deployment, content, now }: Round, step: Deploy
   );
 }
 
-function returnIfDown(round: Round, step: DeploymentStep, service: Service): void {
+function rollForwardIfDown(round: Round, step: DeploymentStep, service: Service): void {
   const { view, deployment, now } = round;
   const tasks = currentTasks(view, service).filter(({ createdAt }) => createdAt >= step.appliedAt);
   const last = tasks.findLast(endedByItself);

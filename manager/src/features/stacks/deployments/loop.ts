@@ -11,7 +11,7 @@ import { cancel, refuse, stepsOf } from "./phases.ts";
 
 const MAX_WARNINGS = 100;
 
-/** Carries the deployments of each stack through, one after the other. */
+/** Executes each stack's deployments, one at a time. */
 export function deployments({ planning, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
   const turns = (view: StoreView, context: LoopContext): Round[] => {

@@ -20,7 +20,7 @@ import { restoreDisplaced } from "./removals.ts";
 import { interrupt, rollOut } from "./steps.ts";
 import { awaitWakes } from "./wakes.ts";
 
-/** A deployment's record does not name its step: each round begins with the first, and each returns whether it is over. */
+/** The current step is not stored: each round starts from the first step, and each step returns whether it is complete. */
 export function stepsOf({ deployment }: Round): Step<Round>[] {
   const steps = hasEnded(deployment)
     ? [restoreDisplaced, watchRollbacks]
@@ -31,7 +31,7 @@ export function stepsOf({ deployment }: Round): Step<Round>[] {
 function awaitTurn(round: Round): boolean {
   const { view, deployment, planning, requests } = round;
   if (deploymentsOf(view, deployment.stack).find((each) => !hasEnded(each))?.id !== deployment.id) {
-    noteWait(round, deployment.changes);
+    recordWait(round, deployment.changes);
     return false;
   }
   if (deployment.state !== "queued") return true;
@@ -59,12 +59,12 @@ export function refuse(round: Round, error: CreelError): StepProgress {
 }
 
 /** Stores what a queued deployment waits for. */
-function noteWait({ view, deployment, planning }: Round, changes: StackChange[]): void {
+function recordWait({ view, deployment, planning }: Round, changes: StackChange[]): void {
   const wait = planning ? undefined : waitOf(view, deployment, changes);
   if (wait || deployment.wait) deployment.wait = wait;
 }
 
-/** Gives up on an earlier deployment's job after the time that a job of its own would get. */
+/** Fails a queued deployment that has waited for an earlier deployment's job for longer than its own job timeout. */
 function limitWait(round: Round, text: string): void {
   const { view, deployment, now } = round;
   if (deployment.timeout < 0) return;
@@ -76,7 +76,9 @@ function limitWait(round: Round, text: string): void {
   if (isDue(round, deadline)) end(round, `it timed out in the queue: ${text}`);
 }
 
-/** Decides what the deployment does, now that it is its turn, and notes the specs that its services have. False if it cannot begin. */
+/**
+ * Computes the changes at the head of the queue, and saves the current specs for a rollback. Returns false if it cannot start.
+ */
 function begin(round: Round): boolean {
   const { view, deployment, now } = round;
   if (goesFirst(view, deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
@@ -88,7 +90,7 @@ function begin(round: Round): boolean {
     deployment.cancellation = `service ${manual.name} ${CHANGED_MANUALLY}`;
     return false;
   }
-  noteWait(round, changes);
+  recordWait(round, changes);
   if (deployment.wait) {
     limitWait(round, deployment.wait.text);
     return false;

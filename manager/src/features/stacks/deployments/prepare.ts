@@ -1,3 +1,5 @@
+// Applies a deployment's networks, secrets and configs before its services, and propagates or reverts new values afterwards.
+
 import { isDeepStrictEqual } from "node:util";
 import { append, CreelError, invalid, messageOf } from "@creel/shared";
 import type { Secret } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -22,14 +24,14 @@ export function readValue({ view }: Round, id: string): Buffer {
   return value.data;
 }
 
-/** Makes the next of the changes that precede those of services. Returns true if none is left. */
+/** Applies the next network, secret or config change. Returns true if none is left. */
 export function prepare(round: Round): boolean {
   if (round.deployment.state === "running") return true;
-  // what the round has decided is stored first
+  // Commit this round's earlier actions first.
   if (round.actions.length > 0) return false;
   for (const change of round.deployment.changes) {
     try {
-      make(round, change);
+      applyChange(round, change);
     } catch (error) {
       if (!(error instanceof CreelError)) throw error;
       throw invalid(`failed to ${change.action} ${change.kind} ${change.name}: ${messageOf(error)}`);
@@ -40,7 +42,7 @@ export function prepare(round: Round): boolean {
   return true;
 }
 
-function make(round: Round, { kind, name, details }: StackChange): void {
+function applyChange(round: Round, { kind, name, details }: StackChange): void {
   const { view, content } = round;
   if (kind === "service") return;
   if (kind === "network") {
@@ -62,7 +64,7 @@ function make(round: Round, { kind, name, details }: StackChange): void {
   const { labels } = file.spec;
   let next: Secret = { ...existing, spec: { ...existing.spec, labels } };
   if (details.includes(NEW_VALUE) && !dataOf(existing)?.equals(data)) {
-    // No service takes the value yet: each does with its own update, in its turn.
+    // Mark the rotation as completed, so that each service gets the value only through its own deployment step.
     const { add, rotation } = nextRevision(of, existing, data, round.requests);
     const completed = { ...rotation, state: "completed", completedAt: round.now } as const;
     next = { ...next, revisions: [...existing.revisions, add], revision: add.number, rotation: completed };
@@ -93,7 +95,7 @@ export function usesNewValue(round: Round, serviceId: string): boolean {
   );
 }
 
-/** Gives the new values to their remaining users, which are not part of the deployment, by a rotation. */
+/** Starts a rotation for the services outside the deployment that still use an old value. */
 export function spreadValues(round: Round): void {
   const { view } = round;
   for (const { kind, object } of renewed(round)) {

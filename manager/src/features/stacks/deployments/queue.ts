@@ -1,4 +1,4 @@
-// Whose turn it is among the deployments of a stack.
+// The queue of a stack's deployments.
 import { CANCELLING, nodesWithout } from "@creel/shared/features";
 import type { Deployment, DeploymentWait, StackChange } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
@@ -13,13 +13,13 @@ export function goesFirst(view: StoreView, { immediate, rollbackTo }: Deployment
   return (immediate === true || rollbackTo > 0) && canCancel(view);
 }
 
-/** What keeps a queued deployment with these changes from beginning. */
+/** Why a queued deployment with these changes cannot start yet, if at all. */
 export function waitOf(
   view: StoreView,
   { stack, number }: Deployment,
   changes: StackChange[],
 ): DeploymentWait | undefined {
-  // without the commands that get past a job, nothing may wait for one
+  // Older releases cannot cancel or skip a job, so never wait for one in a mixed cluster.
   if (!canCancel(view)) return undefined;
   const earlier = deploymentsOf(view, stack).filter((each) => each.number < number);
   const ahead = earlier.find((each) => !hasEnded(each) && !each.cancellation);

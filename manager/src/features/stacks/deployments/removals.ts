@@ -1,5 +1,5 @@
-// A deployment removes services last, so that its failure is no outage. One that stands in the way of a new spec goes just before that,
-// and comes back if the deployment fails.
+// A deployment removes obsolete services last, so that a failure causes no outage. A service that conflicts with a new spec is
+// "displaced": removed just before that spec is applied, and recreated if the deployment fails.
 
 import { CreelError, maxOf, messageOf } from "@creel/shared";
 import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -24,7 +24,7 @@ export function removeObsolete(round: Round): boolean {
   return !service;
 }
 
-/** What a failed deployment says of the services that it would have removed. */
+/** Warnings about the services that a failed deployment did not remove. */
 export function keptWarnings(round: Round): string[] {
   return obsolete(round).map(
     ({ spec }) => `service ${spec?.name} was not removed because the deployment failed`,
@@ -39,17 +39,17 @@ export function obsolete({ view, deployment }: Round): Service[] {
     .filter((service) => stackOf(service) === deployment.stack);
 }
 
-/** Removes the next service that cannot run beside the step's. Returns true if there is none. */
+/** Removes the next obsolete service that conflicts with the step's service. Returns true once the step can proceed. */
 export function displace(round: Round, step: DeploymentStep): boolean {
   const { spec: wanted } = serviceIn(round, step.service);
   for (const old of obsolete(round)) {
     const what =
-      old.spec && wanted && contested(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
+      old.spec && wanted && conflictingResource(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
     if (!what) continue;
     removeFirst(round, old, step.service, what);
     return false;
   }
-  // the scheduler does not keep them apart there
+  // Wait for the old tasks to exit: the scheduler does not detect conflicts on the host network or on data.
   const mustWait = wanted?.task?.hostNetwork || writtenBy(wanted).length > 0;
   return !(mustWait && isStillStopping(round, step));
 }
@@ -57,14 +57,14 @@ export function displace(round: Round, step: DeploymentStep): boolean {
 /** Removes a service ahead of time, since the service `by` takes over `what`. Takes two rounds. */
 export function removeFirst(round: Round, { id, spec }: Service, by: string, what: string): void {
   const { displaced } = round.deployment;
-  // noted in a round of its own, so that no new leader finds the service gone without its spec
+  // Store the spec one round before the removal, so that a new leader can always restore the service.
   if (displaced.some((each) => each.spec?.name === spec?.name))
     request(round, { $case: "removeService", value: id });
   else displaced.push({ id, spec, by });
   round.warnings.push(`service ${spec?.name} is removed first, as ${by} takes over its ${what}`);
 }
 
-/** Whether a service that was removed for this step still has a task, which may yet end in time. */
+/** Whether a service displaced by this step still has a task, and its stop timeout has not passed. */
 export function isStillStopping(round: Round, step: DeploymentStep): boolean {
   const { view, deployment } = round;
   const removed = deployment.displaced.filter(({ by }) => by === step.service);
@@ -82,8 +82,11 @@ const writtenBy = (spec: ServiceSpec | undefined): string[] =>
     source && !readOnly ? source : [],
   );
 
-/** What both services want for themselves, if anything. They go on sharing what the second writes to with its `earlier` spec. */
-function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec): string | undefined {
+/**
+ * Describes a resource that both services need exclusively. Data that `wanted` already wrote to under its `earlier` spec stays
+ * shared.
+ */
+function conflictingResource(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec): string | undefined {
   const portsOf = (spec: ServiceSpec) =>
     (withRequestedPorts(spec).endpoint?.ports ?? []).flatMap(({ publishedPort, protocol }) =>
       publishedPort === 0 ? [] : `${publishedPort}/${protocol || "tcp"}`,
@@ -111,13 +114,13 @@ function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec)
   return data && `data in ${data}`;
 }
 
-/** Whether a task takes some of its node's processors, memory or devices for itself. */
+/** Whether the task reserves CPU, memory or devices. */
 function reserves(task: TaskSpec | undefined): boolean {
   const { nanoCpus = 0, memoryBytes = 0, generic = {} } = task?.reservations ?? {};
   return [nanoCpus, memoryBytes, ...Object.values(generic)].some((amount) => amount !== 0);
 }
 
-/** Brings back the next of the services that a failed deployment has removed. Returns true if none is left. */
+/** Recreates the next service that a failed deployment displaced. Returns true if none is left. */
 export function restoreDisplaced(round: Round): boolean {
   const [first] = round.deployment.displaced;
   if (first && restore(round, first)) round.deployment.displaced.shift();
@@ -136,8 +139,8 @@ function restore(round: Round, { spec, by }: DisplacedService): boolean {
 
   const successor = view.serviceByName(by);
   const isNew = actionFor(deployment, by) === "create";
-  const hasItsRoom = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
-  const kept = successor?.spec && (contested(spec, successor.spec) ?? (hasItsRoom ? "room" : undefined));
+  const holdsItsCapacity = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
+  const kept = successor?.spec && (conflictingResource(spec, successor.spec) ?? (holdsItsCapacity ? "room" : undefined));
   try {
     if (!successor || !kept)
       request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });

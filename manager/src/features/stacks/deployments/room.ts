@@ -1,4 +1,5 @@
-// Both versions need room. Where there is none, old tasks give way to new ones, but the last of a service only if it must.
+// Running two versions side by side needs extra capacity. If there is none, old tasks are stopped to fit new ones. A service's
+// last old task is stopped only as a last resort.
 
 import { append } from "@creel/shared";
 import { ANY_GPU } from "@creel/shared/devices";
@@ -20,18 +21,20 @@ import type { Room } from "../rollout/observation.ts";
 import type { Round } from "../round.ts";
 import { isStillStopping, obsolete, removeFirst } from "./removals.ts";
 
-/** For the scheduler to use the room that a task has left. */
+/** Time for the scheduler to reuse a stopped task's capacity. */
 const PLACING_MS = 2_000;
 
-/** Makes room for new tasks that have no node: by old tasks, or else by the services that are to be removed anyway. */
+/** Frees capacity for unschedulable new tasks, by stopping old tasks or else by removing obsolete services early. */
 export function makeRoom(round: Round): Room {
-  const room = stopOldTask(round);
-  room.isComing ||= removeForRoom(round, room.deferred);
-  return room;
+  const capacity = stopOldTask(round);
+  capacity.isComing ||= removeForCapacity(round, capacity.deferred);
+  return capacity;
 }
 
-/** Removes at most one service whose reservations a new task needs. Returns whether such room is coming. */
-function removeForRoom(round: Round, deferred: TaskRecord[]): boolean {
+/**
+ * Removes at most one obsolete service whose reservations a new task needs. Returns whether capacity is about to be available.
+ */
+function removeForCapacity(round: Round, deferred: TaskRecord[]): boolean {
   const { view, now, deployment } = round;
   if (deployment.remove.length === 0) return false;
   for (const step of deployment.steps) {
@@ -44,12 +47,12 @@ function removeForRoom(round: Round, deferred: TaskRecord[]): boolean {
     if (!whole) continue;
     if (deployment.steps.some((each) => isStillStopping(round, each))) return true;
     const { fitting, avoided, refused } = explainTask(view, whole, now);
-    // the scheduler has not had its turn yet
+    // The task fits, but the scheduler has not run yet.
     if (fitting.length + avoided.length > 0) return true;
     const full = refused.flatMap(({ filter, nodes }) =>
       ["resources", "devices"].includes(filter) ? nodes : [],
     );
-    const holder = holderOfRoom(
+    const holder = capacityHolder(
       view,
       task,
       full.flatMap(({ id }) => view.node(id) ?? []),
@@ -62,8 +65,8 @@ function removeForRoom(round: Round, deferred: TaskRecord[]): boolean {
   return false;
 }
 
-/** One of the services without which one of these nodes could run the task. */
-function holderOfRoom(
+/** One of `services` whose removal helps the task fit on one of `nodes`. */
+function capacityHolder(
   view: StoreView,
   task: TaskRecord,
   nodes: Node[],
@@ -93,17 +96,17 @@ function stopOldTask(round: Round): Room {
     state === "running" ? (view.serviceByName(service) ?? []) : [],
   );
   const tasksOf = (service: Service) => view.recordsOfService(service.id);
-  const doubled = services.filter((service) => updatePlanOf(view, service).startFirst);
-  if (doubled.length === 0) return { isComing: false, deferred: [] };
+  const overlapping = services.filter((service) => updatePlanOf(view, service).startFirst);
+  if (overlapping.length === 0) return { isComing: false, deferred: [] };
   const isLeaving = (task: TaskRecord) =>
     !isWanted(task) &&
     !isDown(view.node(task.nodeId)) &&
     (occupiesNode(task) || now < task.updatedAt + PLACING_MS);
-  const room: Room = { isComing: doubled.some((service) => tasksOf(service).some(isLeaving)), deferred: [] };
+  const capacity: Room = { isComing: overlapping.some((service) => tasksOf(service).some(isLeaving)), deferred: [] };
   const oldOf = (service: Service) =>
     tasksOf(service).filter((task) => isLive(task) && task.specVersion !== service.specVersion);
-  const old = doubled.flatMap(oldOf);
-  const last = doubled
+  const old = overlapping.flatMap(oldOf);
+  const last = overlapping
     .filter((service) => updatePlanOf(view, service).keepsOld)
     .map(oldOf)
     .flatMap((tasks) => (tasks.length === 1 ? tasks : []));
@@ -112,24 +115,24 @@ function stopOldTask(round: Round): Room {
     const current = tasksOf(service).filter(
       (task) => isLive(task) && task.specVersion === service.specVersion,
     );
-    const isTried = current.some(occupiesNode);
+    const hasPlacedTask = current.some(occupiesNode);
     for (const task of current.filter((each) => errorCodeOf(each) === "no-place")) {
-      const candidates = inTheWay(view, task, old);
-      const chosen = candidates.find((each) => !last.includes(each)) ?? (isTried ? undefined : candidates[0]);
-      if (!chosen && candidates.length > 0) room.deferred.push(task);
-      if (!chosen || room.isComing) continue;
+      const candidates = evictionCandidates(view, task, old);
+      const chosen = candidates.find((each) => !last.includes(each)) ?? (hasPlacedTask ? undefined : candidates[0]);
+      if (!chosen && candidates.length > 0) capacity.deferred.push(task);
+      if (!chosen || capacity.isComing) continue;
       append(
         round.actions,
         setDesiredState([chosen.id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
       );
-      room.isComing = true;
+      capacity.isComing = true;
     }
   }
-  return room;
+  return capacity;
 }
 
-/** The old tasks without which a node could run the task: that of its slot first, then those of its service. */
-function inTheWay(view: StoreView, task: TaskRecord, old: TaskRecord[]): TaskRecord[] {
+/** The old tasks whose removal would let `task` fit, ordered by same slot, then same service. */
+function evictionCandidates(view: StoreView, task: TaskRecord, old: TaskRecord[]): TaskRecord[] {
   const isOwn = (other: TaskRecord) => other.serviceId === task.serviceId;
   const limit = task.spec.placement?.maxReplicas ?? 0;
   const found = [...Map.groupBy(old.filter(occupiesNode), ({ nodeId }) => nodeId)].flatMap(

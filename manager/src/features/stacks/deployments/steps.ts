@@ -26,12 +26,12 @@ import { carryOut, decisionFor } from "./outcome.ts";
 import { displace } from "./removals.ts";
 import { makeRoom } from "./room.ts";
 
-/** A spec is not stored if somebody else changes the service at that moment. */
+/** Storing a spec fails if the service is modified concurrently. */
 const MAX_ATTEMPTS = 5;
-/** What depends on the time is checked this often. */
+/** Poll interval for time-dependent conditions. */
 const TICK_MS = 250;
 
-/** The services that are in a phase, by name. */
+/** The observed services whose step is running, by name. */
 type Observations = Map<string, Observation & { conditions: Conditions }>;
 
 /** One round: observes the services, gives each its next state, and decides for the stack. Throws if the managers reject a spec. */
@@ -52,7 +52,7 @@ export function rollOut(round: Round): boolean {
     const service = view.serviceByName(step.service);
     if (service && next.state === "applied") beginRollout(round, service.id, service.spec);
     if (!observed) return [];
-    recordFindings(observed, next, probation);
+    recordObservation(observed, next, probation);
     return rolloutWrites(observed, next.state, probation);
   });
 
@@ -70,11 +70,11 @@ export function rollOut(round: Round): boolean {
 
 function observeAll(round: Round): Observations {
   const all: Observations = new Map();
-  const room = makeRoom(round);
+  const capacity = makeRoom(round);
   for (const step of round.deployment.steps) {
     const service = round.view.serviceByName(step.service);
     if (step.state !== "running" || !service) continue;
-    const observed = observe(round, step, service, room);
+    const observed = observe(round, step, service, capacity);
     all.set(step.service, { ...observed, conditions: conditionsOf(observed) });
   }
   return all;
@@ -115,8 +115,8 @@ function dependencyState(round: Round, step: DeploymentStep, all: Observations):
   return isMet ? "met" : "pending";
 }
 
-/** Stores what the user and later decisions need to know about a service. */
-function recordFindings(observed: Observation, next: Transition, { duration }: Probation): void {
+/** Records the observations that user messages and later decisions need. */
+function recordObservation(observed: Observation, next: Transition, { duration }: Probation): void {
   const { round, step, service, rollout, phase, verdict } = observed;
   if (failsAsBefore(observed, next.cause)) step.failsAsBefore = true;
   // an abort stops the new tasks, so the last round before it counts
@@ -136,12 +136,12 @@ function recordFindings(observed: Observation, next: Transition, { duration }: P
   if (isPhase(next.state)) round.wakeAt = Math.min(round.wakeAt, wakeAt);
 }
 
-/** Stops the steps of a cancelled deployment. A job that no node has got yet is removed, or it would start afterwards. */
+/** Stops a cancelled deployment's steps. An unscheduled job is removed, or it would start later. */
 export function interrupt(round: Round): void {
   for (const step of round.deployment.steps) {
     const service = round.view.serviceByName(step.service);
     if (!service) continue;
-    // the cancellation may have been stored just before the round that applied the step, whose own record was then refused
+    // The spec may have been applied in a round whose deployment write then conflicted with the cancellation.
     if (step.changes && step.attempts === 0 && targetFor(round, step).differences.length === 0) {
       step.attempts = 1;
       setState(step, { state: "starting" }, round.now);
@@ -174,10 +174,10 @@ function apply(round: Round, step: DeploymentStep): void {
         round.actions.push({ kind: { $case: "setJobStatus", value: { serviceId, status, ifVersion: 0 } } });
     } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
       request(round, { $case: "removeService", value: current.id });
-    // An earlier leader has got so far. A second update would make the new spec the one that a rollback restores.
+    // An earlier leader already applied the spec. A second update would make the new spec the rollback target.
     else if (rolloutIn(round, current) && differences.length === 0) step.wasOnProbation = true;
     else {
-      // first, so that no new task is ever without it
+      // Create the rollout first, so that every new task is covered by it.
       beginForUpdate(round, current, spec);
       request(round, {
         $case: "updateService",
@@ -193,7 +193,7 @@ function apply(round: Round, step: DeploymentStep): void {
   setState(step, { state: "applied" }, round.now);
 }
 
-/** Which of the addresses that it asks for a service does not have. */
+/** Describes the requested static addresses that the service did not get. */
 function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
   const wanted = factsIn(spec.labels).addresses;
   const missing = wanted.filter(

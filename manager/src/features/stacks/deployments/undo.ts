@@ -12,7 +12,7 @@ import type { Round } from "../round.ts";
 import { convertedData } from "./converted-data.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 
-/** Gives the services that a failed deployment has updated their earlier specs back, with the values of that time. */
+/** Rolls back the services, secrets and configs that a failed deployment updated. */
 export function undo(round: Round): void {
   for (const step of round.deployment.steps)
     if (undoStep(round, step)) setState(step, { state: "undone" }, round.now);
@@ -20,16 +20,16 @@ export function undo(round: Round): void {
   round.deployment.undone = true;
 }
 
-/** Returns whether the step's service was updated, and goes back. The step's note says why it does not. */
+/** Rolls back the step's service if it was updated, and returns whether it did. Otherwise the step's note may say why not. */
 export function undoStep(round: Round, step: DeploymentStep): boolean {
   const { view, deployment } = round;
   const before = contentOf(view, deployment.before).services.find(({ spec }) => spec?.name === step.service);
   const service = view.serviceByName(step.service);
   if (!before?.spec || !service || step.attempts === 0 || isJob(service)) return false;
-  const isGoingBack = service.updateStatus?.state.startsWith("rollback");
-  const reason = isGoingBack
+  const isRollingBack = service.updateStatus?.state.startsWith("rollback");
+  const reason = isRollingBack
     ? undefined
-    : (reasonToStay(round, step, service, before.spec) ?? goBack(round, service, before.spec));
+    : (reasonToSkipRollback(round, step, service, before.spec) ?? rollBackService(round, service, before.spec));
   const { keepsOld, traffic } = updatePlanOf(view, service);
   // The old tasks can carry the load, so they get all of it at once.
   if (reason === undefined && keepsOld && traffic !== "both")
@@ -38,7 +38,7 @@ export function undoStep(round: Round, step: DeploymentStep): boolean {
   return reason === undefined;
 }
 
-function reasonToStay(
+function reasonToSkipRollback(
   round: Round,
   step: DeploymentStep,
   service: Service,
@@ -66,8 +66,8 @@ function reasonToStay(
   ].join("\n");
 }
 
-/** Returns why that is not possible, if it is not. */
-function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string | undefined {
+/** Restores `spec`. Returns an error message on failure. */
+function rollBackService(round: Round, { id, meta }: Service, spec: ServiceSpec): string | undefined {
   const message = `rolled back because deployment ${round.deployment.number} failed`;
   const updateStatus = { state: "rollback_started", startedAt: round.now, completedAt: 0, message } as const;
   try {
@@ -86,7 +86,7 @@ function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string 
   }
 }
 
-/** Keeps visitors from the new tasks that a failure leaves behind. To be called before the service is rolled back. */
+/** Withdraws traffic from a failed deployment's new tasks. Call it before rolling the service back. */
 export function abortRollout({ view, actions }: Round, step: DeploymentStep): void {
   if (step.state === "running") step.note = "";
   const service = view.serviceByName(step.service);

@@ -2,10 +2,10 @@ import { endedByItself } from "../../../orchestration/loops/restart-policy.ts";
 import { sleepsEndedBy } from "../../../state/feature-state/mod.ts";
 import { isDue, type Round } from "../round.ts";
 
-/** The deployment may be the remedy for a service that does not wake. */
+/** The wait is bounded, since the deployment may be the fix for a service that cannot wake. */
 const MAX_WAIT_MS = 30_000;
 
-/** Waits for the sleeping services that the deployment concerns, so that it has their old versions to compare with and to go back to. */
+/** Waits for the affected sleeping services to wake, so that their old versions provide a baseline and a rollback target. */
 export function awaitWakes(round: Round): boolean {
   const { view, deployment } = round;
   if (deployment.state !== "preparing" || deployment.immediate) return true;

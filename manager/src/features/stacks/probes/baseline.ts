@@ -17,7 +17,7 @@ import { NO_VISITS, sum } from "./statistics.ts";
 import type { RolloutState } from "./task-check.ts";
 import { visitsOf } from "./visits.ts";
 
-/** How long the visitors of tasks are counted that will be gone when their replacements start. */
+/** How long to sample the traffic of old tasks that will be stopped before their replacements start. */
 const COUNT_MS = 1_000;
 
 /** The old tasks, until they have been probed. */
@@ -39,7 +39,7 @@ export async function takeBaseline(
   const followsChange = deployment.steps.some((step) => step.changes && isSettled(step));
   const takePage = async (check: Check): Promise<void> => {
     for (const task of tasks.slice(0, 2)) {
-      // also for a task that the update keeps
+      // Force the previous spec's port, even for a task that the update retains.
       const earlier = checkFor({ ...service, specVersion: -1 }, task, check);
       if (!check.isRoute && !mayServePort(task, earlier.port)) continue;
       const page = await pages.baseline(siteOf(view, nodes, service, task, earlier), followsChange);

@@ -2,7 +2,7 @@ import type { Millis } from "@creel/shared";
 import { BAD_SHARE, CHANCE, countsText, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
 
 const MIN_ERRORS = 3;
-/** So many successes in a row clear a task. */
+/** A task passes after this many consecutive successes. */
 export const CLEAN_SERIES = 10;
 const MAX_SAMPLES = 40;
 
@@ -22,7 +22,7 @@ export class Comparison {
     return countsText(this.#fresh, this.#old);
   }
 
-  /** `oldFails` is undefined without an old task. `shared`: the old version is no better. */
+  /** Adds one sample. `oldFails` is undefined without an old task. "shared" means that the old version fails too. */
   add(fails: boolean, oldFails: boolean | undefined, now: Millis): "undecided" | "good" | "shared" | "worse" {
     this.#fresh = sum(this.#fresh, { requests: 1, errors: Number(fails) });
     if (oldFails !== undefined) this.#old = sum(this.#old, { requests: 1, errors: Number(oldFails) });

@@ -11,14 +11,16 @@ import { probedRollout, TaskProbe } from "./task-probe.ts";
 
 const RETRY_MS = 1_000;
 
-/** What the leader remembers of a deployment. A new leader starts over. */
+/** The leader's in-memory probe state for a deployment. A new leader starts over. */
 interface Probes {
   context: ProbeContext;
   tasks: Map<string, TaskProbe>;
   sites?: SiteProbe;
 }
 
-/** Starts a check of each rollout's tasks and visitors, and of each stack's sites. One that is still running delays no other. */
+/**
+ * Checks each rollout's tasks and live traffic, and each stack's sites. Checks run concurrently, so a slow one delays no other.
+ */
 export function probes(connect: (context: ControllerContext) => Nodes): Controller {
   let deployments = new Map<string, Probes>();
   const busy = new Set<string>();

@@ -12,18 +12,18 @@ import { canAskTasks } from "../../../state/store/mod.ts";
 import { nodeCaller } from "../node-resources.ts";
 
 /** A series takes a second, and its last request may time out by each of two protocols. */
-const ASK_TIMEOUT_MS = 15_000;
+const PROBE_TIMEOUT_MS = 15_000;
 
-/** What a probation asks nodes. One that does not answer has nothing to say. */
+/** The node calls that probes use. An unresponsive node yields an empty or undefined result. */
 export interface Nodes {
   ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
   whichRun(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
 }
 
-/** Asks the nodes over gRPC. */
+/** The gRPC implementation. */
 export function remoteNodes(io: SamplerIo): Nodes {
-  const call = nodeCaller<NodeChecksServer>(io, NodeChecksService, ASK_TIMEOUT_MS);
+  const call = nodeCaller<NodeChecksServer>(io, NodeChecksService, PROBE_TIMEOUT_MS);
   return {
     async ask(node, taskId, check, count) {
       if (!canAskTasks(node)) return [];

@@ -1,4 +1,4 @@
-// What has become worse about a page. Texts follow the name of a task or service.
+// Detects regressions of a page against its baseline. The messages are predicates, to be prefixed with a task or service name.
 
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Check, Page } from "@creel/shared/gen/cluster/v1/probation.ts";
@@ -6,7 +6,7 @@ import { policyOf } from "@creel/shared/policy";
 import type { PageLoader, Site } from "./page.ts";
 
 export const CHECK_HINT = ". If that response is expected, set another path in the label creel.check";
-/** A page is slow only if it is so this often in a row. */
+/** A page counts as slow only after this many slow loads in a row. */
 const ATTEMPTS = 3;
 
 /** Smaller differences are noise. */
@@ -18,13 +18,13 @@ const wasRead = ({ ms }: Page): boolean => ms > 0;
 function isError({ isRoute }: Check, { status }: Page, before: Page | undefined): boolean {
   // An unknown server on a published port need not speak HTTP, and a proxy there may have no site for this request.
   if (!isRoute && !before) return status === 500;
-  // Asking for a login or for fewer requests is no error. On a published port, a server may well reject the probe's host name.
+  // 401 and 429 are not errors. On a published port, a server may legitimately reject the probe's hostname.
   const isRejected = isRoute ? status >= 400 && status !== 401 && status !== 429 : status === 404;
   const wasFound = before !== undefined && before.status > 0 && before.status < 400;
   return status === 0 || status >= 500 || (wasFound && isRejected);
 }
 
-/** Why a visitor gets no page at all. A status such as 404 counts only if there was a page `before`. */
+/** Describes why the page fails, if it does. A status such as 404 counts only if the page worked `before`. */
 export function pageError(check: Check, page: Page, before?: Page): string | undefined {
   if (page.loops) return `redirects GET ${check.path} in a loop`;
   if (!isError(check, page, before)) return undefined;
@@ -37,10 +37,10 @@ export function pageError(check: Check, page: Page, before?: Page): string | und
 
 export const isBroken = (check: Check, page: Page): boolean => pageError(check, page, page) !== undefined;
 
-/** Whether the error is one that a server has while it, or the one behind it, starts. */
+/** Whether the status is typical of a server or upstream that is still starting. */
 export const mayBeStarting = ({ status }: Page): boolean => [0, 502, 503, 504].includes(status);
 
-/** What fails now and did not `before`. `needsAssets`: missing ones are a failure, and not only worth a warning. */
+/** Describes a failure that the baseline did not have. With `needsAssets`, missing assets count as a failure. */
 export function pageRegression(
   check: Check,
   page: Page,
@@ -56,7 +56,7 @@ export function pageRegression(
   return error ?? (needsAssets && hadPage && wasRead(before) ? missingText(check, page, before) : undefined);
 }
 
-/** By their number, since the name of an asset that has always been missing may have a hash. */
+/** Compares the counts of missing assets, since an asset that was always missing may have a content hash in its name. */
 function missingText({ path }: Check, { missing }: Page, before: Page | undefined): string | undefined {
   if (missing.length <= (before?.missing.length ?? 0)) return undefined;
   const paths = missing.filter((each) => !before?.missing.includes(each));
@@ -80,7 +80,7 @@ export interface LoadedPage {
   before: Page | undefined;
 }
 
-/** What may be intended, but is often a mistake. For the end of the probation, when caches are warm. */
+/** Warns of changes that may be intended, but are often mistakes. Called at the end of the probation, when caches are warm. */
 export async function pageWarnings(
   { service, check, site, page, before }: LoadedPage,
   pages: PageLoader,

@@ -10,13 +10,13 @@ const MAX_PATH = 200;
 const BASELINE_ATTEMPTS = 3;
 /** The pause between two loads of a page from one task, and the pause if it has a rate limit. */
 export const INTERVAL_MS = 1_000;
-const LIMITED_MS = 10_000;
+const RATE_LIMITED_MS = 10_000;
 const REDIRECTS = [301, 302, 303, 307, 308];
 
 /** Resolves with undefined if the task cannot be probed. */
 export type Send = (request: { loads: "page" | "asset"; cookie: string }) => Promise<Answer | undefined>;
 
-/** Where a page is, and how its requests reach tasks. */
+/** A page's URL, and the functions that send its requests to tasks. */
 export interface Site {
   /** Names the page and its task. */
   key: string;
@@ -26,7 +26,7 @@ export interface Site {
   senderFor(url: URL): Send | undefined;
 }
 
-/** All probes of a deployment load pages through this, so that together they overload no task. */
+/** Serializes and rate-limits the page loads of all probes of a deployment, so that they do not overload a task. */
 export class PageLoader {
   readonly #clock: Clock;
   readonly #queues = new Map<string, { free?: Promise<void>; pause: Millis; hasWorked?: boolean }>();
@@ -44,7 +44,7 @@ export class PageLoader {
     if (shared && !mustReload && shared.status === 200 && !shared.location) return shared;
     this.#baselines.set(key, this.load(site));
     let page = await this.#baselines.get(key);
-    // One error does not make a page broken, which would excuse all later errors.
+    // Retry errors: a baseline wrongly recorded as broken would excuse all later errors.
     for (let n = 1; page && page.status >= 500 && n < BASELINE_ATTEMPTS; n++) page = await this.load(site);
     return page;
   }
@@ -57,11 +57,11 @@ export class PageLoader {
     await previous;
     try {
       let page = await loadPage(site, withAssets);
-      // nginx's rate limit responds with 503, which a pause tells from an outage
+      // nginx's rate limiter returns 503. Retrying after a pause distinguishes that from an outage.
       if (page?.status === 503 && queue.hasWorked) {
-        await sleep(this.#clock, LIMITED_MS);
+        await sleep(this.#clock, RATE_LIMITED_MS);
         page = await loadPage(site, withAssets);
-        queue.pause = page?.status === 503 ? INTERVAL_MS : LIMITED_MS;
+        queue.pause = page?.status === 503 ? INTERVAL_MS : RATE_LIMITED_MS;
       }
       queue.hasWorked = page && page.status > 0 && page.status < 500;
       return page;
@@ -79,9 +79,9 @@ async function loadPage(site: Site, withAssets: boolean): Promise<Page | undefin
   let { url, send } = site;
   let ms = 0;
   for (let redirects = 0; ; redirects++) {
-    const answer = await send({ loads: "page", cookie: cookie() });
-    if (!answer) return undefined;
-    const { status, content } = answer;
+    const response = await send({ loads: "page", cookie: cookie() });
+    if (!response) return undefined;
+    const { status, content } = response;
     ms += content?.ms ?? 0;
     for (const each of content?.cookies ?? []) cookies.set(each.slice(0, each.indexOf("=")), each);
     const next =
@@ -93,7 +93,7 @@ async function loadPage(site: Site, withAssets: boolean): Promise<Page | undefin
     }
     const base = URL.parse(content?.base ?? "", url.href) ?? url;
     const assets = withAssets && status === 200 ? (content?.assets ?? []) : [];
-    const missing = await missingOf(
+    const missing = await missingAssets(
       site,
       assets.flatMap((asset) => URL.parse(asset, base.href) ?? []),
       cookie(),
@@ -106,29 +106,29 @@ async function loadPage(site: Site, withAssets: boolean): Promise<Page | undefin
       missing: missing.map(shown),
       assets: assets.length,
       ms,
-      isHealthy: answer.isHealthy,
+      isHealthy: response.isHealthy,
     });
   }
 }
 
-async function missingOf(site: Site, assets: URL[], cookie: string): Promise<URL[]> {
+async function missingAssets(site: Site, assets: URL[], cookie: string): Promise<URL[]> {
   // Cloudflare serves this folder itself
   const own = assets
     .filter((url) => site.senderFor(url) && !url.pathname.startsWith("/cdn-cgi/"))
     .slice(0, MAX_ASSETS);
   const missing: URL[] = [];
   for (const url of own) {
-    const answer = await site.senderFor(url)?.({ loads: "asset", cookie });
+    const response = await site.senderFor(url)?.({ loads: "asset", cookie });
     // the server hangs, or limits the rate of requests
-    if (answer && [0, 429, 503].includes(answer.status)) break;
-    if (isMissing(answer)) missing.push(url);
+    if (response && [0, 429, 503].includes(response.status)) break;
+    if (isMissing(response)) missing.push(url);
   }
   return missing;
 }
 
 /** The server of a single-page application responds to any unknown path with its index.html. */
-function isMissing(answer: Answer | undefined): boolean {
-  const { status = 0, content } = answer ?? {};
+function isMissing(response: Answer | undefined): boolean {
+  const { status = 0, content } = response ?? {};
   return (
     [403, 404, 410].includes(status) || status >= 500 || (status === 200 && content?.isDocument === true)
   );

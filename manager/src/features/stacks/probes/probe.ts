@@ -1,4 +1,4 @@
-// Probes send requests and store their findings. The state machine decides what follows.
+// Probes only send requests and store their results. The rollout state machine makes the decisions.
 import { isDeepStrictEqual } from "node:util";
 import { isCreelError } from "@creel/shared";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -10,7 +10,10 @@ import type { PageLoader } from "./page.ts";
 
 /** How often visitors' requests are counted. */
 export const TICK_MS = 250;
-/** How long errors may last: while a server may be starting, while a database may be, and if they began with the new version. */
+/**
+ * How long errors are tolerated. `startup`: the server may be starting. `usual`: a database may be starting. `immediate`: the
+ * errors began with the new version.
+ */
 export const GRACE_MS = { startup: 60_000, usual: 10_000, immediate: 2_000 };
 
 export interface ProbeContext extends Pick<ControllerContext, "view" | "propose" | "clock"> {
@@ -18,22 +21,22 @@ export interface ProbeContext extends Pick<ControllerContext, "view" | "propose"
   pages: PageLoader;
 }
 
-/** Whether the step's service serves the version that it is to get. */
+/** Whether the step's service is already serving its target version. */
 export const isSettled = (step: DeploymentStep): boolean =>
   !step.changes || step.servingSince > 0 || isStepOver(step);
 
-/** Adds findings to the current version of a record, unless another deployment has taken it over. */
+/** Merges results into the latest version of a record, unless the record now belongs to another deployment. */
 export async function report<T extends Stored & { deployment: string }>(
   context: ProbeContext,
   kind: Kind<T>,
   { id, deployment }: T,
-  findings: Partial<T>,
+  results: Partial<T>,
 ): Promise<void> {
   for (;;) {
     const stored = context.view().of(kind).get(id);
-    if (stored?.deployment !== deployment || isDeepStrictEqual({ ...stored, ...findings }, stored)) return;
+    if (stored?.deployment !== deployment || isDeepStrictEqual({ ...stored, ...results }, stored)) return;
     try {
-      return await context.propose([write([kind.put({ ...stored, ...findings }, stored.meta.version)])]);
+      return await context.propose([write([kind.put({ ...stored, ...results }, stored.meta.version)])]);
     } catch (error) {
       if (!isCreelError(error, "out_of_sequence")) throw error;
     }

@@ -8,26 +8,26 @@ import type { ProbeContext } from "./probe.ts";
 const TIMEOUT_MS = 60_000;
 
 /**
- * Has the nodes confirm, when a probation is over, that its new tasks still run. That no end was reported shows nothing: the node
- * may just have been lost, or its engine may hang.
+ * Confirms with the nodes, at the end of a probation, that the new tasks are still running. The absence of an exit report
+ * proves nothing: the node may have just failed, or its engine may hang.
  */
 export class RollCall {
   readonly #context: ProbeContext;
-  readonly #began: Millis;
+  readonly #startedAt: Millis;
   readonly #confirmed = new Set<string>();
   readonly #reachedNodes = new Set<string>();
 
   constructor(context: ProbeContext) {
     this.#context = context;
-    this.#began = context.clock.now();
+    this.#startedAt = context.clock.now();
   }
 
-  /** `open`: ask again. */
+  /** Queries the unconfirmed tasks. "open" means that the caller should retry. */
   async take(tasks: TaskRecord[]): Promise<"complete" | "open" | Objection> {
     const isMissing = ({ id }: TaskRecord) => !this.#confirmed.has(id);
     const byNode = Map.groupBy(tasks.filter(isMissing), ({ nodeId }) => nodeId);
     const isLate = this.#hasLasted(Math.max(TIMEOUT_MS, this.#nodeDownAfter));
-    await Promise.all([...byNode].map(([nodeId, here]) => this.#ask(nodeId, here)));
+    await Promise.all([...byNode].map(([nodeId, here]) => this.#queryNode(nodeId, here)));
     const missing = tasks.find(isMissing);
     if (!missing) return "complete";
     if (!isLate) return "open";
@@ -35,7 +35,7 @@ export class RollCall {
     return { taskId: missing.id, text: `may not be running: ${name} or its engine is not responding` };
   }
 
-  async #ask(nodeId: string, tasks: TaskRecord[]): Promise<void> {
+  async #queryNode(nodeId: string, tasks: TaskRecord[]): Promise<void> {
     const node = () => this.#context.view().node(nodeId);
     const ids = tasks.map(({ id }) => id);
     const running = canAskTasks(node()) ? await this.#context.nodes.whichRun(node(), ids) : ids;
@@ -51,6 +51,6 @@ export class RollCall {
   }
 
   #hasLasted(ms: Millis): boolean {
-    return this.#context.clock.now() >= this.#began + ms;
+    return this.#context.clock.now() >= this.#startedAt + ms;
   }
 }

@@ -61,7 +61,7 @@ export function siteOf(
   };
 }
 
-/** The same request for any task: the route of an earlier version may lead to another port. */
+/** Adapts a check to the task's version, since the previous spec may route to another port. */
 export function checkFor({ previousSpec, specVersion }: Service, task: TaskRecord, check: Check): Check {
   if (task.specVersion === specVersion) return check;
   const { port, h2c } = policyOf(previousSpec).checks.find(({ name }) => name === check.name) ?? check;

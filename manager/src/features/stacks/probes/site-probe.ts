@@ -38,7 +38,7 @@ const RECOVERY_MS = { site: 20_000, tasks: 30 * 60_000 };
 
 export const pageKey = ({ name, path }: Check): string => `${name} ${path}`;
 
-/** Whether another service's change may break the page. Its own is judged task by task. */
+/** Whether another service's change may break the page. Changes to the page's own service are probed per task. */
 export function isExposed({ steps }: Deployment, page: WatchedPage): boolean {
   return steps.some(({ changes, service }) => changes && service !== page.service);
 }
@@ -83,16 +83,16 @@ export class SiteProbe {
     const isUrgent = isReady && (this.#notListening === undefined || (isLast && !watch.error));
     if (now < this.#checkAt && !isUrgent) return;
     this.#checkAt = now + (isReady || hasEnded(deployment) ? INTERVAL_MS : TICK_MS);
-    let findings: Partial<SiteWatch> = {};
-    if (hasEnded(deployment)) findings = await this.#checkRollback(watch, deployment);
+    let results: Partial<SiteWatch> = {};
+    if (hasEnded(deployment)) results = await this.#checkRollback(watch, deployment);
     else if (!isReady || !watch.hasBaseline) {
       [this.#failingSince, this.#notListening] = [undefined, undefined];
       const period = affectsVisitors(this.#context.view(), deployment) ? "changing" : "before";
       await this.#countVisits(watch, deployment, period);
-      if (!watch.hasBaseline) findings = await this.#takeBaseline(watch);
+      if (!watch.hasBaseline) results = await this.#takeBaseline(watch);
     } else if (!watch.error?.isFinal && !(isLast && watch.passedAt >= until))
-      findings = await this.#checkRelease(watch, deployment, isLast);
-    await report(this.#context, SITE_WATCHES, watch, findings);
+      results = await this.#checkRelease(watch, deployment, isLast);
+    await report(this.#context, SITE_WATCHES, watch, results);
   }
 
   /** Undefined if the route is gone, or has `creel.check=none`. */
@@ -181,7 +181,7 @@ export class SiteProbe {
     };
   }
 
-  /** Counts on each route of the stack that another service's change may break. */
+  /** Compares live traffic errors on each route that another service's change may break. */
   async #countVisits(
     watch: SiteWatch,
     deployment: Deployment,
@@ -200,7 +200,7 @@ export class SiteProbe {
       const needed = dependenciesOf(contentOf(view, deployment.content), name);
       const mayNeed = ({ spec }: Service): boolean =>
         spec.name !== name && (needed.size === 1 || needed.has(spec.name));
-      // its own rollout judges better, as it compares both versions
+      // The site's own rollout is more accurate, since it compares both versions.
       if (hasRollout(deployment, site) && !backends.some(mayNeed)) continue;
       const isStarting = restartedServices(view, deployment).some(
         (each) => mayNeed(each) && !isListening(view, each),
@@ -270,21 +270,26 @@ function affectsVisitors(view: StoreView, deployment: Deployment): boolean {
   );
 }
 
-/** As on a node of an earlier release. */
+/** Whether a task does not report its listening sockets, as on a node of an older release. */
 const isUnobserved = (view: StoreView, service: Service): boolean =>
   readyTasks(view, service).fresh.some(({ listeners }) => !listeners);
 
 const isListening = (view: StoreView, service: Service): boolean =>
   readyTasks(view, service).fresh.some(({ listeners }) => listeners?.open.length);
 
-/** The project's own code that nothing depends on, unlike a database that nobody has named in depends_on. */
+/**
+ * Whether the service is a worker built from the project's code. A third-party image may be a database missing from depends_on.
+ */
 function isOwnWorker(view: StoreView, { content }: Deployment, { spec }: Service): boolean {
   const { services } = contentOf(view, content);
   const isOwn = services.some((each) => each.spec.name === spec.name && each.ownImage);
   return isOwn && policyOf(spec, contextIn(services, spec.name)).role.kind === "worker";
 }
 
-/** Describes an internal service that has left its ports. An unchanged gateway still calls those, so waiting will not help. */
+/**
+ * Describes an internal service that no longer listens on its old ports. An unchanged gateway still calls them, so waiting is
+ * futile.
+ */
 function movedPort(view: StoreView, deployment: Deployment, gateway: Service): string | undefined {
   const changed = changedServices(view, deployment);
   if (changed.some(({ id }) => id === gateway.id)) return undefined;

@@ -1,21 +1,21 @@
-// Judges a release by the visitors of a route that leads to it only indirectly, such as through an unchanged nginx.
+// Evaluates a release by the live traffic of a route that reaches it only indirectly, such as through an unchanged nginx.
 import type { Millis } from "@creel/shared";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { GRACE_MS } from "./probe.ts";
 import { CHANCE, errorShare, isClearlyWorse, NO_VISITS, sum } from "./statistics.ts";
 import { compareWithBefore, errorsText, MIN_ERRORS } from "./visits.ts";
 
-/** Errors have ended once this many further ones should have occurred. */
+/** An error burst is over once its error rate would have produced this many further errors. */
 const MISSED_ERRORS = 5;
 
 /** `before`: no new version serves yet. `changing`: errors are to be expected. */
 export type Period = "before" | "changing" | "after";
 
-/** The reads or the writes of one service's routes. */
+/** Tracks the error rate of either the read or the write requests of one service's routes. */
 export class SiteVisits {
   /** The proxies' last counts, by task. */
   readonly #counted = new Map<string, Visits>();
-  /** Before the deployment, and from then until the first change. */
+  /** Counts from before the deployment, and (`#recent`) from its start until its first change. */
   #history = NO_VISITS;
   #recent = NO_VISITS;
   #errors: { visits: Visits; first: Millis; last: Millis; successesSince: number } | undefined;
@@ -26,7 +26,7 @@ export class SiteVisits {
       const last = this.#counted.get(id);
       this.#counted.set(id, count);
       if (!last) this.#history = sum(this.#history, count);
-      // otherwise the proxy has started to count from 0
+      // Lower counts mean that the proxy's counters were reset.
       else if (count.requests >= last.requests && count.errors >= last.errors)
         added = sum(added, { requests: count.requests - last.requests, errors: count.errors - last.errors });
     }
@@ -62,14 +62,14 @@ export class SiteVisits {
     const graceMs = backend === "listening" ? GRACE_MS.usual : GRACE_MS.startup;
     const hasLasted = (isOngoing ? now : last) >= first + graceMs;
     if (!text || visits.errors < MIN_ERRORS.early) {
-      // too few to judge, but the probation must not end just as they begin
+      // Too few errors for a verdict, but the probation must not pass just as they begin.
       const usual = sum(this.#history, this.#recent);
       const isNew = errorShare(visits) > 2 * errorShare(usual);
       return isNew && isOngoing && !hasLasted
         ? { text: errorsText(visits, usual), kind: "ongoing" }
         : undefined;
     }
-    // it may have begun to listen since the last visitor
+    // The backend may have started listening since the last request.
     if (hasLasted && backend === "unknown" && now >= last + GRACE_MS.usual) return { text, kind: "unclear" };
     return { text, kind: hasLasted ? "final" : isOngoing ? "ongoing" : "unclear" };
   }

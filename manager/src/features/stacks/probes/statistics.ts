@@ -1,10 +1,10 @@
-// When a new version is worse than the old one.
+// Statistical tests for whether a new version has a higher error rate than the old one.
 
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 
-/** How unlikely a difference must be by chance: at one of the many checks of a probation, and at its last. */
+/** Significance levels for the repeated checks during a probation, and for its final check. */
 export const CHANCE = { early: 0.002, last: 0.01 };
-/** Without an old version to compare with, this share of errors is too much. */
+/** The error rate that fails a version if there is no baseline. */
 export const BAD_SHARE = 0.2;
 
 export const NO_VISITS: Visits = { requests: 0, errors: 0 };
@@ -15,19 +15,19 @@ export const sum = (a: Visits, b: Visits): Visits => ({
 });
 export const errorShare = ({ requests, errors }: Visits): number => (requests === 0 ? 0 : errors / requests);
 
-/** Whether the new version has over twice the old one's share of errors, and chance explains that less often than `chance`. */
-export function isClearlyWorse(mine: Visits, old: Visits, chance: number): boolean {
-  return errorShare(mine) > 2 * errorShare(old) + 0.01 && chanceOf(mine, old) < chance;
+/** Whether the new error rate is more than twice the old one, at the significance level `alpha`. */
+export function isClearlyWorse(fresh: Visits, old: Visits, chance: number): boolean {
+  return errorShare(fresh) > 2 * errorShare(old) + 0.01 && pValue(fresh, old) < chance;
 }
 
-/** Fisher's exact test: how often so many of all errors would fall to the new version if both were the same. */
-function chanceOf(mine: Visits, old: Visits): number {
-  const all = sum(mine, old);
+/** One-sided Fisher's exact test: the probability of at least this many errors in the new version if both versions were equal. */
+function pValue(fresh: Visits, old: Visits): number {
+  const all = sum(fresh, old);
   const logChoose = (n: number, k: number) => logFactorial(n) - logFactorial(k) - logFactorial(n - k);
   let chance = 0;
-  for (let errors = mine.errors; errors <= Math.min(all.errors, mine.requests); errors++) {
+  for (let errors = fresh.errors; errors <= Math.min(all.errors, fresh.requests); errors++) {
     const term = Math.exp(
-      logChoose(mine.requests, errors) +
+      logChoose(fresh.requests, errors) +
         logChoose(old.requests, all.errors - errors) -
         logChoose(all.requests, all.errors),
     );

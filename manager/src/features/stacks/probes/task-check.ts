@@ -14,10 +14,10 @@ import { CHECK_HINT, isBroken, pageError, pageRegression, pageWarnings } from ".
 import { GRACE_MS, type ProbeContext } from "./probe.ts";
 import { siteOf } from "./site-map.ts";
 
-/** A task whose node does not respond for so long gets its traffic unchecked. */
+/** If a task's node does not respond for this long, the task gets traffic unchecked. */
 const UNCHECKED_MS = 3_000;
 
-/** A rollout at one moment. */
+/** A snapshot of a rollout. */
 export interface RolloutState extends ReadyTasks {
   view: StoreView;
   service: Service;
@@ -26,9 +26,9 @@ export interface RolloutState extends ReadyTasks {
 }
 
 export interface Finding {
-  /** `better`: it serves what the old version fails at. `shared`: both fail. `undecided`: later checks will tell. */
+  /** "better": only the old version fails. "shared": both fail. "undecided": more samples are needed. */
   kind: "good" | "better" | "shared" | "unchecked" | "starting" | "undecided" | "worse";
-  /** Follows the task's name. */
+  /** A message to be prefixed with the task's name. */
   text?: string | undefined;
 }
 
@@ -73,7 +73,7 @@ export class TaskCheck {
       return;
     }
     this.page = page;
-    this.finding = await this.#judge(state, page, isLast);
+    this.finding = await this.#evaluate(state, page, isLast);
     this.#respondedAt = clock.now();
     if (withAssets) this.#fullyLoadedAt = clock.now();
   }
@@ -85,23 +85,23 @@ export class TaskCheck {
     return await pageWarnings({ ...loaded, site: this.#siteOn(state, this.task) }, this.#context.pages);
   }
 
-  async #judge(state: RolloutState, page: Page, isLast: boolean): Promise<Finding> {
+  async #evaluate(state: RolloutState, page: Page, isLast: boolean): Promise<Finding> {
     const { view, service, rollout, deployment, old, withheld } = state;
     const { clock, pages } = this.#context;
     const [task, check, before] = [this.task, this.#check, this.#before(state)];
     const wasBroken = before !== undefined && isBroken(check, before);
     const neverWorked = !before || wasBroken;
-    // At the end, the errors of a version that never passed a probation are no excuse.
+    // In the final check, errors of an old version that never passed a probation do not excuse the new version's.
     const isStrict = isLast && wasUnproven(view, deployment, service.spec.name);
     const errorOf = (loaded: Page): string | undefined =>
       errorIn(state, check, loaded, isStrict && wasBroken ? undefined : before);
     const text = errorOf(page);
     const isWithheld = withheld.some(({ id }) => id === task.id);
-    // on the same node, it has the same troubles
-    const other = isStrict ? undefined : (old.find(({ nodeId }) => nodeId === task.nodeId) ?? old[0]);
-    const needsOld = other && (text || this.#comparison || wasBroken);
+    // Prefer an old task on the same node, so that node problems affect both alike.
+    const oldTask = isStrict ? undefined : (old.find(({ nodeId }) => nodeId === task.nodeId) ?? old[0]);
+    const needsOld = oldTask && (text || this.#comparison || wasBroken);
     const oldPage = needsOld
-      ? await pages.load(this.#siteOn(state, other), page.missing.length > 0)
+      ? await pages.load(this.#siteOn(state, oldTask), page.missing.length > 0)
       : undefined;
     const oldFails = oldPage && errorOf(oldPage) !== undefined;
 
@@ -127,17 +127,20 @@ export class TaskCheck {
     return { kind, text: kind === "worse" ? `${text} (${comparison.text})${hint}` : text };
   }
 
-  /** Looks for occasional errors before the task gets traffic. The series may cause them itself, so they only start a comparison. */
+  /**
+   * Sends a burst to detect intermittent errors before the task gets traffic. The burst may cause errors itself, so they only
+   * start a comparison.
+   */
   async #passesSeries({ view }: RolloutState): Promise<boolean> {
     const { id, nodeId } = this.task;
-    const answers = await this.#context.nodes.ask(view.node(nodeId), id, this.#check, CLEAN_SERIES - 1);
-    return answers.every(({ status }) => status === 503 || (status > 0 && status < 500));
+    const responses = await this.#context.nodes.ask(view.node(nodeId), id, this.#check, CLEAN_SERIES - 1);
+    return responses.every(({ status }) => status === 503 || (status > 0 && status < 500));
   }
 
   /** Leaders of 0.4.0 store only statuses. */
   #before({ rollout: { baseline } }: RolloutState): Page | undefined {
-    const answer = baseline?.answers[this.#check.name]?.answers[0];
-    return baseline?.pages[this.#check.name] ?? (answer && Page.fromPartial({ status: answer.status }));
+    const response = baseline?.answers[this.#check.name]?.answers[0];
+    return baseline?.pages[this.#check.name] ?? (response && Page.fromPartial({ status: response.status }));
   }
 
   #isHttp(state: RolloutState): boolean {

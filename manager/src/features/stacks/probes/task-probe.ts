@@ -14,8 +14,7 @@ import { NO_VISITS, sum } from "./statistics.ts";
 import { type Finding, type RolloutState, TaskCheck } from "./task-check.ts";
 import { compareVisits, compareWithBefore, type Look, visitsOf } from "./visits.ts";
 
-/** So many new tasks are checked at a time. */
-const AT_ONCE = 8;
+const MAX_CONCURRENT_TASKS = 8;
 
 /** Undefined unless the service has a rollout that needs probes. */
 export function probedRollout(view: StoreView, serviceId: string): RolloutState | undefined {
@@ -28,13 +27,13 @@ export function probedRollout(view: StoreView, serviceId: string): RolloutState 
   return { view, service, rollout, deployment, ...readyTasks(view, service, plan) };
 }
 
-/** Compares the new tasks of one service with the old ones, by its own requests and by those of visitors. */
+/** Compares a service's new tasks with its old ones, using both probe requests and live traffic. */
 export class TaskProbe {
   readonly #context: ProbeContext;
   /** By task id. */
   readonly #checks = new Map<string, TaskCheck[]>();
   /** Keyed by `probationUntil`, which moves when a task is replaced. */
-  readonly #rollCalls = new Map<Millis, RollCall>();
+  readonly #livenessChecks = new Map<Millis, RollCall>();
   #checkAt = 0;
   #turn = 0;
 
@@ -59,7 +58,7 @@ export class TaskProbe {
     const passed = tasks.filter(hasPassed);
     const inTurn = passed[this.#turn % passed.length];
     const repeated = isLast ? passed : inTurn && now >= this.#checkAt ? [inTurn] : [];
-    const due = [...tasks.filter((task) => !hasPassed(task)), ...repeated].slice(0, AT_ONCE);
+    const due = [...tasks.filter((task) => !hasPassed(task)), ...repeated].slice(0, MAX_CONCURRENT_TASKS);
     if (due.length > 0) [this.#checkAt, this.#turn] = [now + INTERVAL_MS, this.#turn + 1];
     await Promise.all(
       due.map(async (task) => {
@@ -67,7 +66,7 @@ export class TaskProbe {
       }),
     );
 
-    // a task that has stopped meanwhile fails for that reason
+    // Skip tasks that have stopped meanwhile: their exit is the failure to report.
     const running = tasks.flatMap(({ id }) => context.view().record(id) ?? []).filter(acceptsTraffic);
     const checks = running.flatMap(checksOf);
     const first = (kind: Finding["kind"]): Objection | undefined => {
@@ -91,24 +90,24 @@ export class TaskProbe {
   }
 
   async #stillRun(state: RolloutState): Promise<boolean> {
-    const result = await this.#rollCalls
+    const result = await this.#livenessChecks
       .getOrInsertComputed(state.deployment.probationUntil, () => new RollCall(this.#context))
       .take(state.fresh);
     if (typeof result === "object") await this.#report(state, { fault: result });
     return result === "complete";
   }
 
-  /** Compares the errors that the visitors of the service's own routes get from each version. */
-  async checkVisitors(state: RolloutState, look: Look): Promise<Pick<Rollout, "visits" | "warnings">> {
+  /** Compares the two versions' error rates in live traffic on the service's own routes. */
+  async checkVisitors(state: RolloutState, stage: Look): Promise<Pick<Rollout, "visits" | "warnings">> {
     const { view, service, rollout, deployment, old, fresh } = state;
     const routes = policyOf(service.spec).checks.filter(({ isRoute }) => isRoute);
     if (fresh.length === 0 || routes.length === 0) return { visits: 0, warnings: [] };
     const counts = await visitsOf(view, this.#context.nodes, [...old, ...fresh]);
-    const [mine = [], theirs = []] = [fresh, old].map((tasks) =>
+    const [freshVisits = [], oldVisits = []] = [fresh, old].map((tasks) =>
       tasks.flatMap(({ id }) => counts.get(id) ?? []),
     );
     const { answers = {}, visits: before = NO_VISITS } = rollout.baseline ?? {};
-    // Without an old task, nothing tells the version's errors from others.
+    // Without an old task as a control, the version's errors cannot be distinguished from unrelated ones.
     const isExcused =
       lastNodeOutage(view, deployment) !== undefined ||
       routes.some((check) =>
@@ -118,28 +117,28 @@ export class TaskProbe {
       );
     const errors =
       old.length > 0
-        ? compareVisits(mine, theirs, look)
+        ? compareVisits(freshVisits, oldVisits, stage)
         : isExcused
           ? undefined
-          : compareWithBefore(mine, before, look);
+          : compareWithBefore(freshVisits, before, stage);
     const [worst] = fresh.toSorted(
       (a, b) => (counts.get(b.id)?.errors ?? 0) - (counts.get(a.id)?.errors ?? 0),
     );
     if (worst && errors?.isCertain)
       await this.#report(state, { fault: { taskId: worst.id, text: errors.text } });
-    const removed = theirs.find(({ removedPage }) => removedPage)?.removedPage;
+    const removed = oldVisits.find(({ removedPage }) => removedPage)?.removedPage;
     const texts = [
       errors?.text,
       removed && `now returns 404 for ${removed}, which visitors request and the old version served`,
     ];
     return {
-      visits: mine.reduce(sum, NO_VISITS).requests,
+      visits: freshVisits.reduce(sum, NO_VISITS).requests,
       warnings: texts.flatMap((text) => (text ? `WARNING: service ${service.spec.name} ${text}` : [])),
     };
   }
 
-  async #report({ rollout }: RolloutState, { fault, ...findings }: Partial<Rollout>): Promise<void> {
+  async #report({ rollout }: RolloutState, { fault, ...results }: Partial<Rollout>): Promise<void> {
     if (probedRollout(this.#context.view(), rollout.id))
-      await report(this.#context, ROLLOUTS, rollout, { ...findings, ...(fault && { fault }) });
+      await report(this.#context, ROLLOUTS, rollout, { ...results, ...(fault && { fault }) });
   }
 }

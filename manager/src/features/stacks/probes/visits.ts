@@ -1,4 +1,4 @@
-// Judges a new version by its visitors' requests, which the proxies count.
+// Evaluates a new version by its live traffic ("visits"), which the proxies count.
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { StoreView, TaskRecord } from "../../../state/store/mod.ts";
 import type { Nodes } from "./nodes.ts";
@@ -9,7 +9,7 @@ export type Look = "early" | "last";
 
 /** Fewer errors are never blamed on the version. */
 export const MIN_ERRORS = { early: 5, last: 3 };
-/** With fewer requests, the old version is no measure. */
+/** The minimum number of requests for a usable baseline. */
 const MIN_REFERENCE = 10;
 /** The old version must have had this many requests since the switch, to rule out an outage of both. */
 const MIN_CONTROLS = 3;
@@ -23,7 +23,7 @@ export const readsOf = ({ requests, errors, writes = 0, writeErrors = 0 }: Visit
   errors: errors - writeErrors,
 });
 
-/** By the ids of the tasks whose nodes respond. */
+/** Request counts by task id. Tasks on unresponsive nodes are missing. */
 export async function visitsOf(
   view: StoreView,
   nodes: Nodes,
@@ -37,41 +37,41 @@ export async function visitsOf(
 }
 
 /**
- * Compares new tasks with old ones on standby, which get the reads that the new ones fail, and some writes after failed ones. Each error
- * that the old tasks have meanwhile cancels one. The rest must be clearly more than the old tasks usually have; if those have had too
- * few visitors to tell, the result is only a suspicion.
+ * Compares new tasks with the old tasks on standby, which act as a control: they receive the reads that the new tasks fail, and
+ * some writes after failed writes. Each control error cancels one new error. The remainder must significantly exceed the old
+ * tasks' usual error rate. If the old tasks have had too little traffic, `isCertain` is false.
  */
 export function compareVisits(
   fresh: Visits[],
   old: Visits[],
-  look: Look,
+  stage: Look,
 ): { isCertain: boolean; text: string } | undefined {
-  const findings = [readsOf, writesOf].flatMap((part) => {
+  const results = [readsOf, writesOf].flatMap((part) => {
     const total = (all: Visits[]): Visits => all.map(part).reduce(sum, NO_VISITS);
-    const [mine, controls] = [total(fresh), total(old)];
+    const [freshTotal, controls] = [total(fresh), total(old)];
     const usual = sum(controls, total(old.flatMap(({ before }) => before ?? [])));
-    const own = { requests: mine.requests, errors: mine.errors - controls.errors };
-    if (own.errors < MIN_ERRORS[look] || controls.requests < MIN_CONTROLS) return [];
-    // repeated requests that are still under way are not counted yet
-    const isCertain = errorShare(controls) < 0.5 && isClearlyWorse(own, usual, CHANCE[look]);
-    return isCertain || usual.errors === 0 ? [{ isCertain, text: errorsText(mine, usual) }] : [];
+    const own = { requests: freshTotal.requests, errors: freshTotal.errors - controls.errors };
+    if (own.errors < MIN_ERRORS[stage] || controls.requests < MIN_CONTROLS) return [];
+    // Retried requests that are still in flight are not counted yet.
+    const isCertain = errorShare(controls) < 0.5 && isClearlyWorse(own, usual, CHANCE[stage]);
+    return isCertain || usual.errors === 0 ? [{ isCertain, text: errorsText(freshTotal, usual) }] : [];
   });
-  return findings.find(({ isCertain }) => isCertain) ?? findings[0];
+  return results.find(({ isCertain }) => isCertain) ?? results[0];
 }
 
-/** The same if no old task is left. `before`: their visits just before they stopped. */
+/** Like {@link compareVisits} when no old task is left. `before` holds the old tasks' counts from just before they stopped. */
 export function compareWithBefore(
   fresh: Visits[],
   before: Visits,
-  look: Look,
+  stage: Look,
 ): ReturnType<typeof compareVisits> {
-  const mine = fresh.reduce(sum, NO_VISITS);
+  const freshTotal = fresh.reduce(sum, NO_VISITS);
   const isWorse =
     before.requests >= MIN_REFERENCE
-      ? isClearlyWorse(mine, before, CHANCE[look])
-      : look === "last" && before.errors === 0 && errorShare(mine) >= BAD_SHARE;
-  return isWorse && mine.errors >= MIN_ERRORS.early
-    ? { isCertain: true, text: errorsText(mine, before) }
+      ? isClearlyWorse(freshTotal, before, CHANCE[stage])
+      : stage === "last" && before.errors === 0 && errorShare(freshTotal) >= BAD_SHARE;
+  return isWorse && freshTotal.errors >= MIN_ERRORS.early
+    ? { isCertain: true, text: errorsText(freshTotal, before) }
     : undefined;
 }
 

@@ -17,7 +17,7 @@ import { stopKeptTask } from "./keep-old.ts";
 import { ordersFor } from "./machine.ts";
 import { hasPooledCallers, isInternalServer, overlapOf } from "./overlap.ts";
 
-/** A task that is restarted only after such a pause is meant to end. */
+/** A restart delay of at least this marks a periodic task, which is expected to exit. */
 const PERIODIC_MS = 30_000;
 
 /** The service's rollout in this deployment. */
@@ -26,18 +26,18 @@ export function rolloutIn({ view, deployment }: Round, { id }: Service): Rollout
   return rollout?.deployment === deployment.id ? rollout : undefined;
 }
 
-/** Whether the requests that try a service differ between two of its specs in more than their hosts. */
+/** Whether the probe requests differ between two specs, ignoring hostnames. */
 export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpec | undefined): boolean {
-  const ways = (spec: ServiceSpec | undefined) =>
+  const probeKeys = (spec: ServiceSpec | undefined) =>
     policyOf(spec).checks.map(({ port, path, h2c }) => `${port} ${path} ${h2c}`);
-  return ways(after).some((way) => !ways(before).includes(way));
+  return probeKeys(after).some((key) => !probeKeys(before).includes(key));
 }
 
-/** Puts a service on probation that is about to get this spec, if that replaces its tasks or changes the way to them. */
+/** Starts a rollout for a service that is about to get `next`, if that replaces its tasks or changes its probes. */
 export function beginForUpdate(round: Round, service: Service, next: ServiceSpec): void {
   const current = service.spec;
-  const whatRuns = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
-  if (isDeepStrictEqual(whatRuns(current), whatRuns(next)) && !changesChecks(current, next)) {
+  const taskConfig = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
+  if (isDeepStrictEqual(taskConfig(current), taskConfig(next)) && !changesChecks(current, next)) {
     if (hasNoReplicas(current) && !hasNoReplicas(next)) beginRollout(round, service.id, next);
     else if (wasUnproven(round.view, round.deployment, next.name)) beginRollout(round, service.id, next);
     return;
@@ -54,7 +54,6 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
   });
 }
 
-/** Whether the service is scaled to nothing. */
 export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
   mode?.$case === "replicated" && mode.value.replicas === 0;
 

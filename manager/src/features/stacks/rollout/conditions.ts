@@ -1,4 +1,4 @@
-// Observes a service for the state machine.
+// Derives the state machine's input conditions from an observation of a service.
 
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
@@ -26,13 +26,13 @@ import type { Observation } from "./observation.ts";
 export function conditionsOf(observed: Observation): Conditions {
   const { round, service, rollout, verdict } = observed;
   if (hasSchedule(service.spec)) return { hasConverged: true };
-  const faults = round.planning ? {} : faultsOf(observed);
+  const failures = round.planning ? {} : faultsOf(observed);
   const isLost = lostNodesCause(observed) !== undefined;
   const hasConverged =
     verdict.state === "converged" || keepsRunning(observed) || (round.planning && isPlanned(observed));
   return {
-    ...faults,
-    wait: waitOf(observed, faults.stuck?.code),
+    ...failures,
+    wait: waitOf(observed, failures.stuck?.code),
     needsBaseline: !!rollout && !startsBeside(rollout) && baselineTasks(round.view, rollout).length > 0,
     isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting && observed.awaited.length === 0,
     hasConverged: hasConverged && !isLost,
@@ -40,7 +40,7 @@ export function conditionsOf(observed: Observation): Conditions {
     canAbort:
       isUpdating(service) &&
       service.spec.update?.failureAction !== "continue" &&
-      !failsAsBefore(observed, faults.regression),
+      !failsAsBefore(observed, failures.regression),
   };
 }
 
@@ -118,7 +118,7 @@ export function isUnplaced({ verdict: { state, progress } }: Observation): boole
   );
 }
 
-/** A plan goes on where the deployment would fail, so that it shows the whole change. */
+/** A dry run continues where the deployment would fail, so that it shows the whole change. */
 function isPlanned(observed: Observation): boolean {
   return observed.round.now >= observed.verdict.deadline || (isUnplaced(observed) && !observed.room.isComing);
 }
@@ -136,7 +136,7 @@ function waitOf(
   stuckCode: string | undefined,
 ): Wait | undefined {
   const { view, deployment } = round;
-  // its holder has not had its turn
+  // The service that holds the port may not have been updated yet.
   if (
     stuckCode === "port-taken" &&
     deployment.steps.some(({ state }) => state === "waiting" || state === "due")

@@ -1,4 +1,4 @@
-// What is wrong with a service that is being deployed. The state machine decides which of it counts.
+// Detects the failures of a service that is being deployed. The state machine decides which of them count.
 
 import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Objection } from "@creel/shared/gen/cluster/v1/probation.ts";
@@ -30,13 +30,13 @@ import type { Faults } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 import { brokenSiteOf } from "./sites.ts";
 
-/** After this long out of reach, a service is superseded by the next deployment. */
-const IN_TROUBLE_MS = 60_000;
+/** A service that is unreachable for this long is superseded by the next queued deployment. */
+const SUPERSEDE_AFTER_MS = 60_000;
 const SUPERSEDED = "was superseded by the next deployment";
 
-type Fault = VerdictCause | undefined;
+type FailureCause = VerdictCause | undefined;
 
-const headed = (heading: string, cause: Fault): Fault =>
+const withPrefix = (heading: string, cause: FailureCause): FailureCause =>
   cause && { ...cause, text: `${heading}: ${cause.text}` };
 
 export function faultsOf(observed: Observation): Faults {
@@ -48,14 +48,14 @@ export function faultsOf(observed: Observation): Faults {
       : undefined;
   return {
     fatal: updateFailure(observed),
-    regression: headed("failed during probation", regression && objectionCause(round.view, regression)),
+    regression: withPrefix("failed during probation", regression && objectionCause(round.view, regression)),
     urgent: unready ?? awaitedCrash(observed),
     stuck: stuck(observed),
     timedOut: timeout(observed),
   };
 }
 
-/** The new task that shows that the release is bad, and how. */
+/** Evidence that the release is bad: a failed probe, a crashed task or a broken site. */
 export function regressionOf(observed: Observation): Objection | undefined {
   const { round, rollout, ready, step, phase } = observed;
   if (!rollout) return undefined;
@@ -66,20 +66,20 @@ export function regressionOf(observed: Observation): Objection | undefined {
   return site && { taskId: ready.fresh[0]?.id ?? "", text: `breaks the site: ${site.text}` };
 }
 
-/** An objection without a text is the task's exit. */
+/** A probe failure with an empty text stands for the task's exit. */
 export function objectionCause(view: StoreView, { taskId, text }: Objection): VerdictCause {
   const task = view.record(taskId);
   if (task && text === "") return endCause(view, task);
   return { code: "bad-answers", text: `${task ? taskName(view, task) : "a new task"} ${text}`, task };
 }
 
-/** A global service wants no task once its nodes are down. That does not prove the tasks that were lost with them. */
+/** A global service whose nodes are all down needs no tasks, but that must not count as a passed probation. */
 export function lostNodesCause({
   round: { view },
   service,
   phase,
   verdict: { progress },
-}: Observation): Fault {
+}: Observation): FailureCause {
   if (phase === "finishing" || !isPerNode(service)) return undefined;
   if (progress.wanted > 0 || progress.completed > 0 || progress.unheard) return undefined;
   const task = progress.tasks.findLast(({ nodeId }) => isDown(view.node(nodeId)));
@@ -95,14 +95,15 @@ function crashedTask(
   { round, step, service, verdict: { progress } }: Observation,
   rollout: Rollout,
 ): TaskRecord | undefined {
-  // The first tasks of a service may exit because others are not there yet, or not start on one node. They are restarted as usual.
-  const hasCompany = round.deployment.steps.some((other) => other !== step && other.changes);
+  // A new service's first tasks may exit because dependencies are not up yet, or fail to start on one node. They restart as
+  // usual.
+  const hasOtherChanges = round.deployment.steps.some((other) => other !== step && other.changes);
   const isFirstStart = (task: TaskRecord): boolean =>
     rollout.earlier.length === 0 &&
     !isUpdating(service) &&
     (hasFailed(task) || restartConditionOf(service.spec) === "any") &&
     endedWithin(task, STARTED_MS) &&
-    (hasCompany || couldNotStart(task) || task.state === TaskState.TASK_STATE_COMPLETE);
+    (hasOtherChanges || couldNotStart(task) || task.state === TaskState.TASK_STATE_COMPLETE);
   const crashed = progress.tasks
     .filter(
       (task) => task.updatedAt >= step.appliedAt && isBadExit(service, task, rollout) && !isFirstStart(task),
@@ -112,7 +113,7 @@ function crashedTask(
   return exceedsFailureRatio(service, slots.size, progress.wanted) ? crashed[0] : undefined;
 }
 
-/** Whether an exit speaks against the version, however long the task ran: it has failed, or was meant to keep running. */
+/** Whether an exit counts against the version, regardless of run time: the task failed, or was expected to keep running. */
 function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: Rollout): boolean {
   const { spec } = service;
   if (isRecycled(service, task) || !endedByItself(task)) return false;
@@ -125,24 +126,25 @@ function isBadExit(service: Service, task: TaskRecord, { earlier, hasChecks }: R
   );
 }
 
-function updateFailure({ round: { view }, step, service, verdict: { state, cause } }: Observation): Fault {
+function updateFailure({ round: { view }, step, service, verdict: { state, cause } }: Observation): FailureCause {
   if (!cause || (state !== "paused" && state !== "rolled-back")) return undefined;
-  if (service.updateStatus?.state === "paused") return headed("could not be updated", cause);
+  if (service.updateStatus?.state === "paused") return withPrefix("could not be updated", cause);
   // a leader may be lost after it has begun the rollback, and before it has stored why
   const task = cause.task
     ? undefined
     : view.recordsOfService(service.id).find((each) => hasFailed(each) && each.updatedAt >= step.appliedAt);
-  return headed(
+  return withPrefix(
     "was rolled back",
     task ? { ...cause, task, text: `${cause.text}; ${endCause(view, task).text}` } : cause,
   );
 }
 
 /**
- * A new task that does not serve a port. It has as long as in a `service update`, unless the deployment has its own timeout. One that
- * is still starting has that timeout while old tasks serve, or if it is the first and may only be slow.
+ * Detects a new task that does not serve a port. The deadline is the same as in `service update`, unless the deployment has its
+ * own timeout. A task that is still starting gets the full timeout while old tasks serve, or if it is the first and may only be
+ * slow.
  */
-function unreachable({ round, service, verdict, awaited }: Observation, { earlier }: Rollout): Fault {
+function unreachable({ round, service, verdict, awaited }: Observation, { earlier }: Rollout): FailureCause {
   const port = awaited.find(({ task, isDown, until }) => {
     const isRunning = task.runningSince > 0;
     if (round.deployment.timeout !== 0) return isRunning && round.now >= verdict.deadline;
@@ -156,46 +158,46 @@ function unreachable({ round, service, verdict, awaited }: Observation, { earlie
   const { task, obstacle } = port;
   const reason = task.err === "" ? `${obstacle}. To deploy it anyway: creel up --now` : obstacle;
   const text = `${taskName(round.view, task)} cannot be reached: ${reason}`;
-  return headed(earlier.length > 0 ? "could not be updated" : "cannot converge", {
+  return withPrefix(earlier.length > 0 ? "could not be updated" : "cannot converge", {
     code: "unreachable",
     text,
     task,
   });
 }
 
-/** Waiting is probably of no use, and the next deployment may be the fix. */
-function superseded({ round, step, verdict, awaited }: Observation, { waiting }: Rollout): Fault {
-  const isLate = (awaited.length > 0 || waiting) && round.now >= step.appliedAt + IN_TROUBLE_MS;
+/** Fails early if waiting is probably futile and another deployment, which may be the fix, is queued. */
+function superseded({ round, step, verdict, awaited }: Observation, { waiting }: Rollout): FailureCause {
+  const isLate = (awaited.length > 0 || waiting) && round.now >= step.appliedAt + SUPERSEDE_AFTER_MS;
   if (!round.isAwaited || !(isLate || awaited.some(({ task }) => isMisdirected(task)))) return undefined;
-  return headed(SUPERSEDED, waiting ? objectionCause(round.view, waiting) : verdict.cause);
+  return withPrefix(SUPERSEDED, waiting ? objectionCause(round.view, waiting) : verdict.cause);
 }
 
-/** One failed task is enough if others wait: dependents for its health, or the next deployment. */
-function awaitedCrash({ round, step, service, verdict }: Observation): Fault {
+/** A single task failure suffices if dependents are waiting for the service's health, or another deployment is queued. */
+function awaitedCrash({ round, step, service, verdict }: Observation): FailureCause {
   const task = verdict.progress.tasks.findLast(hasFailed);
   if (isJob(service) || isUpdating(service) || !task || task.updatedAt < step.appliedAt) return undefined;
   const wasNeverHealthy = errorCodeOf(task) === "unhealthy" && task.runningSince === 0;
   if (wasNeverHealthy && isAwaitedAs(round, step.service, "healthy"))
-    return headed("did not become healthy", endCause(round.view, task));
-  return round.isAwaited ? headed(SUPERSEDED, endCause(round.view, task)) : undefined;
+    return withPrefix("did not become healthy", endCause(round.view, task));
+  return round.isAwaited ? withPrefix(SUPERSEDED, endCause(round.view, task)) : undefined;
 }
 
-function stuck(observed: Observation): Fault {
+function stuck(observed: Observation): FailureCause {
   const { state, cause } = observed.verdict;
-  if (state !== "stuck" || !cause) return headed("failed during probation", lostNodesCause(observed));
+  if (state !== "stuck" || !cause) return withPrefix("failed during probation", lostNodesCause(observed));
   const isEndOfJob = isJob(observed.service) && cause.task !== undefined && hasFailed(cause.task);
-  return isEndOfJob || cause.code === "keeps-ending" ? cause : headed("cannot converge", cause);
+  return isEndOfJob || cause.code === "keeps-ending" ? cause : withPrefix("cannot converge", cause);
 }
 
 /** A node's outage restarts the timeout. Otherwise, a service that waits for capacity or a port depends on the timeouts of others. */
-function timeout(observed: Observation): Fault {
+function timeout(observed: Observation): FailureCause {
   const { round, service, rollout, verdict } = observed;
   if (round.now < verdict.deadline) return undefined;
   const outage = lastNodeOutage(round.view, round.deployment);
   const limit = progressTimeoutOf(service, verdict.progress.tasks, round.deployment.timeout);
   if (outage !== undefined && round.now < outage + limit) return undefined;
   if (rollout?.waiting)
-    return headed("did not become ready in time", objectionCause(round.view, rollout.waiting));
-  if (verdict.state === "timed-out") return headed("did not converge", verdict.cause);
+    return withPrefix("did not become ready in time", objectionCause(round.view, rollout.waiting));
+  if (verdict.state === "timed-out") return withPrefix("did not converge", verdict.cause);
   return outage === undefined ? undefined : stuck(observed);
 }

@@ -1,4 +1,4 @@
-// Keeps one old task after a deployment, so that pages that stay open for long still find their assets.
+// `creel.keep-old`: retains one old task after a deployment, so that long-open pages can still load their assets.
 
 import type { Millis } from "@creel/shared";
 import { nodesWithout, STANDBY } from "@creel/shared/features";
@@ -25,21 +25,21 @@ export function taskToKeep(
   standby: TaskRecord[],
 ): string | undefined {
   if (policyOf(service.spec).keepOldMs === 0 || deployment.rollbackTo > 0) return undefined;
-  const obstacle =
+  const skipReason =
     (nodesWithout(STANDBY, view.nodes()).length > 0 && "upgrade all nodes") ||
     (standby.length === 0 && "no old task was on standby");
-  if (!obstacle) return standby[0]?.id;
-  warnings.push(`service ${service.spec.name}: the label creel.keep-old is ignored: ${obstacle}`);
+  if (!skipReason) return standby[0]?.id;
+  warnings.push(`service ${service.spec.name}: the label creel.keep-old is ignored: ${skipReason}`);
   return undefined;
 }
 
-/** What remains of a completed rollout that keeps a task. */
+/** The record of a completed rollout that retains an old task. */
 export function keeping(rollout: Rollout, { specVersion }: Service, now: Millis): Rollout {
   const plan = UpdatePlan.fromPartial({ traffic: "both", keptTask: rollout.plan.keptTask });
   return { ...rollout, phase: "keeping", phaseSince: now, keptFor: specVersion, plan };
 }
 
-/** The task goes early if the service changes, or if anything happens to its slot: it would stand in the way of a replacement. */
+/** When to stop the retained task. Returns 0 if the service or its slot has changed, since the task would block a replacement. */
 export function keptUntil(view: StoreView, { id, plan, phaseSince, keptFor }: Rollout): Millis {
   const [service, kept] = [view.service(id), view.record(plan.keptTask)];
   if (!kept || !isWanted(kept) || service?.specVersion !== keptFor) return 0;
@@ -49,7 +49,7 @@ export function keptUntil(view: StoreView, { id, plan, phaseSince, keptFor }: Ro
   return isSteady ? phaseSince + policyOf(service.spec).keepOldMs : 0;
 }
 
-/** To precede the removal or replacement of a rollout, after which its kept task would get traffic. */
+/** Must precede the removal or replacement of a rollout, or its retained task would get traffic again. */
 export function stopKeptTask(view: StoreView, rollout: Rollout | undefined): Action[] {
   const task = rollout?.phase === "keeping" ? view.record(rollout.plan.keptTask) : undefined;
   const ids = task && isWanted(task) ? [task.id] : [];

@@ -7,25 +7,25 @@ export type Phase = "baseline" | "starting" | "probation" | "finishing" | "abort
 
 export type State = "waiting" | "due" | "applied" | Phase | "done" | "failed" | "skipped" | "undone";
 
-/** Why a service that is stuck may still get through. */
+/** Why a stuck service may still converge. */
 export type Wait = "WaitingForCapacity" | "WaitingForNode" | "WaitingForPort";
 
-/** Each text follows the service's name. */
+/** Each message is to be prefixed with the service's name. */
 export interface Faults {
   /** The update was paused or rolled back, or a user has changed or removed the service. */
   fatal?: VerdictCause | undefined;
   /** A new task has crashed or responds badly, or a site has broken. */
   regression?: VerdictCause | undefined;
-  /** A new task is in trouble, and visitors, dependents or the next deployment cannot wait for the timeout. */
+  /** A new task is failing, and traffic, dependents or the next deployment cannot wait for the timeout. */
   urgent?: VerdictCause | undefined;
   stuck?: VerdictCause | undefined;
   timedOut?: VerdictCause | undefined;
 }
 
-/** All that decides the next state. */
+/** The input of {@link transition}. */
 export interface Conditions extends Faults {
   dependencies?: "pending" | "met" | "failed";
-  /** What the deployment has to do: store a new spec, repeat a failed probation, wait for convergence, or nothing. */
+  /** The required work: store a new spec, repeat a failed probation, wait for convergence, or nothing. */
   work?: "update" | "probation" | "converge" | "none";
   /** The phase to begin in, once the new spec is stored. */
   firstPhase?: Phase | undefined;
@@ -45,7 +45,7 @@ export interface Conditions extends Faults {
 
 export interface Transition {
   state: State;
-  /** Why it fails. */
+  /** Set when the state is "failed". */
   cause?: VerdictCause;
   wait?: Wait | undefined;
 }
@@ -72,7 +72,7 @@ export function transition(state: State, conditions: Conditions): Transition {
   if (hasConverged && (state === "finishing" || conditions.hasNothingToProve)) return { state: "done" };
   if (state !== "finishing" && conditions.isReady)
     return { state: state === "probation" && conditions.hasPassed ? "finishing" : "probation" };
-  // A task was lost through no fault of its own. Its replacement gets a whole probation.
+  // A task was lost for reasons unrelated to the release. Its replacement gets a full probation.
   if (state === "probation") return { state: "starting", wait };
 
   const cause = conditions.urgent ?? (wait ? undefined : conditions.stuck) ?? conditions.timedOut;
@@ -81,9 +81,9 @@ export function transition(state: State, conditions: Conditions): Transition {
   return { state: conditions.needsBaseline ? "baseline" : "starting", wait };
 }
 
-/** What decides, besides the phase, which tasks run and get traffic. */
+/** Together with the phase, determines which tasks run and get traffic. */
 export interface Capacity {
-  /** Who has the traffic now. */
+  /** The version that currently gets the traffic. */
   traffic: UpdatePlan["traffic"];
   canOverlap: boolean;
   /** Whether each version has enough ready tasks to carry the load alone. */
@@ -94,10 +94,10 @@ export interface Capacity {
   mustDropOld: boolean;
 }
 
-type Orders = Pick<UpdatePlan, "startFirst" | "isHeld" | "keepsOld" | "staysOpen" | "traffic">;
+type PhasePlan = Pick<UpdatePlan, "startFirst" | "isHeld" | "keepsOld" | "staysOpen" | "traffic">;
 
-/** What the updater and the dispatcher do in a phase. */
-export function ordersFor(phase: Phase, capacity: Capacity): Orders {
+/** The update plan for the updater and the dispatcher in a phase. */
+export function ordersFor(phase: Phase, capacity: Capacity): PhasePlan {
   const { canOverlap, isOldBroken, mustDropOld } = capacity;
   const staysOpen = phase !== "finishing";
   return {
@@ -111,7 +111,7 @@ export function ordersFor(phase: Phase, capacity: Capacity): Orders {
 
 function trafficIn(phase: Phase, capacity: Capacity): UpdatePlan["traffic"] {
   if (phase === "aborting") return "old";
-  // visitors switch once
+  // Traffic switches to the new version only once.
   if (capacity.traffic === "new" || capacity.isOldBroken) return "new";
   if (!capacity.canOverlap || phase === "finishing") return "both";
   if (phase === "probation") return capacity.isNewComplete ? "new" : "both";

@@ -1,4 +1,4 @@
-// What the user is told about a service during and after its rollout.
+// Progress notes shown for a service during and after its rollout.
 
 import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
@@ -63,7 +63,7 @@ function probationNote(
 }
 
 /** Names the nodes on which a global service gets its new version only later. */
-function untriedNote(view: StoreView, service: Service): string | undefined {
+function untestedNodesNote(view: StoreView, service: Service): string | undefined {
   const task = service.spec?.task;
   if (!task || !isPerNode(service)) return undefined;
   const names = view
@@ -76,18 +76,18 @@ function untriedNote(view: StoreView, service: Service): string | undefined {
   return names.length > 0 ? `the new version is untested on ${names.sort().join(", ")}` : undefined;
 }
 
-/** What a probation that has ended well could not show; empty if nothing. */
+/** Lists the things that a passed probation could not verify, or returns "". */
 function unprovenNote({ round: { view }, service, verdict }: Observation, rollout: Rollout): string {
   const { passed, visits, wasAsked, silentNodes, shared } = rollout;
-  const untried = untriedNote(view, service);
+  const untested = untestedNodesNote(view, service);
   if (verdict.progress.wanted === 0 && (!passed || hasNoReplicas(service.spec)))
-    return untried ?? "the new version is untested because it has no replicas";
+    return untested ?? "the new version is untested because it has no replicas";
   const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
   const hasRoute = policyOf(service.spec).checks.some(({ isRoute }) => isRoute);
-  const [fault] = currentPortFaults(view, service);
+  const [portFailure] = currentPortFaults(view, service);
   return [
-    untried,
-    fault && `WARNING: ${taskName(view, fault.task)} ${conditionText(fault)}`,
+    untested,
+    portFailure && `WARNING: ${taskName(view, portFailure.task)} ${conditionText(portFailure)}`,
     verdict.progress.tasks.some((task) => isRecycled(service, task)) &&
       "a new task has exited and was restarted, which is normal only for a queue worker",
     wasAsked &&

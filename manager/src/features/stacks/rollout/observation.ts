@@ -9,15 +9,15 @@ import { isAwaitedAs, type Round } from "../round.ts";
 import { rolloutIn } from "./begin.ts";
 import { isPhase, type Phase } from "./machine.ts";
 
-/** What the lack of room means for the deployment's services. */
+/** The state of a deployment's capacity shortage. */
 export interface Room {
-  /** A task without a node may get one soon. */
+  /** Capacity is being freed, so an unscheduled task may be placed soon. */
   isComing: boolean;
   /** New tasks that get their node when the probation is over. */
   deferred: TaskRecord[];
 }
 
-/** A service that has got its new spec, as one round of the deployment finds it. */
+/** One round's snapshot of a service whose new spec has been applied. */
 export interface Observation {
   round: Round;
   step: DeploymentStep;
@@ -25,7 +25,7 @@ export interface Observation {
   rollout: Rollout | undefined;
   phase: Phase;
   verdict: Verdict;
-  /** The ids of the new tasks that have passed their checks or need none, while that matters. */
+  /** Ids of the new tasks that have passed their checks or need none. Empty unless traffic is gated on the checks. */
   cleared: string[];
   /** The new tasks that do not serve a port that the old version served. */
   awaited: AwaitedPort[];
@@ -61,7 +61,7 @@ export function observe(round: Round, step: DeploymentStep, service: Service, ro
   return { round, step, service, rollout, phase, verdict, cleared, awaited, ready, room, deferred };
 }
 
-/** In a plan, no service has a probation. */
+/** A dry run skips the probation. */
 export function phaseOf({ planning }: Round, rollout: Rollout | undefined): Phase {
   return rollout && isPhase(rollout.phase) && !planning ? rollout.phase : "finishing";
 }

@@ -33,7 +33,10 @@ export function overlapOf(
   return canRunTwice ? Overlap.OVERLAP_IF_HTTP : Overlap.OVERLAP_NEVER;
 }
 
-/** Whether only other services call it, and it may run twice. A queue worker has no dependents, and would take jobs on standby. */
+/**
+ * Whether only other services call it, and two versions may run at once. Excludes queue workers, which would consume jobs on
+ * standby.
+ */
 export function isInternalServer(spec: ServiceSpec, { services }: StackContent): boolean {
   const { role, updates } = policyOf(spec, contextIn(services, spec.name));
   return role.kind === "server" && role.clients !== "visitors" && updates.order === "start-first";

@@ -10,17 +10,17 @@ import type { Observation } from "./observation.ts";
 import { siteWatchOf } from "./sites.ts";
 
 const DEFAULT_MS = 20_000;
-/** A new leader watches for this long itself: nodes could not report while there was none. */
+/** A new leader observes for at least this long, since nodes could not report without a leader. */
 const NEW_LEADER_MS = 10_000;
 const EXTENSION_MS = 1_000;
 
 export interface Probation {
   duration: Millis;
-  /** 0 until it begins. */
+  /** 0 until the probation starts. */
   until: Millis;
-  /** Half of it is over, and the sites work. */
+  /** Half of the probation has elapsed, and the sites work. */
   isHalfway: boolean;
-  /** It is over, and the probes have found no error since. */
+  /** The probation has elapsed, and the final probes found no error. */
   hasPassed: boolean;
 }
 

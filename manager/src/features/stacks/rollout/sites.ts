@@ -60,7 +60,7 @@ function newWatch(round: Round): SiteWatch {
   });
 }
 
-/** A broken site counts against the new versions that it depends on, or against all if it names none. */
+/** A broken site is blamed on the updated services that it depends on or, if there are none, on all updated services. */
 export function brokenSiteOf(round: Round, step: DeploymentStep): SiteError | undefined {
   const error = siteWatchOf(round)?.error;
   if (!error?.isFinal) return undefined;
@@ -72,7 +72,10 @@ export function brokenSiteOf(round: Round, step: DeploymentStep): SiteError | un
   return suspects.length === 0 || suspects.includes(step) ? error : undefined;
 }
 
-/** Whether a site works that a rollback would break again. If only a changed dependency has broken its old tasks, the rollback fixes them. */
+/**
+ * Whether the deployment fixed a site that a rollback would break again. False if the old tasks broke only because of a changed
+ * dependency, which the rollback reverts.
+ */
 export function fixesSite(round: Round, step: DeploymentStep, rollout: Rollout | undefined): boolean {
   const watch = siteWatchOf(round);
   if (watch?.isFixed || !rollout?.releasesOld) return watch?.isFixed ?? false;
