@@ -25,7 +25,7 @@ function cluster(...nodes: string[]): Sim {
 }
 
 describe("continuous backups", () => {
-  it("refuses labels that could not work", () => {
+  it("rejects unusable labels", () => {
     const check = (labels: Record<string, string>, targets = ["/data"], replicas = 1) => {
       const mounts = targets.map((target, i) => ({ type: "volume", source: `v${i}`, target }));
       const task = aTaskSpec({ container: { image: "postgres", mounts } });
@@ -43,7 +43,7 @@ describe("continuous backups", () => {
     assert.throws(check({ ...labels, "creel.backup.dump": "x" }), /take the place of a dump/);
   });
 
-  it("reads a time in the backups' zone, and guesses none", () => {
+  it("parses times in the backup time zone, and rejects ambiguous ones", () => {
     const at = (text: string, zone = "UTC") => new Date(parseTime(text, zone)).toISOString();
     assert.equal(at("2027-03-02 14:05"), "2027-03-02T14:05:00.000Z");
     assert.equal(at("2027-07-02 14:05:30", "Europe/Berlin"), "2027-07-02T12:05:30.000Z");
@@ -55,7 +55,7 @@ describe("continuous backups", () => {
       assert.throws(() => at(text, "Europe/Berlin"), /add a UTC offset/, text);
   });
 
-  it("restores only the times that a base backup and an unbroken log reach", () => {
+  it("restores only to times covered by a base backup and unbroken WAL", () => {
     const { view } = cluster("n1");
     const snapshot = (id: string, time: number, chainId = "", start = 0) =>
       RepositorySnapshot.fromPartial({
@@ -91,7 +91,7 @@ describe("continuous backups", () => {
     assert.throws(() => point(1_000, [snapshot("files", 500)]), /has no continuous backup/);
   });
 
-  it("names the spans next to a time that it refuses", () => {
+  it("lists the nearest recovery windows when it rejects a time", () => {
     const seconds = [10, 20, 30, 40, 50, 60, 70];
     const bases = seconds.map((second) =>
       RepositorySnapshot.fromPartial({
@@ -160,7 +160,7 @@ describe("continuous backups", () => {
     assert.match(text("connection refused"), /refused/);
   });
 
-  it("ends a chain when the database is another, has gone back, or has dropped log", () => {
+  it("ends a WAL chain when the database was replaced, was rewound, or dropped WAL", () => {
     const offered = (more = {}) =>
       LogOffered.fromPartial({ layout, keepsChain: true, oldest: 300, position: 900, ...more });
     const waiting = (to: number) => LogReceived.fromPartial({ piece: { to } });

@@ -55,8 +55,8 @@ const moments = (sim: Sim) =>
   );
 const problems = (sim: Sim, now = sim.now) => backupStatus(sim.view, now).Problems;
 
-describe("what backups cover", () => {
-  it("is each volume and own folder, together with those of the same writer, whatever a reader's label says", () => {
+describe("backup coverage", () => {
+  it("includes each volume and data directory, grouped by writer, regardless of a reader's label", () => {
     const sim = cluster();
     service(sim, "db", [volume("data"), volume("wal")]);
     const bound = volume("bound", { volumeOptions: { type: "none", o: "bind", device: "/srv/bound/" } });
@@ -66,7 +66,7 @@ describe("what backups cover", () => {
     assert.deepEqual(problems(sim), []);
   });
 
-  it("is also what tasks only read of the stack's project, and other such paths are named", () => {
+  it("includes read-only paths in the stack's project, and lists other read-only paths", () => {
     const sim = cluster();
     const paths = [".", "./site", "./data"].map((path) => ({ path, nodePath: `/srv/shop${path.slice(1)}` }));
     const read = ["/srv/shop", "/srv/shop/site", "/mnt/films", "/etc/localtime"].map((path) =>
@@ -81,7 +81,7 @@ describe("what backups cover", () => {
     assert.deepEqual([named?.map(({ Name }) => Name), problems(sim)], [["/srv/shop", "/mnt/films"], []]);
   });
 
-  it("is no lost copy of what tasks only read and another node has, unless a recovery has yet to bring it back", () => {
+  it("omits a lost read-only directory that another node has, unless a recovery still has to restore it", () => {
     const sim = cluster();
     const home = { nodeId: "gone", hostname: "old", engineId: "disk" };
     const last = { volume: "/srv/site", hostname: "old" };
@@ -93,7 +93,7 @@ describe("what backups cover", () => {
     assert.deepEqual(states(), ["node removed", "present"]);
   });
 
-  it("has gaps, which are problems unless a label has chosen them", () => {
+  it("reports gaps as problems, unless a label excludes the data", () => {
     const sim = cluster();
     const nfs = volume("shared", { volumeOptions: { type: "nfs", device: ":/share" } });
     const mounts = [nfs, bind("/etc"), bind("/var/run/docker.sock"), { type: "tmpfs", target: "/tmp" }];
@@ -106,7 +106,7 @@ describe("what backups cover", () => {
     assert.deepEqual([problems(sim), backupStatus(sim.view, sim.now).Places?.length], [[], 4]);
   });
 
-  it("is more than a dump if another service has a part of the volume", () => {
+  it("does not rely on a dump if another service uses part of the volume", () => {
     const sim = cluster();
     const isWhole = () => {
       const { services } = holdingsNamed(sim.view, "data")[0]!;
@@ -120,8 +120,8 @@ describe("what backups cover", () => {
   });
 });
 
-describe("the times of backups", () => {
-  it("one that has not come three hours after its time is overdue", () => {
+describe("backup scheduling", () => {
+  it("marks a backup as overdue three hours after its scheduled time", () => {
     const sim = cluster();
     service(sim, "db", [volume("data")]);
     for (const id of ["data", "@cluster"]) record(sim, { id, last: { time: sim.now } });
@@ -132,7 +132,7 @@ describe("the times of backups", () => {
     );
   });
 
-  it("one that has failed is tried again, later each time, and a label gives others", () => {
+  it("retries a failed backup with backoff, and honors a schedule label", () => {
     const sim = cluster();
     service(sim, "db", [volume("data")]);
     const wait = () =>
@@ -179,7 +179,7 @@ describe("a cluster that was restored", () => {
     return sim;
   }
 
-  it("takes the first one's snapshots only up to its own beginning, and notices later ones", () => {
+  it("owns the original cluster's snapshots only up to the recovery, and detects later ones", () => {
     const sim = restored();
     const snapshot = (id: string, writer: string, time: number) =>
       RepositorySnapshot.fromPartial({

@@ -13,7 +13,9 @@ import { HandClock } from "../support/hand-clock.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
-/** Starts the keeper of a new database. The result lets time pass with the receiver connected or not, and returns the problems. */
+/**
+ * Starts a new database's keeper. Returns a function that advances time, with or without a receiver, and returns the problems.
+ */
 function newStream(
   synchronous: boolean,
   names = ["n1", "n2"],
@@ -62,7 +64,7 @@ function newStream(
 }
 
 describe("a continuous backup whose receiver is not connected", () => {
-  it("has as long to start as a new task", async () => {
+  it("gets the same startup grace period as a new task", async () => {
     const after = newStream(false);
     assert.equal(await after(100, false), "");
     assert.match(await after(30, false), /it is connecting/);
@@ -78,11 +80,11 @@ describe("a continuous backup whose receiver is not connected", () => {
     assert.match(await newStream(true)(25, false), /it is connecting,db cannot commit/);
   });
 
-  it("holds up no commit on a single node", async () => {
+  it("does not block commits on a single node", async () => {
     assert.match(await newStream(true, ["n1"])(130, false), /it is connecting$/);
   });
 
-  it("holds up no commit if it has no room, and says so", async () => {
+  it("does not block commits if the receiver's disk is full, and reports that", async () => {
     assert.match(
       await newStream(true)(25, false, true),
       /synchronous commits are off until it has caught up$/,

@@ -43,7 +43,7 @@ const homeOf = (sim: Sim, name: string) =>
     .join();
 const elsewhere = (...used: string[]) => ["n1", "n2", "n3"].find((id) => !used.includes(id))!;
 const names = ({ volumes }: Operation) => volumes.map(({ name }) => name);
-/** As a request, which the leader checks. */
+/** Submits the operation as a request, so that the leader validates it. */
 function start(sim: Sim, draft: Operation): void {
   const context = { view: sim.view, clock: { now: () => sim.now } } as RequestContext;
   sim.apply(...proposalFor(write(numbered(sim.view, [draft], sim.now).writes), context).actions);
@@ -65,7 +65,7 @@ const snapshot = (volume: string, more = {}): RepositorySnapshot => ({
   ...more,
 });
 
-/** What the controller and the new node do once the tasks have stopped. */
+/** Simulates the controller and the target node after the tasks have stopped. */
 function install(sim: Sim): void {
   const { toNodeId, volumes } = current(sim);
   sim.setVolumes(toNodeId, names(current(sim)));
@@ -77,7 +77,7 @@ function install(sim: Sim): void {
 }
 
 describe("a move of volumes", () => {
-  it("lets no task use them from the stop to the switch, whatever actions are lost and tasks are made", () => {
+  it("keeps all tasks off the volumes from stop to switchover, despite lost actions and new tasks", () => {
     const sim = cluster(Number(process.env.CREEL_TEST_SEED));
     service(sim, "db", ["data", "wal"]);
     service(sim, "archiver", ["wal"]);
@@ -133,7 +133,7 @@ describe("a move of volumes", () => {
     assert.equal(moveOf(sim.view, "shared", { from: a }, sim.now).toNodeId, elsewhere(a, b));
   });
 
-  it("is refused for a node that does not suit the service, for a global service, and twice", () => {
+  it("is rejected for an unsuitable node, for a global service, and during another move", () => {
     const sim = cluster();
     service(sim, "pinned", ["data"], { constraints: ["node.id!=n3"] });
     service(sim, "agent", ["state"], { spec: { mode: { $case: "global", value: {} } } });

@@ -49,7 +49,7 @@ function database(
   return sim;
 }
 
-/** For each volume: its snapshot, the time that is reached, and the newest known one. */
+/** For each volume: its snapshot, the restored time, and the time of the newest known data. */
 function plan(sim: Sim, request: Partial<RestoreVolumeRequest> = {}, more: Partial<Catalog> = {}): string[] {
   const catalog = { ...catalogOf(sim, SNAPSHOTS), pieces: [LOG], ...more };
   const { volumes, replay } = restoreOf(sim.view, { Volume: "data", ...request }, catalog, sim.now);
@@ -112,7 +112,7 @@ describe("the plan of a restore", () => {
     ],
   ];
   for (const [name, expected, catalog, record] of shortfalls)
-    it(`is refused if ${name}, unless the user asks for less`, () => {
+    it(`is rejected if ${name}, unless the user accepts older data`, () => {
       const sim = database();
       if (record) sim.apply(write([record]));
       assert.throws(() => plan(sim, {}, catalog), expected);
@@ -120,7 +120,7 @@ describe("the plan of a restore", () => {
       assert.match(plan(sim, { Snapshot: "data1" }, catalog).join(), /^data1000 1000/);
     });
 
-  it("is refused after a recovery if the service had gone back to an earlier volume", () => {
+  it("is rejected after a recovery if the service had switched back to an earlier volume", () => {
     const sim = database();
     const last = snapshot("earlier", 500, "b");
     const recovery = { id: BACKUP_CONFIG_ID, writer: "w", ancestors: [{ until: 9_000, stateTime: 4_000 }] };
@@ -151,7 +151,7 @@ describe("the plan of a restore", () => {
     assert.equal(plan(database(), {}, { pieces: [piece("a", 0, 15, 1_500)] })[0], "data2000 2000/2000");
   });
 
-  it("takes an old backup of a volume that is left out only by its id", () => {
+  it("restores an excluded volume's old backup only by its id", () => {
     const sim = database(true, { "creel.backup": "false" });
     assert.throws(() => plan(sim, { AcceptLoss: true }), /creel volume adopt data/);
     assert.deepEqual(plan(sim, { Snapshot: "data1" }), ["data1000 1000/5000"]);

@@ -74,7 +74,7 @@ describe("projects that migrate together", () => {
     assert.match(blockersOf(drafts), /needs 12 MB/);
   });
 
-  it("wait for the services that they name and reach, but never in a circle", () => {
+  it("wait for the reachable services that they refer to, without cycles", () => {
     const drafts = planned(
       project("x", calling("y-app-1")),
       project("y", calling("z-app-1")),

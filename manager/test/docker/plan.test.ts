@@ -35,7 +35,7 @@ const contentOf = ({ source = "s_data", target = "/data", replicas = 1, labels =
   });
 };
 
-describe("Creel beside Docker", () => {
+describe("coexistence with Docker", () => {
   let sim: Sim;
   beforeEach(() => {
     sim = new Sim();
@@ -130,7 +130,7 @@ describe("Creel beside Docker", () => {
     const judge = (a: Fields, content: StackContent) =>
       judgeDeployment(sim.view, "s", specsOf(content), surveysOf({ a }));
 
-    it("is no second writer, unless its label allows that", () => {
+    it("is rejected as a second writer, unless its label allows that", () => {
       const writers = [{ path: "/srv/pg", database: "/srv/pg", container: "old", running: true }];
       assert.throws(
         () => judge({ writers }, contentOf({ source: "/srv/pg" })),
@@ -142,13 +142,13 @@ describe("Creel beside Docker", () => {
       );
     });
 
-    it("is told of Docker's socket, and of a volume whose container is gone", () => {
+    it("warns about Docker's socket, and about a volume whose container is gone", () => {
       const source = "/var/run/docker.sock";
       assert.match(judge({ sockets: [source] }, contentOf({ source })).warnings.join(), /Docker's engine/);
       assert.match(judge({ volumes: usual.volumes }, contentOf()).data.join(), /s_data starts without it/);
     });
 
-    it("asks no node about mounts that are deployed already", () => {
+    it("does not query nodes about mounts that are already deployed", () => {
       const specs = specsOf(contentOf());
       assert.ok(guardQuery(sim.view, "s", specs));
       for (const spec of specs) sim.service("db", spec);

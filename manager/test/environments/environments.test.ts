@@ -48,7 +48,7 @@ describe("environments on the leader", () => {
     report(cluster, cluster.running("web")[0]?.nodeId ?? "", { uploads: "s" });
   });
 
-  it("keep their volumes from other stacks of the project, also while they are down", () => {
+  it("isolate their volumes from the project's other stacks, even while they are down", () => {
     for (const _ of ["up", "down"]) {
       assert.throws(() => up("t", STAGING, "uploads"), TAKEN);
       assert.throws(() => up("t", CHECKOUT, "uploads", { volumeLabels: {} }), TAKEN);
@@ -58,7 +58,7 @@ describe("environments on the leader", () => {
     up("s", PRODUCTION, "uploads");
   });
 
-  it("keep them from rollbacks and single services", () => {
+  it("isolate their volumes from rollbacks and single services", () => {
     up("t", { ...STAGING, sharing: { names: ["uploads"] } }, "uploads");
     up("t", STAGING, "own");
     assert.throws(() => cluster.request("deploy", Deploy.fromPartial({ stack: "t" })), TAKEN);

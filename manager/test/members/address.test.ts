@@ -7,7 +7,7 @@ import { listRoutes } from "../../src/features/sites/list.ts";
 import { fullChange, isLive } from "../../src/state/store/mod.ts";
 import { MemberSim } from "./support.ts";
 
-/** Follows the endpoint table as the dispatcher does; the function gives the tasks' addresses behind a name. */
+/** Tracks the endpoint table like the dispatcher. Returns a function that resolves a name to task addresses. */
 function resolver(sim: MemberSim): (name: string) => string[] {
   const endpoints = new Endpoints();
   endpoints.apply(fullChange(sim.view.index, sim.now), sim.view);
@@ -28,7 +28,7 @@ const summaries = (sim: MemberSim) =>
   memberFindings({ view: sim.view, now: sim.now, sources: [] }).map(({ Summary }) => Summary);
 
 describe("the names and the address of members", () => {
-  it("a name resolves before its member is healthy, and leads to its next task", () => {
+  it("a member's name resolves before it is healthy, and follows its replacement task", () => {
     const sim = new MemberSim(3, { replicas: 0 });
     const resolve = resolver(sim);
     sim.deploy();
@@ -55,7 +55,7 @@ describe("the names and the address of members", () => {
     assert.deepEqual(serving(), [3]);
   });
 
-  it("leads to the last to be promoted alone, and tasks.NAME to all", () => {
+  it("the address points only to the last promoted member, and tasks.NAME to all", () => {
     const sim = new MemberSim();
     const resolve = resolver(sim);
     sim.promote(1);
@@ -80,7 +80,7 @@ describe("the names and the address of members", () => {
     assert.equal(peers(), 2);
   });
 
-  it("stays with the primary when another member starts as one", () => {
+  it("the address stays with the primary when another member starts as a primary", () => {
     const sim = new MemberSim();
     sim.check(2, 0);
     sim.fail(sim.member(1).id);
@@ -89,19 +89,19 @@ describe("the names and the address of members", () => {
     assert.deepEqual(sim.addressed, [2]);
   });
 
-  it("leads to all that pass a check that is not for a primary", () => {
+  it("the address points to all members that pass a non-primary check", () => {
     const sim = new MemberSim(3, { members: { check: ["is-replica"], hasPrimary: false } });
     for (const slot of [1, 3]) sim.promote(slot);
     assert.deepEqual(sim.addressed.sort(), [1, 3]);
   });
 
-  it("stays open while a service gets its check", () => {
+  it("the address stays reachable while a check is added to the service", () => {
     const sim = new MemberSim(3, { members: { check: [], hasPrimary: false } });
     sim.deploy();
     assert.equal(sim.addressed.length, 3);
   });
 
-  it("is a problem when it leads nowhere, and the service has not converged", () => {
+  it("an address without a member is a problem, and the service has not converged", () => {
     const sim = new MemberSim();
     for (const slot of [1, 2, 3]) sim.check(slot, 127);
     const verdict = () => sim.view.services().map((service) => verdictOf(sim.view, service, sim.now))[0];

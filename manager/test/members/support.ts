@@ -8,7 +8,7 @@ import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.
 
 export const PRIMARY: Members = { check: ["is-primary"], hasPrimary: true };
 
-/** What differs from three members with a volume and a primary. */
+/** Overrides for the default service: three members with a volume and a primary. */
 export interface Change {
   image?: string;
   replicas?: number;
@@ -21,7 +21,7 @@ export interface Change {
 export class MemberSim extends Sim {
   /** The slots of the healthy members that were told to stop, in that order. */
   readonly stopped: number[] = [];
-  /** The least number of healthy members that such a stop has left. */
+  /** The lowest number of healthy members left after any such stop. */
   fewest = Number.POSITIVE_INFINITY;
 
   constructor(nodes = 3, change: Change = {}, seed = 1) {

@@ -18,8 +18,8 @@ const images = (sim: MemberSim) =>
     .map(({ spec }) => spec.container.image)
     .sort();
 
-describe("members take turns", () => {
-  it("an update takes one at a time whatever its settings, and the primary last", () => {
+describe("members are stopped one at a time", () => {
+  it("an update replaces one at a time regardless of its settings, and the primary last", () => {
     const sim = new MemberSim();
     const { homes } = sim;
     sim.promote(3);
@@ -69,7 +69,7 @@ describe("members take turns", () => {
     );
   });
 
-  it("a bad version takes one member, also with failure_action continue, and a good one mends it", () => {
+  it("a bad version affects only one member, even with failure_action continue, and a good version fixes it", () => {
     const sim = new MemberSim();
     sim.broken.set("db:2", TaskState.TASK_STATE_RUNNING);
     const spec = { update: UpdateConfig.fromPartial({ parallelism: 1, failureAction: "continue" }) };
@@ -170,8 +170,8 @@ describe("members take turns", () => {
   });
 });
 
-describe("the places of members", () => {
-  it("a further member waits for a node of its own, and gets a volume of its own", () => {
+describe("member placement", () => {
+  it("an additional member waits for its own node, and gets its own volume", () => {
     const sim = new MemberSim();
     const { homes } = sim;
     sim.deploy({ replicas: 4 });
@@ -183,7 +183,7 @@ describe("the places of members", () => {
     assert.deepEqual(sim.homes, { ...homes, 4: "n4" });
   });
 
-  it("the last ones go first, and each finds its data again", () => {
+  it("the highest slots are removed first, and each gets its data back", () => {
     const sim = new MemberSim(5);
     const { homes } = sim;
     sim.deploy({ replicas: 1 });
@@ -203,7 +203,7 @@ describe("the places of members", () => {
     assert.equal(new Set(Object.values(sim.homes)).size, 3);
   });
 
-  it("replicas that have shared a node and a volume part", () => {
+  it("replicas that shared a node and a volume are separated", () => {
     const sim = new MemberSim(1, { members: undefined });
     sim.nodes("n2", "n3");
     sim.deploy();

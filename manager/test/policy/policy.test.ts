@@ -235,14 +235,14 @@ describe("a setting that cannot take effect", () => {
     assert.match(ineffectiveInDeployment(cluster().view, deploy).join(), /needs creel.standby/);
   });
 
-  it("includes what the cluster lacks, except in a preview", () => {
+  it("includes missing cluster prerequisites, except in a preview", () => {
     const labels = { "creel.backup.continuous": "postgres", "creel.standby": "1m", "creel.failover": "5m" };
     const db = spec({ labels }, { mounts: [DATA] });
     assert.match(ineffectiveInService(cluster().view, db).join(), /backup init.*second node.*three managers/);
     assert.deepEqual(ineffectiveInService(cluster().view, db, true), []);
   });
 
-  it("does not refuse a longer standby interval beside an unchanged failover label", () => {
+  it("does not reject a longer standby interval with an unchanged failover label", () => {
     const withInterval = (interval: string) =>
       spec({ labels: { "creel.standby": interval, "creel.failover": "5m" } });
     assert.throws(() => admit(withInterval("1h")), /at least 40s more/);

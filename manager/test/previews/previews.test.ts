@@ -127,7 +127,7 @@ describe("previews", () => {
     assert.equal(open("p-1").id, "p-1");
   });
 
-  it("are never made of a stack that exists, or has left data", () => {
+  it("cannot be created from a stack that exists or has leftover data", () => {
     deploy("p-1", undefined);
     assert.throws(() => deploy("p-1", {}), /was not made as a preview.*the service p-1_db/);
     cluster.setVolumes("a", ["p-2_data"]);
@@ -139,7 +139,7 @@ describe("previews", () => {
     );
   });
 
-  it("take no ordinary deployment, no other branch, and no service of another stack", () => {
+  it("reject ordinary deployments, other branches and other stacks' services", () => {
     deploy("p-1", {});
     deploy("other", undefined);
     assert.throws(() => deploy("p-1", undefined), /deploy it with --preview/);
@@ -215,7 +215,7 @@ describe("previews", () => {
     assert.match(create({ task: { networks: [{ target: "mail" }] } })().warnings.join(), /expires with it/);
   });
 
-  it("answer to no alias of production on a shared network", () => {
+  it("do not take over production's aliases on a shared network", () => {
     deploy("p-1", {});
     const own = cluster.view.networkByName("p-1_default") ?? assert.fail();
     const spec = { ...own.spec, name: "mail", subnet: "", labels: { "creel.stacks": "p-*" } };

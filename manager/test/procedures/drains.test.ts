@@ -26,7 +26,7 @@ describe("a drain", () => {
     drained: isDrained(cluster.view.node(nodeId)),
   });
 
-  it("turns the balancer away first, and waits for the tasks, although leaders change", () => {
+  it("drains load balancer traffic first, and waits for the tasks, across leader changes", () => {
     cluster.lossRate = 0.3;
     const id = start({ balancerWait: 30_000, wait: true });
     cluster.run(29_000);
@@ -57,7 +57,7 @@ describe("a drain", () => {
     assert.deepEqual(state(second), { state: "failed", paused: false, drained: false });
   });
 
-  it("keeps a retiring node in the cluster if its service finds no other", () => {
+  it("keeps a retiring node in the cluster if its service cannot be rescheduled", () => {
     const others = cluster.view.nodes().filter(({ id }) => id !== nodeId);
     for (const { id } of others) cluster.availability(id, Availability.AVAILABILITY_PAUSE);
     const id = start({ retire: true, successorId: others[0]?.id });

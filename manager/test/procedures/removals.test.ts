@@ -24,7 +24,7 @@ describe("the removal of a stack", () => {
   };
   const volumesOn = (id: string) => cluster.view.node(id)?.description?.volumes;
 
-  it("ends a deployment under way and leaves nothing, although leaders change", () => {
+  it("stops a running deployment and removes everything, across leader changes", () => {
     cluster.start([service("web", "web:2"), service("new", "new:1")], { key: "other" });
     cluster.lossRate = 0.4;
     const id = remove();
@@ -33,7 +33,7 @@ describe("the removal of a stack", () => {
     assert.deepEqual([cluster.view.services(), cluster.view.secrets(), cluster.history], [[], [], []]);
   });
 
-  it("takes volumes by their owners and declarations, and never by their names", async () => {
+  it("selects volumes by owner and declaration, never by name", async () => {
     cluster.up([service("web", "web:1", mounting("now-external"))]);
     const other = service("x", "x:1", { ...mounting("lent"), labels: { [STACK_LABEL]: "t" } });
     cluster.request("createService", { spec: other.spec });
@@ -46,14 +46,14 @@ describe("the removal of a stack", () => {
     assert.deepEqual(volumesOn("a"), Object.keys(kept));
   });
 
-  it("takes only the allowed volumes for a deployer", async () => {
+  it("removes only the allowed volumes for a deployer", async () => {
     report(cluster, "a", { s_data: "s", s_nfs: "s", admins: "" });
     remove({ declared: ["admins"], limited: true, allowed: ["s_data"] });
     await removeFromNodes(cluster);
     assert.deepEqual(volumesOn("a"), ["s_nfs", "admins"]);
   });
 
-  it("waits for a node that is down, refuses deployments meanwhile, and spares a later volume", async () => {
+  it("waits for a down node, rejects deployments meanwhile, and keeps a volume created later", async () => {
     report(cluster, "a", { s_data: "s" });
     cluster.kill("a");
     const id = remove({});

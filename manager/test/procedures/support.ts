@@ -13,7 +13,7 @@ export function procedureOf({ view }: Cluster, id: string): Procedure {
   return view.of(PROCEDURES).get(id) ?? assert.fail(`no procedure ${id}`);
 }
 
-/** Has a node report these volumes, each with the stack in its label or with "". */
+/** Simulates a node's volume report. `volumes` maps each name to its stack label, or "". */
 export function report(cluster: Cluster, nodeId: string, volumes: Record<string, string>): void {
   cluster.setVolumes(nodeId, Object.keys(volumes));
   const { status, description = assert.fail() } = cluster.view.node(nodeId) ?? {};
@@ -24,7 +24,7 @@ export function report(cluster: Cluster, nodeId: string, volumes: Record<string,
   });
 }
 
-/** Gives the removals' controller one turn, as a new leader would. The nodes remove the volumes that they are asked to. */
+/** Runs the removal controller once, as a new leader would, against fake nodes that delete the requested volumes. */
 export async function removeFromNodes(cluster: Cluster, type = REMOVAL): Promise<void> {
   const open = (_service: unknown, _addr: string, { nodeId }: { nodeId: string }) => ({
     [Symbol.dispose]() {},

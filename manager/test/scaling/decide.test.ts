@@ -83,7 +83,7 @@ describe("the number of replicas for a load", () => {
     assert.ok(Number(second) - Number(first) >= 30_000);
   });
 
-  it("does not fall on missing numbers, nor soon after them, but rises if those that are known demand it", () => {
+  it("does not fall during or soon after missing metrics, but rises if the available metrics require it", () => {
     const service = new Service(10);
     service.run(4 * MINUTE, () => 0);
     service.run(
@@ -101,7 +101,7 @@ describe("the number of replicas for a load", () => {
     assert.deepEqual(service.numbers, [30]);
   });
 
-  it("does not change on stale numbers", () => {
+  it("does not change on stale metrics", () => {
     for (const need of [0, 30]) {
       const service = new Service(10);
       let seen = NOTHING_SEEN;
@@ -122,7 +122,7 @@ describe("the number of replicas for a load", () => {
     assert.deepEqual(service.numbers, [4, 20]);
   });
 
-  it("stays under waves and noise", () => {
+  it("is stable under oscillating and noisy load", () => {
     const random = seededRandom(SEED);
     for (const period of [10_000, MINUTE, 4 * MINUTE]) {
       const service = new Service();
@@ -135,7 +135,7 @@ describe("the number of replicas for a load", () => {
     }
   });
 
-  it("waits longer each time that a step down has to be taken back", () => {
+  it("waits longer after each scale-down that had to be reverted", () => {
     const service = new Service(4);
     // requests queue up as soon as a replica is missing
     service.run(90 * MINUTE, () => (service.replicas >= 4 ? 2.5 : 3.9));

@@ -20,7 +20,7 @@ describe("a scaling rule", () => {
     assert.equal(ruleOf({ labels: labelsOf("max=4 cpu=70%") })?.requests, undefined);
   });
 
-  it("is refused with the label that is wrong", () => {
+  it("is rejected with an error that names the invalid label", () => {
     const wrong = {
       "min=5 max=2": /min is 5, which is above the maximum of 2/,
       "min=2": /max is missing/,
@@ -45,7 +45,7 @@ describe("a scaling rule", () => {
       );
   });
 
-  it("has to suit its service", () => {
+  it("must be compatible with its service", () => {
     const check = (text: string, more = {}, labels = {}) =>
       admit(aServiceSpec("web", 1, { labels: { ...labelsOf(text), ...labels }, ...more }), undefined);
     const mounting = (source: string, readOnly = false) => ({
@@ -65,7 +65,7 @@ describe("a scaling rule", () => {
     assert.doesNotThrow(() => check("max=2 cpu=70%", mounting("data"), { "creel.volumes": "anywhere" }));
   });
 
-  it("does not keep a service from being updated whose labels an earlier release has accepted", () => {
+  it("does not block updates of a service whose labels an earlier release accepted", () => {
     const spec = aServiceSpec("web", 1, { labels: labelsOf("hint=large") });
     admit({ ...spec }, aService("w", spec));
     assert.equal(policyOf(spec).scaling, undefined);

@@ -20,9 +20,9 @@ const RULE = {
 const QUEUE = { ...RULE, "creel.scale.metric": ":80/queue", "creel.scale.metric.target": "100" };
 const worker = (image: string, more = {}) => [service("worker", image, { labels: QUEUE, ...more })];
 
-/** A stack whose tasks report what the test says, with the controller that scales it. */
+/** A stack with an autoscaler, whose tasks report the load that the test sets. */
 class Scaling extends Cluster {
-  /** Undefined: the tasks do not answer. */
+  /** If undefined, the tasks do not respond. */
   queue: number | undefined = 0;
   /** The cores that a task of this age uses. */
   cores: (ageMs: number) => number = () => 0;
@@ -105,8 +105,8 @@ async function busy(more = {}): Promise<Scaling> {
   return sim;
 }
 
-describe("a service that scales by its load", () => {
-  it("changes its number without an update, and tells the numbers in why and in events", async () => {
+describe("an autoscaled service", () => {
+  it("scales without an update, and reports the counts in why and in events", async () => {
     const sim = new Scaling();
     sim.up(worker("worker:1"));
     sim.up(worker("worker:2"));
@@ -132,7 +132,7 @@ describe("a service that scales by its load", () => {
     assert.ok(sim.why.includes(`scaled from 2 to 5: ${cause}`), sim.why);
   });
 
-  it("keeps its number through deployments, failed ones and rollbacks", async () => {
+  it("keeps its replica count through deployments, failed deployments and rollbacks", async () => {
     const sim = await busy();
     assert.deepEqual(sim.start(worker("worker:2")).actions, []);
     const three = { mode: { $case: "replicated", value: { replicas: 3 } } };
@@ -144,7 +144,7 @@ describe("a service that scales by its load", () => {
     assert.equal(sim.running("worker").length, 7);
   });
 
-  it("keeps its number when its update is rolled back, by a user or by itself", async () => {
+  it("keeps its replica count through a manual or automatic rollback", async () => {
     const sim = await busy({ update: { failureAction: "rollback" } });
     sim.update(sim.worker.spec, "kept", true);
     sim.run(60_000);
@@ -170,7 +170,7 @@ describe("a service that scales by its load", () => {
     assert.deepEqual([sim.history.at(-1)?.state, sim.replicas], ["completed", 10]);
   });
 
-  it("goes on from a number that a user sets, refuses one outside of the rule, and stays stopped", async () => {
+  it("continues from a manual replica count, rejects one outside the rule, and stays stopped", async () => {
     const sim = await busy();
     const set = (replicas: number) => sim.update(withReplicas(sim.worker.spec, replicas), "set").join();
     sim.queue = 0;
@@ -205,7 +205,7 @@ describe("a service that scales by its load", () => {
     assert.deepEqual([sim.replicas, sim.problems], [10, ""]);
   });
 
-  it("keeps its number and is a problem while its load is unknown", async () => {
+  it("keeps its replica count and reports a problem while its load is unknown", async () => {
     const sim = await busy();
     sim.queue = undefined;
     await sim.pass(300_000);
@@ -249,7 +249,7 @@ describe("a service that scales by its load", () => {
     assert.equal(sim.replicas, 2);
   });
 
-  it("goes by a share of its limit of processor time, without what its tasks use to start", async () => {
+  it("scales by a fraction of its CPU limit, ignoring startup usage", async () => {
     const sim = new Scaling();
     const labels = { ...RULE, "creel.scale.cpu": "50%" };
     sim.up([service("worker", "worker:1", { labels, task: { limits: { nanoCpus: 2e9 } } })]);

@@ -28,7 +28,7 @@ export async function deploy(
 ): Promise<string> {
   sim.start(services);
   await sim.until("the deployment ends", () => {
-    // nothing here asks tasks, so their probation is left to time and to their ends
+    // No probes run here, so a probation depends only on time and on task exits.
     sim.admitAll();
     return sim.history.every(hasEnded);
   });

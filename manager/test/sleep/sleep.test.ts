@@ -34,7 +34,7 @@ const served = (sim: SleepingCluster, key = "web") =>
 const starts = (sim: SleepingCluster) => sim.log.filter((line) => line === "web starts").length;
 
 describe("a service with a minimum of 0", () => {
-  it("falls asleep its idle time after its deployment, is no problem, and costs no questions", async () => {
+  it("sleeps once its idle time has passed after a deployment, without problems or needless polling", async () => {
     const sim = await deployed(site("web"));
     const took = await sim.asleep("web");
     assert.ok(took >= IDLE_MS - 500 && took < IDLE_MS + 3_000, `after ${took} ms`);
@@ -58,7 +58,7 @@ describe("a service with a minimum of 0", () => {
     assert.ok((await sim.asleep("web")) >= IDLE_MS);
   });
 
-  it("wakes on the node that has its image, also for a request from before a change of leader, and is no problem meanwhile", async () => {
+  it("wakes on the node with its image, even for a request from before a leader change, and reports no problem", async () => {
     const sim = await deployed(site("web"), site("other"));
     const nodes = ["web", "other"].map((key) => sim.running(key)[0]?.nodeId);
     await sim.asleep("web", "other");
@@ -75,7 +75,7 @@ describe("a service with a minimum of 0", () => {
     }
   });
 
-  it("does not sleep while a node is silent, but does once that is down", async () => {
+  it("does not sleep while a node is unresponsive, but does once it is marked down", async () => {
     const sim = await deployed(site("web"));
     const silent = sim.running("web")[0]?.nodeId === "a" ? "b" : "a";
     sim.proxies[silent].isSilent = true;
@@ -100,7 +100,7 @@ describe("a service with a minimum of 0", () => {
     await sim.asleep("web");
   });
 
-  it("wakes when a node of an earlier release comes, whose proxy could not ask for it", async () => {
+  it("wakes when a node joins whose proxy is too old to request a wake", async () => {
     const sim = await sleeping(site("web"));
     const { status, description } = sim.view.node("c") ?? assert.fail();
     sim.setNode("c", status, description && { ...description, featureLevel: 2 });
@@ -108,7 +108,7 @@ describe("a service with a minimum of 0", () => {
     assert.deepEqual(sim.log, ["web starts", "web runs"]);
   });
 
-  it("is not woken by its rule, which takes it back to one replica", async () => {
+  it("is not woken when its rule scales it down to one replica", async () => {
     const three = { mode: { $case: "replicated", value: { replicas: 3 } } } as const;
     const sim = await deployed(site("web", "web:1", { "creel.scale.max": "3" }, three));
     assert.equal(sim.running("web").length, 3);
@@ -258,10 +258,10 @@ describe("a sleeping service with a volume", () => {
   });
 });
 
-describe("what a sleeping service depends on", () => {
+describe("a sleeping service's dependency", () => {
   const chain = () => [follower("db", "api"), follower("api", "web"), site("web")];
 
-  it("stops after it, and runs before it starts", async () => {
+  it("stops after the service, and starts before it", async () => {
     const sim = await deployed(...chain());
     sim.log.length = 0;
     await sim.asleep("web", "api", "db");
@@ -327,7 +327,7 @@ describe("what a sleeping service depends on", () => {
     );
   });
 
-  it("is refused with wrong labels", async () => {
+  it("is rejected with invalid labels", async () => {
     const sim = await deployed(...chain());
     const refused = (each: ReturnType<typeof service>, text: RegExp) =>
       assert.throws(() => update(sim, each.spec.name.slice(2), each), text);
@@ -343,7 +343,7 @@ describe("what a sleeping service depends on", () => {
 });
 
 describe("a wake that fails", () => {
-  it("is one problem with its cause, and starts nothing without a request, and ever less with a flood", async () => {
+  it("is reported once with its cause, is retried only on a request, and backs off under a flood", async () => {
     const sim = await sleeping(site("web"));
     sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
     await sim.until("it fails", () => sim.visit("web") === "wake-crashed", 30_000);
@@ -370,7 +370,7 @@ describe("a wake that fails", () => {
     assert.equal(sim.status("web"), "running");
   });
 
-  it("is given up at the first end if the task may not be restarted, and tried again all the same", async () => {
+  it("is abandoned at the first exit if the task may not restart, but is still retried", async () => {
     const sim = await sleeping(site("web", "web:1", {}, { task: { restart: { condition: "none" } } }));
     sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
     await sim.until("it fails", () => sim.visit("web") === "wake-crashed", 10_000);
@@ -412,7 +412,7 @@ describe("a change of a sleeping service", () => {
     assert.ok((await sim.asleep("web", "db")) >= IDLE_MS - 500);
   });
 
-  it("is undone if the new version fails, and the old one sleeps and wakes as before", async () => {
+  it("is rolled back if the new version fails, and the old one sleeps and wakes as before", async () => {
     const sim = await sleeping(...stack("web:1"));
     assert.equal(await deploy(sim, ...stack("broken:1")), "failed");
     await sim.asleep("web");
@@ -420,7 +420,7 @@ describe("a change of a sleeping service", () => {
     assert.equal(sim.images("web"), "web:1");
   });
 
-  it("mends one that does not wake", async () => {
+  it("fixes a service that cannot wake", async () => {
     const sim = await sleeping(...stack("web:1"));
     sim.broken.set("web:1", TaskState.TASK_STATE_STARTING);
     await sim.until("it fails", () => sim.visit("web") === "wake-crashed");

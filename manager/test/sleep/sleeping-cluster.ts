@@ -27,10 +27,10 @@ import { HandClock } from "../support/hand-clock.ts";
 
 const STEP_MS = 250;
 
-/** What one node's proxy knows, by the ids of services. */
+/** The state of one node's proxy, by service id. */
 export class FakeProxy {
   isSilent = false;
-  /** The table that it keeps, if it gets no newer one. */
+  /** A stale routing table, to simulate a proxy that misses updates. */
   frozen: Map<string, ProxyBackends | undefined> | undefined;
   asked = 0;
   readonly open = new Map<string, number>();
@@ -68,7 +68,7 @@ export class SleepingCluster extends Cluster {
     this.elect();
   }
 
-  /** Another leader begins, which knows only the store. */
+  /** Simulates a leader change, which discards all in-memory state. */
   elect(): void {
     this.#term.abort();
     this.#term = new AbortController();
@@ -125,7 +125,7 @@ export class SleepingCluster extends Cluster {
     return kind?.$case === "backends" ? kind.value : undefined;
   }
 
-  /** Does the part of the probations' controller: finds nothing wrong with the tasks that run. */
+  /** Stands in for the probe controller, and passes all running tasks. */
   admitAll(): void {
     for (const probation of this.view.of(ROLLOUTS).list()) {
       const admitted = this.live(probation.id).map(({ id }) => id);
@@ -150,7 +150,7 @@ export class SleepingCluster extends Cluster {
     return [state, ...problems.flatMap((each) => [each.Summary, ...each.causes()])].join("\n");
   }
 
-  /** A request, and what the proxy does with it at this moment. */
+  /** Simulates a request, and returns how the proxy handles it. */
   visit(key: string, proxy: FakeProxy = this.proxies.a): string {
     const id = this.id(key);
     const { tasks = [], sleep, wakeFailure } = this.#backends(id) ?? {};

@@ -99,7 +99,7 @@ for (const [title, labels] of Object.entries<Labels>({ without: {}, with: { "cre
     });
 
     for (const broken of [["web"], ["web", "api"]])
-      it(`comes to rest if ${broken.join(" and ")} cannot start`, async () => {
+      it(`stops retrying if ${broken.join(" and ")} cannot start`, async () => {
         const sim = await preview();
         await sim.asleep(...ALL);
         for (const key of broken) sim.broken.set(`${key}:1`, TaskState.TASK_STATE_STARTING);

@@ -11,7 +11,7 @@ const VOLUME = { container: { mounts: [{ type: "volume", source: "s_data", targe
 const shop = (version: number) => [site("web", `web:${version}`, THREE), service("jobs", `jobs:${version}`)];
 const newest = (sim: ProbedCluster, key: string) => sim.running(key).at(-1)!;
 
-/** Lists who serves, after every change of the store. */
+/** Records the serving tasks after every store change. */
 function switchesOf(sim: ProbedCluster, key = "web"): string[] {
   const seen = [sim.serving(key)];
   sim.onApply = () => void (sim.serving(key) !== seen.at(-1) && seen.push(sim.serving(key)));
@@ -58,7 +58,7 @@ describe("visitors", () => {
   });
 });
 
-describe("a deployment that a leader of 0.4.0 has carried for a while", () => {
+describe("a deployment that a 0.4.0 leader has partly executed", () => {
   for (const ms of [500, 3_000, 15_000])
     it(`completes, and keeps its old tasks for the probation, after ${ms} ms`, async () => {
       const sim = new ProbedCluster(shop(1));
@@ -125,8 +125,8 @@ describe("the label creel.keep-old", () => {
   });
 });
 
-describe("a fault that is not the release's", () => {
-  it("is reported, and undoes nothing, if a worker crashed like that before", async () => {
+describe("a failure unrelated to the release", () => {
+  it("is reported without a rollback if a worker crashed the same way before", async () => {
     const sim = new ProbedCluster(shop(1));
     for (const image of ["jobs:1", "jobs:2"]) sim.broken.set(image, TaskState.TASK_STATE_STARTING);
     sim.fail(newest(sim, "jobs").id);

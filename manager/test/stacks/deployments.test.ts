@@ -47,7 +47,7 @@ describe("deployments", () => {
     }
   });
 
-  it("go back if no node can run a global service's image, and warn if none meets its constraints", () => {
+  it("roll back if no node can run a global service's image, and warn if none meets its constraints", () => {
     const sim = new Cluster();
     const agent = (image: string, placement: object) => [
       service("agent", image, { mode: { $case: "global", value: {} }, task: { placement } }),
@@ -61,7 +61,7 @@ describe("deployments", () => {
     assert.match(waiting.warnings.join(), /s_agent has no task yet: .*node.labels.gpu==yes/);
   });
 
-  it("say which updates stay if only a service that they do not change fails", () => {
+  it("list the retained updates if only an unchanged service fails", () => {
     const sim = new Cluster();
     const db = service("db", "db:1", { task: { placement: { constraints: ["node.id==c"] } } });
     sim.up([db, service("web", "web:1")]);
@@ -135,7 +135,7 @@ describe("deployments", () => {
     }
   });
 
-  it("do not undo the others for a service that was broken before, or that says so", () => {
+  it("do not roll back other services for one that was already broken, or that opts out", () => {
     const sim = new Cluster();
     const unplaced = service("old", "old:1", { task: { placement: { constraints: ["node.labels.x==y"] } } });
     sim.up([unplaced, service("web", "web:1")]);
@@ -191,7 +191,7 @@ describe("deployments", () => {
     assert.throws(() => sim.start(undefined), /has no earlier deployment/);
   });
 
-  it("are forgotten after ten more, and with their stack, as are their values", () => {
+  it("are deleted with their values after ten newer ones, or with their stack", () => {
     const sim = new Cluster();
     for (let i = 1; i <= 12; i++) sim.up([service("web", `web:${i}`)], { key: `key ${i}` });
     assert.deepEqual([sim.history.length, sim.history[0]!.number], [10, 3]);
@@ -219,7 +219,7 @@ describe("deployments", () => {
     );
   });
 
-  it("fail for a server that keeps ending, and refuse a cycle", () => {
+  it("fail for a server that keeps exiting, and reject a dependency cycle", () => {
     const sim = new Cluster();
     const cycle = [
       service("a", "a:1", { after: { b: "started" } }),

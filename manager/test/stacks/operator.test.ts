@@ -87,7 +87,7 @@ describe("behind a migration that hangs", () => {
     assert.match(sim.up(shop(3), { timeout: 10_000 }).error, /timed out in the queue: job s_migrate/);
   });
 
-  it("a rollback goes first, even if the queue is full", () => {
+  it("a rollback skips the queue, even if it is full", () => {
     const sim = Shop.hung();
     for (const version of [3, 4, 5, 6]) sim.start(shop(version));
     sim.start(undefined);
@@ -96,7 +96,7 @@ describe("behind a migration that hangs", () => {
     assert.match(sim.last.warnings.join(), /runs no jobs/);
   });
 
-  it("an immediate deployment goes first without a probation, even if the same is queued", () => {
+  it("an immediate deployment skips the queue and the probation, even if an identical one is queued", () => {
     const sim = Shop.hung();
     sim.start(shop(3));
     sim.start(shop(3), { immediate: true });
@@ -105,7 +105,7 @@ describe("behind a migration that hangs", () => {
     assert.ok(sim.last.endedAt - sim.last.startedAt < 20_000);
   });
 
-  it("a fix by hand outlasts the running deployment, its undo, and the queued one", () => {
+  it("a manual fix survives the running deployment, its rollback, and the queued deployment", () => {
     const sim = Shop.hung();
     sim.start(shop(3));
     sim.updateByHand("web", "web:fix");
@@ -115,7 +115,7 @@ describe("behind a migration that hangs", () => {
     assert.match(sim.last.error, /s_web was changed manually/);
   });
 
-  it("a deployment overrides an earlier fix by hand, and later scaling", () => {
+  it("a deployment overrides an earlier manual fix, and later scaling", () => {
     const sim = Shop.hung();
     sim.start(shop(3));
     sim.updateByHand("web", "web:fix");
@@ -192,7 +192,7 @@ describe("a deployment", () => {
 });
 
 describe("a rollback", () => {
-  it("after a failed fix names the choices, and after its own failure tries the same again", () => {
+  it("lists the possible targets after a failed fix, and retries the same target after its own failure", () => {
     const sim = new Shop();
     sim.up(shop(1));
     sim.up(shop(2));

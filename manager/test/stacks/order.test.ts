@@ -55,7 +55,7 @@ describe("jobs of a deployment", () => {
 });
 
 describe("a service without a restart policy", () => {
-  it("runs once if it ends well, also one that has been restarted until then", () => {
+  it("runs once if it exits with 0, even if it was being restarted until then", () => {
     const sim = new Cluster();
     assert.equal(sim.up([service("init", "migrate:1", { mayEnd: true })]).state, "completed");
     sim.run(120_000);
@@ -70,7 +70,7 @@ describe("a service without a restart policy", () => {
     assert.deepEqual(ids(), before);
   });
 
-  it("may end well in each version, but not in place of one that was running", () => {
+  it("may exit with 0 in each version, but not when it replaces a running task", () => {
     const sim = new Cluster();
     for (const image of ["migrate:1", "migrate:2"])
       assert.equal(sim.up([service("init", image, { mayEnd: true })]).state, "completed");
@@ -79,7 +79,7 @@ describe("a service without a restart policy", () => {
     assert.equal(sim.images("worker"), "worker:1");
   });
 
-  it("is restarted after a failure, and is not updated for what it was deployed without", () => {
+  it("is restarted after a failure, and is not updated only to add a setting that it was deployed without", () => {
     const sim = new Cluster();
     sim.up([service("web", "web:1")]);
     assert.deepEqual(sim.up([service("web", "web:1", { mayEnd: true })]).changes, []);
@@ -208,7 +208,7 @@ describe("a deployment that removes services", () => {
   });
 });
 
-describe("a deployment after one whose tasks had no place", () => {
+describe("a deployment after one whose tasks could not be scheduled", () => {
   const on = (id: string) => ({ task: { placement: { constraints: [`node.id==${id}`] } } });
 
   it("completes if the file is corrected", () => {
@@ -228,7 +228,7 @@ describe("an optional dependency that fails", () => {
     dependsOn: [{ service: "s_extra", condition, optional: true }],
   });
 
-  it("is named, and holds nothing up, be it a server or a job", () => {
+  it("is reported and blocks nothing, whether it is a server or a job", () => {
     for (const job of [false, true]) {
       const sim = new Cluster();
       const web = doingWithout("web", "web:1", job ? "completed" : "healthy");
@@ -238,7 +238,7 @@ describe("an optional dependency that fails", () => {
     }
   });
 
-  it("goes back alone if it was updated", () => {
+  it("is rolled back alone if it was updated", () => {
     const sim = new Cluster();
     sim.up([service("extra", "extra:1"), doingWithout("web", "web:1")]);
     const { state, warnings } = sim.up([service("extra", "broken:1"), doingWithout("web", "web:2")]);
@@ -273,7 +273,7 @@ describe("the networks of a deployment", () => {
     assert.deepEqual(sim.history.at(-1)?.changes[0]?.details, ["labels"]);
   });
 
-  it("cannot change, but one that the stack has only found gets a warning", () => {
+  it("cannot be changed, but a network that the stack does not own only causes a warning", () => {
     const sim = new Cluster();
     const deploy = (name: string, settings: object) =>
       sim.request(

@@ -39,7 +39,7 @@ class Site extends Cluster {
     this.run(20_000);
     assert.equal(this.view.of(ROLLOUTS).size, 0);
   }
-  /** Lets the next task of the site stay at its start, with this error. */
+  /** Holds the site's next task in startup, with this error. */
   stallNext(errCode: TaskError, listeners?: TaskListeners): void {
     const starting = () => this.tasks("web").find(({ state }) => state === TaskState.TASK_STATE_STARTING);
     this.runUntil(() => starting() !== undefined);
@@ -121,7 +121,7 @@ describe("a probation", () => {
     assert.match(sim.up(agent(2)).steps[0]!.note, /untested on \S*a \(down\), \S*b \(down\), /);
   });
 
-  it("says that it had no task to try if the old ones take longer to stop", () => {
+  it("reports that no task was tested if the old tasks take longer to stop", () => {
     const sim = new Site();
     sim.up([web(1)]);
     const old = sim.tasks("web").map(({ id }) => id);
@@ -133,7 +133,7 @@ describe("a probation", () => {
     assert.match(sim.last.steps[0]!.note, /untested/);
   });
 
-  it("says that it had no task to try, and takes place when a deployment starts the first", () => {
+  it("reports that no task was tested, and runs when a deployment starts the first", () => {
     const sim = new Site();
     assert.match(sim.up([web(1, replicas(0))]).steps[0]!.note, /untested/);
     sim.onProbation([web(1)]);
@@ -181,7 +181,7 @@ describe("a probation", () => {
   });
 
   for (const failureAction of ["", "pause", "rollback"]) {
-    it(`leaves the very same old tasks serving when a new one ends, with the failure action "${failureAction}"`, () => {
+    it(`keeps the same old tasks serving when a new one exits, with the failure action "${failureAction}"`, () => {
       for (const seed of [SEED, SEED + 1, SEED + 2, SEED + 3, SEED + 4, LOSES_LEADER_IN_UNDO]) {
         const sim = new Site(seed);
         const update = { update: { parallelism: 1, failureAction } };
@@ -204,7 +204,7 @@ describe("a probation", () => {
     });
   }
 
-  it("takes a site back whose worker dies, and fails a new service that does", () => {
+  it("rolls back a site whose worker crashes, and fails a new service that crashes", () => {
     const sim = new Site();
     sim.up([web(1), service("worker", "worker:1")]);
     sim.onProbation([web(2), service("worker", "worker:2")]);
@@ -227,7 +227,7 @@ describe("a probation", () => {
     assert.equal(sim.up(more).state, "completed");
   });
 
-  it("fails a server that ends with status 0, also if it would not be restarted", () => {
+  it("fails a server that exits with code 0, even if it would not be restarted", () => {
     const sim = new Site();
     sim.short.add("web:2");
     assert.equal(sim.up([web(2, { mayEnd: true })]).state, "failed");
@@ -237,7 +237,7 @@ describe("a probation", () => {
     assert.equal(sim.serving(), "web:1 web:1");
   });
 
-  it("begins again for a new service that ends at once, while its database starts", () => {
+  it("restarts for a new service that exits immediately while its database starts", () => {
     const sim = new Site();
     sim.onProbation([service("db", "db:1"), service("app", "app:1", { after: { db: "started" } })]);
     sim.failNew("app", "app:1");
@@ -247,7 +247,7 @@ describe("a probation", () => {
     assert.ok(sim.last.endedAt - failedAt >= 25_000);
   });
 
-  it("fails a new service that ends before it is ready at once, if nothing else starts", () => {
+  it("immediately fails a new service that exits before it is ready, if nothing else is starting", () => {
     const { error, startedAt, endedAt } = new Site().up([service("app", "broken:1")]);
     assert.match(error, /s_app failed during probation: s_app\.1 failed on host-\w: exit 1/);
     assert.ok(endedAt - startedAt < 10_000);
@@ -305,7 +305,7 @@ describe("a probation", () => {
     }
   });
 
-  it("is not blocked where both versions have no room, and keeps the last old task", () => {
+  it("proceeds without capacity for both versions, and keeps the last old task", () => {
     const sim = new Site();
     const big = (version: number) => [web(version, { ...replicas(3), ...reserving(5) })];
     sim.up(big(1));
@@ -317,7 +317,7 @@ describe("a probation", () => {
     assert.deepEqual([sim.last.state, sim.serving()], ["completed", "web:2 web:2 web:2"]);
   });
 
-  it("makes room for a single task and for another service, but not for a task that fits nowhere", () => {
+  it("frees capacity for a single task and for another service, but not for a task that fits nowhere", () => {
     const sim = new Site();
     const onA = (gib: number): Options => ({
       ...replicas(1),
@@ -335,7 +335,7 @@ describe("a probation", () => {
     assert.equal(sim.running("web")[0]!.id, old!.id);
   });
 
-  it("never lets two tasks at a volume that is the service's alone, or with stop-first", () => {
+  it("never overlaps two tasks on an exclusive volume, or with stop-first", () => {
     const volume = { container: { mounts: [{ type: "volume", source: "s_data", target: "/data" }] } };
     for (const more of [volume, { update: { parallelism: 1, order: "stop-first" } }]) {
       const sim = new Site();
@@ -350,7 +350,7 @@ describe("a probation", () => {
     }
   });
 
-  it("takes no time in a plan, which makes room as the deployment would", async () => {
+  it("is skipped in a plan, which frees capacity as the deployment would", async () => {
     const sim = new Site();
     const big = (version: number) => [
       web(version, { ...replicas(3), ...reserving(5), update: { parallelism: 1, order: "start-first" } }),

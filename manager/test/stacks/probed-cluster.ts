@@ -23,7 +23,7 @@ export function site(key: string, image: string, { labels, ...more }: Parameters
   });
 }
 
-/** A cluster whose leader probes its tasks. They respond as the test says. */
+/** A cluster whose leader runs the probes against scripted task responses. */
 export class ProbedCluster extends Cluster {
   respond: (image: string, check: Check, task: TaskRecord) => Response = () => 200;
   whichRun: (ids: string[]) => string[] | undefined = (ids) => ids;

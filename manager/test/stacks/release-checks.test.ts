@@ -159,7 +159,7 @@ describe("a path that responds with 500", () => {
   });
 });
 
-describe("Creel's own requests", () => {
+describe("probe requests", () => {
   const stack = (version: number, options?: Options) => [
     site("web", `web:${version}`, options),
     service("jobs", `jobs:${version}`),

@@ -10,7 +10,7 @@ const to = (location: string): Response => ({ status: 302, location });
 const page = (...assets: string[]): Response => ({ status: 200, assets });
 const GOOD: Pages = { "/": page("/app-1.js"), "/app-1.js": 200 };
 
-/** The title, the new version, what the deployment says, and the old version. */
+/** The title, the new version, the deployment's expected message, and the old version. */
 const RELEASES: [string, Pages, RegExp, Pages?][] = [
   ["has new assets", { "/": page("app-2.js", "//cdn.example/x.js"), "/app-2.js": 200 }, /^completed $/],
   ["returns 500", { "/": 500 }, /^failed .*responds to GET \/ with 500/],
@@ -100,7 +100,7 @@ describe("the sites of a stack", () => {
     ["nginx changes too", [service("php", "app:2"), nginx(2)], false],
     ["only one service is deployed", [service("php", "app:2")], true],
   ] as const)
-    it(`are judged also if ${title}`, async () => {
+    it(`are checked even if ${title}`, async () => {
       const sim = new ProbedCluster(php(1));
       serve(sim, { "app:1": GOOD, "app:2": { "/": 500 } });
       await sim.deploy([...services], { partial });
@@ -166,7 +166,7 @@ describe("the sites of a stack", () => {
       );
     });
 
-  it("are not called restored if a migration has broken both versions", async () => {
+  it("are not reported as restored if a migration has broken both versions", async () => {
     const stack = (version: number) => [
       service("migrate", `migrate:${version}`, { job: true }),
       site("web", `app:${version}`, { after: { migrate: "completed" } }),
@@ -214,7 +214,7 @@ describe("the sites of a stack", () => {
     assert.match(outcomeOf(sim), /^completed WARNING: .* to \/start, which returns 404/);
   });
 
-  it("get a warning for a check that both versions answer with 404", async () => {
+  it("get a warning for a check that returns 404 in both versions", async () => {
     const sim = new ProbedCluster([site("web", "app:1")]);
     serve(sim, { "app:1": GOOD, "app:2": GOOD });
     await sim.deploy([site("web", "app:2", { labels: { "creel.check": "/helth" } })]);

@@ -5,7 +5,7 @@ import { ProbedCluster, site } from "./probed-cluster.ts";
 const web = (version: number) =>
   site("web", `web:${version}`, { update: { parallelism: 1, order: "stop-first" } });
 
-/** Deploys a second version that answers by the time since its start. Resolves with the outcome, and for how long it had run by then. */
+/** Deploys a second version whose responses depend on its uptime. Resolves with the outcome and the uptime at that point. */
 async function release(
   statusAt: (ms: number) => number,
   withDatabase = false,
@@ -28,13 +28,13 @@ async function release(
 }
 
 describe("the errors of a version that cannot run beside the old one", () => {
-  it("end it within seconds if it has never answered well", async () => {
+  it("fail it within seconds if it has never responded successfully", async () => {
     const [state, ms] = await release(() => 500);
     assert.equal(state, "failed");
     assert.ok(ms < 4_000, `${ms} ms`);
   });
 
-  it("are forgiven for a while if its database starts too, or was away later", async () => {
+  it("are tolerated for a while if its database is starting too, or becomes unavailable later", async () => {
     assert.equal((await release((ms) => (ms < 6_000 ? 500 : 200), true))[0], "completed");
     assert.equal((await release((ms) => (ms > 5_000 && ms < 11_000 ? 500 : 200)))[0], "completed");
   });
@@ -49,11 +49,11 @@ describe("the end of a probation", () => {
     assert.ok(ms >= 50_000 && ms < 55_000, `${ms} ms`);
   });
 
-  it("is a failure if it never does", async () => {
+  it("fails if the node never confirms", async () => {
     assert.equal((await withNode(() => []))[0], "failed");
   });
 
-  it("waits for a node that cannot be called until its loss would have shown", async () => {
+  it("waits for an unreachable node until it would have been marked down", async () => {
     const [state, ms] = await withNode(() => undefined);
     assert.equal(state, "completed");
     assert.ok(ms >= 40_000 && ms < 45_000, `${ms} ms`);

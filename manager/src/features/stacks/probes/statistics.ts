@@ -15,7 +15,7 @@ export const sum = (a: Visits, b: Visits): Visits => ({
 });
 export const errorShare = ({ requests, errors }: Visits): number => (requests === 0 ? 0 : errors / requests);
 
-/** Whether the new error rate is more than twice the old one, at the significance level `alpha`. */
+/** Whether the new error rate is more than twice the old one, at the significance level `chance`. */
 export function isClearlyWorse(fresh: Visits, old: Visits, chance: number): boolean {
   return errorShare(fresh) > 2 * errorShare(old) + 0.01 && pValue(fresh, old) < chance;
 }
